@@ -5,9 +5,9 @@ the checkpoint, and only then tells the node that the batch is written, so that 
 trimmed. Whatever fails in between, the same rows are written again; LedgerWriter makes that harmless.
 
 At the start of every leadership and after every outage the checkpoint in MongoDB is compared with the ledger,
-and before every batch with what was found last. Behind it, MongoDB was wiped, restored or disabled: all that
-the ledger keeps is written anew. Ahead of it, or another cluster's: nothing is written there. A checkpoint
-of this cluster that is ahead shows that the cluster has returned to an older state: see ledger/lineage.py.
+and before every batch, and while idle, with what was found last. Behind it, MongoDB was wiped, restored or
+disabled: all that the ledger keeps is written anew. Ahead of it, or another cluster's: nothing is written
+there. A checkpoint of this cluster that is ahead shows a return to an older state: see ledger/lineage.py.
 """
 
 from __future__ import annotations
@@ -142,6 +142,7 @@ class Projector:
         self._looks_s: list[float] = []  # the pauses before MongoDB is compared again once that is done
         self._look_again_s: float | None = None  # when the next one ends
         self._outage_since_s: float | None = None
+        self._watch_at_s = 0.0  # when an idle leader next reads the checkpoint
         self._reminded_s = 0.0
         self._retry_s = FIRST_RETRY_S
         self._suspected_since_s: float | None = None
@@ -228,7 +229,9 @@ class Projector:
             if look_again:
                 self._rewriting, self._look_again_s = 0, None
             batch = self._source.pull(self._rewriting, self._poll_s)
-            if batch is not None and not self._write(writer, batch):
+            if batch is None:
+                self._watch_checkpoint(writer)
+            elif not self._write(writer, batch):
                 return IDLE_PAUSE_S
         except InterruptedWriteError:
             return 0.0
@@ -292,6 +295,14 @@ class Projector:
         self._checkpoint = checkpoint
         self._in_contact = ours or self._write_checkpoint(writer, stored, checkpoint)
         return self._in_contact
+
+    def _watch_checkpoint(self, writer: LedgerWriter) -> None:
+        """While there is nothing to write, notice soon if a copy of this cluster writes, and so may pay."""
+        if self._monotonic_s() < self._watch_at_s or not self._may_write():
+            return
+        self._watch_at_s = self._monotonic_s() + self._poll_s
+        if _place(writer.read_checkpoint()) != _place(self._checkpoint):
+            self._in_contact = False
 
     def _note_later_history(self, checkpoint: Checkpoint | None, *, differs: bool = False) -> None:
         if checkpoint is not None and checkpoint.cluster_id == self._source.cluster_id():
@@ -358,9 +369,10 @@ class Projector:
     ) -> None:
         """Write the rows from the outbox. Raises ForeignDataError if MongoDB contradicts them."""
         summaries = [record.interval for record in batch.records]
+        projected = self._source.projected_index()
         try:
-            if checkpoint is not None and checkpoint.applied_index > self._source.projected_index():
-                writer.compare_summaries(summaries)  # a replay must not mix two histories
+            if checkpoint is not None and checkpoint.applied_index > projected:
+                writer.compare_replay(summaries, batch.rows, projected)  # never mix two histories
             writer.insert_outcomes(batch.intervals, summaries)
             writer.write_rows(batch.rows)
         except ForeignDataError:

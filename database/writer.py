@@ -51,6 +51,7 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.lineage import StoredHistory
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.outbox import IntervalRow, OutageRow, Pause, Row
 
@@ -193,10 +194,19 @@ class LedgerWriter:
         """Whether a `rewards` document is newer than that log index."""
         return self._rewards.find_one({"applied_index": {"$gt": applied_index}}) is not None
 
-    def compare_summaries(self, summaries: Sequence[ClosedInterval]) -> None:
-        """Raise ForeignDataError if MongoDB has another interval under one of these numbers."""
+    def compare_replay(
+        self, summaries: Sequence[ClosedInterval], rows: Sequence[Row | Terms], since: int
+    ) -> None:
+        """Raise ForeignDataError if MongoDB has another interval or transaction under one of these numbers.
+
+        since: the projected index. A restore can leave abandoned transactions from before that entry."""
         for document in _sample([summary_document(closed) for closed in summaries]):
             self._compare(self._summary, {"_id": document["_id"]}, document, ("closed_at",))
+
+        transactions = [row for row in rows if isinstance(row, Transaction)]
+        for name, document in map(row_document, transactions[:1] + transactions[-1:]):
+            query = {"_id": document["_id"], "applied_index": {"$gt": since}}
+            self._compare(self._database[name], query, document, ("at",))
 
     def insert_outcomes(
         self, intervals: Sequence[IntervalRow], summaries: Sequence[ClosedInterval] = ()

@@ -42,6 +42,8 @@ def restored_elsewhere(
     steps += [
         stop,
         "Do not point the domain back at it",
+        "If the restored cluster is lost, as after a return of its machine to a snapshot, restore again: "
+        "see docs/operating/superseded.md",
         "Only if the restored cluster was a mistake and has paid nobody, stop that one instead, and run "
         f"`{overrule}` here",
     ]
@@ -69,17 +71,15 @@ def behind_database(
         "cluster makes no more payouts, payment files, mails, heartbeats or backups"
     )
 
-    steps = ["Keep MongoDB as it is: a restore recovers the payouts from it"]
-    lists = []
-    for number, name in enumerate(payouts, 1):
-        file = f"list-{number}.json"
-        save = _command(settings, "payout", name, "--json")
-        steps.append(f"MongoDB may lack the payout {name}, so first save its list: `{save} > {file}`")
-        lists += ["--paid", file]
-
-    steps += [
-        _how_to_restore(settings, node_id, since, lists),
-        "If the original cluster still runs, or has already been restored, only stop these nodes for good",
+    otherwise = "If another copy of this cluster still runs, or a restored one, stop these nodes for good"
+    if payouts:
+        otherwise += (
+            f", and deduct there with `money adjust` what these payouts have sent: {', '.join(payouts)}"
+        )
+    steps = [
+        "Keep MongoDB as it is: a restore recovers the payouts from it",
+        _how_to_restore(settings, node_id, since),
+        otherwise,
     ]
     return Problem(
         code=Code.SUPERSEDED,
@@ -91,7 +91,7 @@ def behind_database(
     )
 
 
-def _how_to_restore(settings: Settings, node_id: int, since: int, lists: Sequence[str]) -> str:
+def _how_to_restore(settings: Settings, node_id: int, since: int) -> str:
     """A single machine keeps its configuration and its CA. Several machines from `setup` start with one."""
     machine = managed_machine(settings)
     is_service = machine is not None and machine.is_service
@@ -109,14 +109,14 @@ def _how_to_restore(settings: Settings, node_id: int, since: int, lists: Sequenc
     vacate = f"{stop}, and move its data aside with `{move}`"
 
     config = ("--config", str(SERVICE_CONFIG)) if is_service else ()  # `restore` never assumes that file
-    restore = _command(settings, "restore", source, *config, *lists)
+    restore = _command(settings, "restore", source, *config)
     if is_single:
         return f"{vacate}. Then run `{restore}`, and follow its report"
 
     vacate += f", with the node's id for N. Then, on the machine of node {node_id}"
     if machine is None:
         return f"{vacate}, run `{restore}`, and follow its report"
-    setup = machine.install_command("setup", "--restore", shlex.quote(source), "--database", "URI", *lists)
+    setup = machine.install_command("setup", "--restore", shlex.quote(source), "--database", "URI")
     return f"{vacate}, run `{setup}` with the database.uri of its config.yaml, and follow the report"
 
 

@@ -20,14 +20,14 @@ from super_node.database.documents import to_date
 from super_node.ledger.enrollment.followers import MEMBER
 from super_node.ledger.lineage import Lineage
 from super_node.ledger.measurement import lockouts
-from super_node.ledger.projection import unprojected_payouts
-from super_node.ledger.state import Ledger
+from super_node.ledger.state import Actor, Context, Ledger
 from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
 from super_node.raft.storage.errors import CorruptLogError, DiskFullError, StorageError
 from super_node.restore import directories
 from super_node.restore.errors import RestoreError
 from super_node.restore.from_mongodb.reading import OtherContinuationError
+from super_node.restore.left_out import LeftOut, Unprojected, settle
 from super_node.restore.restored import Restored, RestoredNode
 from super_node.restore.restored_settings import RestoredSettings, review_settings
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RollForwardError, roll_forward
@@ -48,7 +48,7 @@ class _Recovered(NamedTuple):
     backup_at: datetime
     later: RecoveredChanges | None
     settings: RestoredSettings
-    left_out_payouts: tuple[str, ...] = ()
+    left_out: LeftOut = LeftOut()
 
 
 def restore(
@@ -70,7 +70,7 @@ def restore(
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{directories.TEMPORARY}*")))
-    loaded, log, backup_at, later, reviewed, left_out_payouts = _recover(
+    loaded, log, backup_at, later, reviewed, left_out = _recover(
         file, settings, paid, stage, advance, is_drill=is_drill, overrule=overrule
     )
 
@@ -127,7 +127,7 @@ def restore(
         owners=owners,
         locked_out=locked_out,
         excuses_locked_out=has_lockouts,
-        left_out_payouts=left_out_payouts,
+        left_out=left_out,
     )
 
 
@@ -171,34 +171,53 @@ def _recover(
     if not (overrule or is_drill):
         refuse_superseded(file, loaded)
 
-    ledger = loaded.machine.ledger
-    needs_database = ledger.lineage.is_behind and paid is not None and not overrule
-    unprojected = unprojected_payouts(ledger)
-    # Another leader can only have replaced uncommitted entries. After a return to an older state, the two
-    # histories share only what had reached MongoDB.
-    earlier_ends = [written_index(ledger.outbox)] if log else []
-    if log and not needs_database and log.committed_index > earlier_ends[0]:
-        earlier_ends.insert(0, log.committed_index)
-
+    needs_database = loaded.machine.ledger.lineage.is_behind and paid is not None and not overrule
     if not needs_database:
         with suppress(OtherContinuationError):
             return _continue(loaded, log, settings, paid, stage, advance, is_drill=is_drill)
 
-    del loaded, ledger  # memory may be short
+    unprojected = Unprojected.of(loaded.machine.ledger)
+    earlier_ends = _earlier_ends(loaded, log, is_behind=needs_database)
+    del loaded  # memory may be short
     for upto in earlier_ends:
         with suppress(OtherContinuationError):
             loaded, log = _load_up_to(file, upto, stage, advance)
             recovered = _continue(loaded, log, settings, paid, stage, advance, is_drill=is_drill)
             if needs_database:
                 _require_later_history(file, recovered.later)
-            left_out = [name for name in unprojected if name not in loaded.machine.ledger.payout_records]
-            return recovered._replace(left_out_payouts=tuple(left_out))
+            return recovered._replace(left_out=_settle(loaded.machine, unprojected))
 
+    fix = (
+        "Keep it and MongoDB, and restore the newest backup from before that return, or the data directory "
+        "in the VM snapshot itself"
+    )
+    if unprojected.records:
+        names = ", ".join(unprojected.records)
+        fix += f". Then deduct with `money adjust` what these payouts have sent: {names}"
     raise RestoreError(
         f"{file}: was saved after the cluster had returned to an older state, so MongoDB's payouts cannot be "
-        "added to it. Keep it and MongoDB, and restore the newest backup from before that return. Nothing "
-        "was restored"
+        f"added to it. {fix}. Nothing was restored"
     )
+
+
+def _earlier_ends(loaded: LoadedFile, log: ReplayedLog | None, *, is_behind: bool) -> list[int]:
+    """Return the entries from which MongoDB's history may continue, the latest first.
+
+    Another leader can only have replaced uncommitted entries. After a return to an older state, the two
+    histories certainly share only what had reached MongoDB."""
+    if log is None:
+        return []
+    written = written_index(loaded.machine.ledger.outbox)
+    if is_behind or log.committed_index == written:
+        return [written]
+    return [log.committed_index, written]
+
+
+def _settle(machine: Machine, unprojected: Unprojected) -> LeftOut:
+    at_ms = _now_ms(machine)
+    machine.applied_index += 1
+    context = Context(machine.applied_index, machine.applied_term, at_ms, machine.rules, Actor("(restore)"))
+    return settle(machine.ledger, context, unprojected)
 
 
 def _load_up_to(

@@ -6,6 +6,7 @@ from datetime import datetime
 
 import msgspec
 
+from super_node.restore.left_out import LeftOut
 from super_node.restore.restored_settings import RestoredSettings
 from super_node.restore.roll_forward import RecoveredChanges
 from super_node.restore.survivor import ReplayedLog
@@ -29,7 +30,7 @@ class Restored(msgspec.Struct, frozen=True):
     followers: with the nodes. services: without them.
     locked_out: the services that a new CA may keep from reporting. excuses_locked_out: they are unmeasured.
     log: what was read from a data directory; None for a file.
-    left_out_payouts: those that only the entries have which were left out of that log.
+    left_out: what the entries had that were left out of that log.
     """
 
     file: str
@@ -53,4 +54,4 @@ class Restored(msgspec.Struct, frozen=True):
     owners: int = 0
     locked_out: tuple[str, ...] = ()
     excuses_locked_out: bool = False
-    left_out_payouts: tuple[str, ...] = ()
+    left_out: LeftOut = LeftOut()

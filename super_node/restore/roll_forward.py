@@ -225,7 +225,7 @@ def _apply(
         raise RollForwardError(str(problem)) from problem
     except RefusedError as problem:
         raise RollForwardError(
-            f"{str(problem.error).removeprefix('ERR ')}: is it the right list?"
+            f"{str(problem.error).removeprefix('ERR ')}: check that this is the right list"
         ) from problem
     except InvariantError as problem:
         fix = "keep that database, set a new database.name, and restore with --paid for each payout since"

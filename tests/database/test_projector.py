@@ -669,6 +669,22 @@ def test_the_clusters_own_later_history_is_reported_and_left_alone(
     assert stored(client[name]) == before
 
 
+def test_an_idle_leader_notices_a_copy_that_writes(server: Any, name: str, projectors: Projectors) -> None:
+    idle = Model()
+    idle.close_interval()
+    projector = projectors(NodeSource(idle), server.uri, name, poll_s=0.05)
+    projector.start()
+    eventually(lambda: caught_up(idle), "everything is projected")
+
+    copy = Model(idle.started_ms)
+    copy.cluster_id = idle.cluster_id
+    for _ in range(2):
+        copy.close_interval()
+    copy.trim(1)
+    projectors(NodeSource(copy), server.uri, name, node_id=2).start()
+    assert eventually(lambda: projector.later_history, "the copy's history").applied_index == 2
+
+
 def test_followers_from_the_future_are_foreign_even_without_a_checkpoint(
     client: Any, server: Any, name: str, projectors: Projectors
 ) -> None:

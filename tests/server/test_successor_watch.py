@@ -176,22 +176,20 @@ def test_a_later_history_is_logged_until_it_is_overruled(old: OldNode) -> None:
     assert old.look() == ["superseded"]
     (problem,) = old.watch.problems()
     assert " restore " in problem.fix
-    assert "--paid" not in problem.fix
+    assert "deduct" not in problem.fix
 
     old.cluster.ok("NODE", "OVERRULE", problem.subject)
     assert old.look() == old.watch.due_commands() == []
 
 
-def test_the_advice_saves_the_payouts_that_mongodb_lacks(old: OldNode) -> None:
+def test_the_advice_names_the_payouts_that_mongodb_lacks(old: OldNode) -> None:
     old.is_answered_by_another = False
     old.cluster.do("REWARD", "PAYOUT", "stored", 0)
     old.cluster.ok("~PROJECTED", old.cluster.machine.applied_index)
     old.cluster.do("REWARD", "PAYOUT", "only here", 0)
     old.later_history = StoredHistory(10**6, 0, 1)
     old.look()
-    fix = old.watch.problems()[0].fix
-    assert re.findall(r"payout (\S[^`]*) --json > (\S+)`", fix) == [("'only here'", "list-1.json")]
-    assert "--paid list-1.json`" in fix
+    assert old.watch.problems()[0].fix.endswith("have sent: only here")
 
 
 def test_a_node_that_is_still_applying_its_log_is_not_behind(old: OldNode) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 from super_node.cli.options import command_line
 from super_node.ledger.money import doubts
 from super_node.pay.currency_units import display
+from super_node.restore.left_out import Deduction
 from super_node.restore.restored import Restored
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RecoveredPayout
 from super_node.restore.survivor import ReplayedLog
@@ -17,6 +18,7 @@ from super_node.settings.scopes import RETENTION
 from super_node.settings.shared import to_json
 
 _TIME = "%Y-%m-%d %H:%M:%S UTC"
+_MAX_CHANGES = 50
 
 
 def print_report(restored: Restored, steps: Sequence[str], more_back: Sequence[str] = ()) -> None:
@@ -50,9 +52,23 @@ def what_is_back(restored: Restored) -> list[str]:
     lines = [f"{fleet}, the books and the shared settings, as of {restored.backup_at:{_TIME}}"]
     if restored.later is not None:
         lines += recovered_changes(restored.later)
+    lines += _describe_deductions(restored.left_out.deductions)
     if days := restored.settings.kept_retention_days:
         lines.append(f"MongoDB's retention of {days:,} days, although {RETENTION} is shorter")
     return lines
+
+
+def _describe_deductions(deductions: Sequence[Deduction]) -> list[str]:
+    if not deductions:
+        return []
+    payments = []
+    for payment in deductions:
+        amount = display(payment.amount, payment.currency)
+        payments.append(f"\n   {amount} to {payment.owner} by payout {payment.payout}: {payment.id}")
+    return [
+        "As deductions, these payments that MongoDB lacks. An owner who was paid twice now has a debt. If a "
+        f"payment never reached the bank, run `money undo` with its id:{''.join(payments)}"
+    ]
 
 
 def recovered_changes(later: RecoveredChanges) -> list[str]:
@@ -97,10 +113,10 @@ def what_may_be_missing(restored: Restored) -> list[str]:
     lines = []
     if settings.was_superseded:
         lines.append("All that was paid from the newer books: this backup is from a superseded cluster")
-    if restored.left_out_payouts:
+    if not_deducted := restored.left_out.not_deducted:
         lines.append(
-            f"These payouts, which MongoDB lacks: {', '.join(restored.left_out_payouts)}. If one was sent, "
-            "restore again with its list, or deduct its amounts with `money adjust`"
+            f"These payouts, which MongoDB lacks: {', '.join(not_deducted)}. If you have paid from their "
+            "lists what is not deducted above, deduct it with `money adjust` or REWARD ADJUST"
         )
     if later is None:
         lines.append(
@@ -167,8 +183,7 @@ def describe_log(log: ReplayedLog) -> list[str]:
     if log.applied_index < log.last_index:
         lines.append(
             f"Its log entries {log.applied_index + 1} to {log.last_index}, which were left out: MongoDB "
-            "has another continuation, by another leader or from before a return to an older state. Repeat "
-            "the changes that were made with them"
+            "has another continuation, by another leader or from before a return to an older state"
         )
     elif log.committed_index < log.last_index:
         lines[0] += ". Its whole log was applied, so a command that never got a reply may have taken effect"
@@ -199,6 +214,13 @@ def repeat_steps(restored: Restored, config: Path) -> list[str]:
     """Return what to repeat once the cluster runs."""
     later = restored.later
     steps = []
+    if changes := restored.left_out.changes:
+        shown = "".join(f"\n   {change}" for change in changes[:_MAX_CHANGES])
+        if len(changes) > _MAX_CHANGES:
+            shown += f"\n   and {len(changes) - _MAX_CHANGES:,} more"
+        steps.append(
+            f"Repeat these left-out changes unless `audit` shows them, also a bonus that was paid:{shown}"
+        )
     if later is not None and later.warning is None and later.database == DatabaseUse.CONTINUED:
         if restored.users:
             steps.append("Invite the people again who were invited after the backup: `audit` lists them")

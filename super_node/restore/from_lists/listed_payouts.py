@@ -43,6 +43,7 @@ class MoneyPayoutList(NamedTuple):
     carried_in: str | None = None  # only xlsx: the sum of those balances that are above zero
     withheld: int | None = None  # only xlsx: the sum that has repaid debts, as journal.exact
     precedes_export: bool = False  # it does not show that anything was sent
+    paid_dates: Mapping[str, int] = {}  # only JSON: when each paid payment counts, by owner
 
     @property
     def needs_books(self) -> bool:
@@ -132,8 +133,31 @@ def _mark_paid(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> Non
             sent = [payment for payment in due if payment.owner not in listed.unpaid]
             _export_list(ledger, context, name, sent)
 
-    payouts.store_record(ledger, context, ledger.payout_records[name], paid_at=context.at_ms)
+    paid_at = max(listed.paid_dates.values(), default=context.at_ms)
+    if book is not None:
+        _confirm_earlier(ledger, context, listed, book.in_order, paid_at)
+    payouts.store_record(ledger, context, ledger.payout_records[name], paid_at=paid_at)
     complete_books(ledger, context)
+
+
+def _confirm_earlier(
+    ledger: Ledger, context: Context, listed: MoneyPayoutList, payments: Sequence[BookedPayment], paid_at: int
+) -> None:
+    """Confirm the payments that count before the payout's mark, each with its own date."""
+    reason = f"the list of payout {listed.payout} has it as paid"
+    for payment in payments:
+        date = listed.paid_dates.get(payment.owner, paid_at)
+        if date < paid_at and payment.state.is_open:
+            entries = [booking.state_entry(ledger, payment, PaymentState.PAID)]
+            booking.post_transaction(
+                ledger,
+                context,
+                JournalAction.CONFIRM,
+                entries,
+                payout=payment.payout,
+                date=date,
+                reason=reason,
+            )
 
 
 def _export_list(ledger: Ledger, context: Context, name: str, sent: Sequence[BookedPayment]) -> None:
@@ -210,6 +234,11 @@ def _require_consistent(ledger: Ledger, listed: MoneyPayoutList) -> None:
     if record is None or record.of_period is None or record.of_period.period != listed.period:
         raise RefusedError(f"ERR payout '{name}' does not pay period {listed.period or 'none'}")
     payouts.check_not_undone(record)
+
+    totals = record.of_period.totals
+    is_made_later = listed.serial > record.begun_at // 1000
+    if totals and is_made_later and exact(totals.total) != exact(listed.totals.total):
+        raise RefusedError(f"ERR the books have another payout '{name}', of {totals.total} {totals.currency}")
 
 
 def _take_openings(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> None:

@@ -13,14 +13,16 @@ import logging
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from datetime import datetime
 from fractions import Fraction
 from pathlib import Path
-from typing import NamedTuple
+from typing import Annotated, NamedTuple
 
 import msgspec
 
 from super_node.clients import accounts
 from super_node.commands import RefusedError
+from super_node.database.documents import plain
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.account_syntax import parse_account
 from super_node.ledger.money.journal import MAX_DECIMALS, exact
@@ -99,14 +101,15 @@ def _read(
     content = read_file(path, WHOLE_LEDGER)
     is_json = decode_text(content[:4096]).lstrip().startswith("{")
     openings = None
+    paid_dates: dict[str, int] = {}
     if is_json:
-        name_in_file, table, openings = _json(decode_text(content))
+        name_in_file, table, openings, paid_dates = _json(decode_text(content))
     else:
         name_in_file, table = _table(path, content)
 
     if "period" in table.columns:
         listed = _period_list(table, name, reference)
-        return _with_sums(listed._replace(openings=openings), table.notes)
+        return _with_sums(listed._replace(openings=openings, paid_dates=paid_dates), table.notes)
 
     if not (name or name_in_file):
         raise PaidListError(f"does not contain the payout's name: use --paid NAME={path}")
@@ -122,8 +125,9 @@ def _payout(name: str, name_in_file: str) -> str:
     return arguments.claim_id((name or name_in_file).encode("utf-8", "replace"), "payout")
 
 
-def _json(text: str) -> tuple[str, Table, dict[str, int]]:
-    """Return the payout's name, its claims or its owners as a table, and the balances before it."""
+def _json(text: str) -> tuple[str, Table, dict[str, int], dict[str, int]]:
+    """Return the payout's name, its claims or its owners as a table, the balances before it, and the dates of
+    its paid payments."""
     try:
         printed = msgspec.json.decode(text, type=_Printed)
     except (msgspec.MsgspecError, RecursionError) as problem:
@@ -131,7 +135,8 @@ def _json(text: str) -> tuple[str, Table, dict[str, int]]:
     _check_state(printed.state)
     if not printed.currency:
         claims = ({"follower": claim.follower, "points": str(claim.points)} for claim in printed.claims)
-        return printed.payout, Table({}, [], [Row(line, cells) for line, cells in enumerate(claims, 2)]), {}
+        claim_rows = [Row(line, cells) for line, cells in enumerate(claims, 2)]
+        return printed.payout, Table({}, [], claim_rows), {}, {}
 
     shared = {"payout": printed.payout, "period": printed.period or "", "currency": printed.currency}
     shared["serial"] = str(printed.serial)
@@ -146,7 +151,11 @@ def _json(text: str) -> tuple[str, Table, dict[str, int]]:
         rows.append(Row(line, shared | cells, protected=money_list.HEAD))
 
     openings = {owner.owner: exact(owner.carried_in) - exact(owner.debt) for owner in printed.owners}
-    return printed.payout, Table({"period": "period"}, [], rows), openings
+    paid_dates = {}
+    for payment in printed.payments:
+        if payment.state == PaymentState.PAID and payment.at is not None:
+            paid_dates[payment.owner] = plain(payment.at)
+    return printed.payout, Table({"period": "period"}, [], rows), openings, paid_dates
 
 
 class _PrintedClaim(msgspec.Struct):
@@ -169,6 +178,7 @@ class _PrintedOwner(msgspec.Struct):
 class _PrintedPayment(msgspec.Struct):
     owner: str
     state: str
+    at: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
 
 
 class _Printed(msgspec.Struct):

@@ -74,7 +74,7 @@ def test_a_payout_that_only_the_left_out_entries_have_is_named(
     tmp_path: Path, server: EmbeddedServer
 ) -> None:
     restored = returned(tmp_path, server, *INTERVAL, "REWARD PAYOUT again 0").restore()
-    assert restored.left_out_payouts == ("again",)
+    assert restored.left_out.not_deducted == ("again",)
     assert "again" in what_may_be_missing(restored)[0]
 
 

@@ -147,6 +147,32 @@ def test_the_latest_payout_decides_what_is_carried(tmp_path: Path, first: str, l
     assert following["carried_in"] == json.loads(lost.payout("last", "--json"))["carried"]
 
 
+def test_a_json_list_keeps_the_date_of_each_payment(tmp_path: Path) -> None:
+    lost, restored = Book(0), Book(6)
+    lost.do("OWNER SET", "0042", "ACCOUNT", "DE02120300000000202051")
+    lost.live(6)
+    lost.payout("nov", "--period", "2026-11")
+    for payment in LedgerClient(lost).money.all_payments():
+        lost.live(1)
+        lost.do("MONEY CONFIRM", payment.id)
+
+    restored.live(4)
+    restored.restore(lost.write(tmp_path / "list.json", "nov"))
+    dates = [[payment.at for payment in LedgerClient(book).money.all_payments()] for book in (lost, restored)]
+    assert dates[0] == dates[1]
+    assert len(set(dates[0])) == 2
+
+
+def test_the_list_of_another_payout_with_the_same_name_is_refused(tmp_path: Path) -> None:
+    lost, restored = Book(6), Book(6)
+    restored.payout("nov", "--period", "2026-11")
+    lost.live(1)
+    lost.do("MONEY ADJUST", "ann", "70", "EUR", "cable", "1")
+    listed = lost.write(tmp_path / "list.json", "nov", "--period", "2026-11")
+    with pytest.raises(RefusedError, match="another payout"):
+        restored.restore(listed)
+
+
 def test_the_list_replaces_an_undone_payout_and_a_former_account(tmp_path: Path) -> None:
     lost, restored = Book(6), Book(6)
     for each in (lost, restored):

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import Booking, exact, hash_in, undo_key
+from super_node.ledger.money.journal import LEFT_OUT, Booking, exact, hash_in, undo_key
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.operations.bank_ids import BankIds
 
@@ -23,6 +23,13 @@ def settled_bookings(transactions: Sequence[ListedTransaction], ids: BankIds) ->
     for bookings in unsettled_by_owner(transactions, ids).values():
         settled.difference_update(map(key_of, bookings))
     return settled
+
+
+def deducted_by_restore(transactions: Sequence[ListedTransaction]) -> set[str]:
+    """Return the hashes of the payments that a restore has deducted: see restore/left_out.py."""
+    keys = {transaction.key for transaction in transactions}
+    deductions = [transaction for transaction in transactions if transaction.key.startswith(LEFT_OUT)]
+    return {hash_in(deduction.key) for deduction in deductions if undo_key(deduction.serial) not in keys}
 
 
 def is_relevant(transaction: ListedTransaction, currency: str) -> bool:

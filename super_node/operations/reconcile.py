@@ -24,7 +24,7 @@ from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.money.bank_commands import MAX_HISTORY, counts_without_booking
 from super_node.ledger.money.bank_lines import BankAction, BankLine
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking, exact
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking, exact, hash_in
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import STATE_AFTER_ENTRY, PaymentState
 from super_node.ledger.money.transfer_count import (
@@ -212,6 +212,7 @@ class _Preview:
         self._renumbered: dict[str, tuple[BankReport, int]] = {}  # likewise, with the former surplus
         self._listed: dict[str, ListedBookings] = {}  # by payout
         self._settled_lost: dict[str, set[lost_bookings.LostKey]] = {}  # by currency
+        self._deducted: set[str] = set()  # the hashes of the payments that a restore has deducted
 
     def run(self) -> Reconciliation:
         """Take all reports, and then compare the payments that they name with the bank."""
@@ -449,7 +450,9 @@ class _Preview:
                 if lost_bookings.is_relevant(transaction, report.currency)
             ]
             self._settled_lost[report.currency] = lost_bookings.settled_bookings(relevant, self._matcher.ids)
-        if lost_bookings.key_of(booking) in self._settled_lost[report.currency]:
+            self._deducted |= lost_bookings.deducted_by_restore(relevant)
+        is_deducted = not booking.is_return and hash_in(booking.subject) in self._deducted
+        if is_deducted or lost_bookings.key_of(booking) in self._settled_lost[report.currency]:
             self._result.known += 1
             return
 

@@ -71,7 +71,10 @@ def behind_database(
         "cluster makes no more payouts, payment files, mails, heartbeats or backups"
     )
 
-    otherwise = "If another copy of this cluster still runs, or a restored one, stop these nodes for good"
+    otherwise = (
+        "If a copy of this cluster runs elsewhere, stop that copy first. If that copy is the cluster to "
+        "keep, or was already restored, stop these nodes for good instead"
+    )
     if payouts:
         otherwise += (
             f", and deduct there with `money adjust` what these payouts have sent: {', '.join(payouts)}"

@@ -17,7 +17,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.owner_commands import change_owner
 from super_node.ledger.money import book_commands, doubts
 from super_node.ledger.money.books import BookedPayment
-from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money.journal import LEFT_OUT, Transaction
 from super_node.ledger.money.journal_kinds import JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.claims import PayoutRecord
@@ -26,7 +26,11 @@ from super_node.ledger.state import Context, Ledger
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.rules import Rules
 
-_NOT_TO_REPEAT = (AuditAction.SUPERSEDED, AuditAction.USER_LINK, AuditAction.USER_LOGOUT)
+_NOT_TO_REPEAT = (
+    *(AuditAction.PAYOUT, AuditAction.PAYOUT_APPROVE, AuditAction.PAYOUT_TOKEN, AuditAction.PAYOUT_EXPORT),
+    *(AuditAction.PAYOUT_REPEAT, AuditAction.PAYOUT_POOL, AuditAction.PAYOUT_PLAN),
+    *(AuditAction.SUPERSEDED, AuditAction.USER_LINK, AuditAction.USER_LOGOUT),
+)
 
 
 class Deduction(msgspec.Struct, frozen=True):
@@ -120,7 +124,7 @@ def _deduct(ledger: Ledger, context: Context, payment: BookedPayment) -> Deducti
         return None
 
     currency = payment.changed.currency
-    key = f"left-out-{payment.id}"
+    key = LEFT_OUT + payment.id
     reason = f"sent by payout {payment.payout}, which a restore has left out"
     try:
         if payment.owner not in ledger.owners:

@@ -66,8 +66,8 @@ def _describe_deductions(deductions: Sequence[Deduction]) -> list[str]:
         amount = display(payment.amount, payment.currency)
         payments.append(f"\n   {amount} to {payment.owner} by payout {payment.payout}: {payment.id}")
     return [
-        "As deductions, these payments that MongoDB lacks. An owner who was paid twice now has a debt. If a "
-        f"payment never reached the bank, run `money undo` with its id:{''.join(payments)}"
+        "As deductions, these payments that MongoDB lacks. An owner who was paid twice now has a debt. If "
+        f"the bank has not executed a payment, run `money undo` with its id:{''.join(payments)}"
     ]
 
 

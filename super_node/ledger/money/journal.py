@@ -30,6 +30,7 @@ from super_node.runtime.rules import Rules
 
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
 UNDO_OF = "undo of entry "  # with a serial number, the key of the ADJUST or MOVE that undoes another
+LEFT_OUT = "left-out-"  # with a payment's id, the key of the ADJUST by which a restore deducts that payment
 WITH_OWN_IDS = "/own-ids"  # in the run of an export whose file has own ids
 FORMATS_WITH_IDS = ("sepa", "paypal")  # the payment files that have an id for each payment
 LEDGER_USER = "(ledger)"  # the user of work whose command is not known

@@ -13,8 +13,10 @@ from super_node.ledger.invariants import check_ledger
 from super_node.ledger.money.journal import exact
 from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
+from super_node.operations.reconcile import reconcile
 from super_node.restore.left_out import LeftOut, Unprojected, settle
 from tests.cli.payouts.test_period_payout import Office
+from tests.pay import test_bank_replies as bank
 
 
 @pytest.fixture(autouse=True)
@@ -79,6 +81,17 @@ def test_a_repeated_bonus_is_paid_once_and_the_later_history_keeps_its_bonus(tmp
     assert "ticket-7" in histories.restore().changes[0]
     histories.later.cluster.ok(*bonus)
     assert histories.owed() == exact("200")
+
+
+def test_the_bank_statement_asks_for_no_second_deduction(tmp_path: Path) -> None:
+    histories = Histories(tmp_path)
+    payout = histories.returned.pay("lost", "--period", histories.period, "--sepa", "returned.xml")
+    histories.restore()
+
+    payment = payout["payments"][-1]
+    debit = bank.entry("DBIT", bank.at("NtryDtls", bank.transfer(payment["id"])), amount=payment["amount"])
+    result = reconcile(histories.later.cluster, bank.statement(debit))
+    assert (result.known, result.unmatched) == (1, [])
 
 
 def test_a_payout_without_a_file_is_named_but_not_deducted(tmp_path: Path) -> None:

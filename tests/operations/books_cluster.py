@@ -49,7 +49,8 @@ class FragileCluster(LocalCluster):
                 writer.write_rows(batch.rows)
                 writer.write_rewards(batch.rewards)
                 expected = writer.read_checkpoint()
-                assert writer.write_checkpoint(batch.upto_index, self.now_ms, expected=expected)
+                # After a recent checkpoint, a restore would wait for the cluster's next write.
+                assert writer.write_checkpoint(batch.upto_index, 0, expected=expected)
                 self.ok("~PROJECTED", batch.upto_index)
 
     def _may_write(self) -> bool:

@@ -146,7 +146,7 @@ class Rules(IntEnum):
 
     LATER_HISTORY = 13  # a cluster stops paying if MongoDB has its later history; PERIOD GAPS
     WEBHOOK_TITLES = 13  # the ledger knows whether the cluster was upgraded from before version 12
-    LATE_STARTS = 13  # an interval that a start has interrupted is no sign of overload
+    LATE_STARTS = 13  # intervals that starts have interrupted are by themselves no sign of overload
     PAYMENT_DATES = 13  # MONEY SENT and REWARD SENT
     EXPORTED_IDS = 13  # a payment with an own id also has the plain id with which it was exported
 

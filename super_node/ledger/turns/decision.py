@@ -75,7 +75,7 @@ def decide_turns(
             by_cause |= unmeasured.partly_by_cause(findings, probe_outcomes)
         probed_count += job_count + len(locked_out)
         exempt = in_maintenance
-        if context.rules >= Rules.LATE_STARTS and interval.term != context.term:
+        if context.rules >= Rules.LATE_STARTS and _is_only_interrupted(ledger, context, interval):
             exempt = in_maintenance.union(by_cause.pop(unmeasured.OVERLOADED, ()))
         ledger.notices.services_probed(context, interval, by_cause, probed_count, exempt, probe_outcomes)
 
@@ -85,6 +85,11 @@ def decide_turns(
         banned[name] = outcomes.get(name, HIT if name in answered_members else EXCUSED)
     outcomes |= dict.fromkeys(banned, EXCUSED)
     return Decided(outcomes, findings, cut_off, banned)
+
+
+def _is_only_interrupted(ledger: Ledger, context: Context, interval: OpenInterval) -> bool:
+    """Whether a start or a new leader explains the missing probes, and no recent turn shows an overload."""
+    return interval.term != context.term and unmeasured.OVERLOADED not in ledger.notices.unmeasured
 
 
 def _unmeasured_jobs(

@@ -200,11 +200,11 @@ class LedgerWriter:
         """Raise ForeignDataError if MongoDB has another interval or transaction under one of these numbers.
 
         since: the projected index. A restore can leave abandoned transactions from before that entry."""
-        for document in _sample([summary_document(closed) for closed in summaries]):
+        for document in map(summary_document, _sample(summaries)):
             self._compare(self._summary, {"_id": document["_id"]}, document, ("closed_at",))
 
         transactions = [row for row in rows if isinstance(row, Transaction)]
-        for name, document in map(row_document, transactions[:1] + transactions[-1:]):
+        for name, document in map(row_document, _sample(transactions)):
             query = {"_id": document["_id"], "applied_index": {"$gt": since}}
             self._compare(self._database[name], query, document, ("at",))
 
@@ -510,11 +510,11 @@ def _fields(document: Document) -> Document:
     return {name: value for name, value in document.items() if name != "_id"}
 
 
-def _sample(documents: list[Document]) -> list[Document]:
+def _sample(rows: Sequence[_Row]) -> Sequence[_Row]:
     """First, middle and last: in another life all outcomes differ, so a few show it."""
-    if len(documents) <= 3:
-        return documents
-    return [documents[0], documents[len(documents) // 2], documents[-1]]
+    if len(rows) <= 3:
+        return rows
+    return [rows[0], rows[len(rows) // 2], rows[-1]]
 
 
 def _already_there(

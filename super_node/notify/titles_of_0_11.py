@@ -133,8 +133,10 @@ def _of_event(event: Event, network: NetworkFacts) -> str:  # noqa: C901
         case ExcusedNotice():
             return f"many services have been down at once for {notice.intervals_in_row} intervals"
         case CountedNotice():
-            what = "misses are no longer excused" if network.pays_for_time else "downtime costs points again"
-            return f"{what}, starting with interval {notice.interval}"
+            change = "downtime costs points again"
+            if network.pays_for_time:
+                change = "misses are no longer excused"
+            return f"{change}, starting with interval {notice.interval}"
         case MeasuredNotice():
             cause, _ = explain_unmeasured(notice.cause)
             return f"services are measured again (before, {cause})"

@@ -1,4 +1,4 @@
-"""What a message reports, as the fields that a webhook's JSON has for programs.
+"""Builds the machine-readable fields of a webhook's JSON payload.
 
 docs/guides/notifications.md documents the fields and their kinds, so neither may change.
 """

@@ -207,7 +207,7 @@ def test_refusals_of_single_recipients_pass_the_test(postfix: Postfix) -> None:
 
 
 def test_a_denied_relay_fails_although_the_domain_is_checked_first(postfix: Postfix) -> None:
-    """An access table stands in for the null MX of example.com, because this Postfix asks no DNS server."""
+    """An access table simulates the null MX record of example.com, because this Postfix has no DNS."""
     null_mx = "check_recipient_access inline:{ {example.com = 556 5.1.2 Domain does not accept mail} }"
     postfix.configure(f"smtpd_relay_restrictions = {null_mx}, permit_sasl_authenticated, reject")
     url = postfix.url(password=None)

@@ -66,7 +66,7 @@ def _describe_deductions(deductions: Sequence[Deduction]) -> list[str]:
         amount = display(payment.amount, payment.currency)
         payments.append(f"\n   {amount} to {payment.owner} by payout {payment.payout}: {payment.id}")
     return [
-        "As deductions, these payments that MongoDB lacks. An owner who was paid twice now has a debt. If "
+        "Deductions for these payments, which MongoDB lacks. An owner who was paid twice now has a debt. If "
         f"the bank has not executed a payment, run `money undo` with its id:{''.join(payments)}"
     ]
 
@@ -219,7 +219,7 @@ def repeat_steps(restored: Restored, config: Path) -> list[str]:
         if len(changes) > _MAX_CHANGES:
             shown += f"\n   and {len(changes) - _MAX_CHANGES:,} more"
         steps.append(
-            f"Repeat these left-out changes unless `audit` shows them, also a bonus that was paid:{shown}"
+            f"Repeat these changes unless `audit` shows them, including bonuses that were paid:{shown}"
         )
     if later is not None and later.warning is None and later.database == DatabaseUse.CONTINUED:
         if restored.users:

@@ -1,4 +1,4 @@
-"""Warns the first payout after a long gap in the cluster's record.
+"""Adds a warning to the first payout after a long gap in the cluster's record.
 
 A machine that has returned to a VM snapshot looks like one that was only switched off. Unless MongoDB has the
 later history (ledger/lineage.py), only a person can know whether something was paid during the gap.

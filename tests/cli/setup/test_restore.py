@@ -138,7 +138,7 @@ def test_a_machine_from_an_image_pays_nobody_and_its_advice_recovers_the_payout(
     (problem,) = json.loads(machine.run("status", "--json").stdout)["problems"]
     move, restore = map(shlex.split, re.findall(r"`([^`]*)`", problem["fix"]))
     machine.kill()
-    subprocess.run(move, check=True)
+    subprocess.run(move, check=True, env={"PATH": os.defpath})  # `make test-stand-in` hides mv
     assert "Payout first" in run_program(*restore[1:]).out
 
     machine.start("setup")

@@ -23,6 +23,7 @@ from super_node.notify.delivery import mail_account
 from tests.cli.setup.conftest import Refused, files_in
 from tests.support.inboxes import MailServer, inbox
 from tests.support.machines import Machine, Machines
+from tests.support.mongodb import need_mongod
 from tests.support.ports import absent_mongodb, free_port
 from tests.support.waiting import eventually
 
@@ -170,12 +171,19 @@ def test_ports_mail_and_mongodb_are_checked_first(machines: Machines, refused: R
     assert "unreachable" in refused(first, "setup", "--database", absent_mongodb())
 
 
+def test_tls_to_a_mongodb_without_tls_is_named(
+    machines: Machines, refused: Refused, server: EmbeddedServer
+) -> None:
+    need_mongod()  # the stand-in does not answer a TLS handshake
+    uri = f"mongodb://127.0.0.1:{server.port}/?tls=true&serverSelectionTimeoutMS=500"
+    assert "TLS handshake" in refused(machines["Bern"], "setup", "--database", uri)
+
+
 def test_the_fault_of_mongodb_is_named(machines: Machines, refused: Refused, server: EmbeddedServer) -> None:
     def message_for(uri: str) -> str:
         return refused(machines["Bern"], "setup", "--database", uri)
 
     address = f"127.0.0.1:{server.port}"
-    assert "TLS handshake" in message_for(f"mongodb://{address}/?tls=true&serverSelectionTimeoutMS=500")
     assert "Connection refused" in message_for(absent_mongodb())
 
     inside_password = f"127.0.0.1:{free_port()}"

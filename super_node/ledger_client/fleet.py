@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, FleetListPage, ListedFollower
+from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.ledger.money.correction_replies import (
     CorrectionsPage,
@@ -62,17 +63,37 @@ def correct_command(
     command = ["FLEET", "CORRECT", correction_id, follower, period, reason]
     if begins_at:
         command += ["FROM", str(begins_at)]
-    if values.weight is not None:
-        command += ["WEIGHT", str(values.weight)]
-    if values.group is not None:
-        command += ["GROUP", values.group]
-    if values.owner is not None:
-        command += ["OWNER", values.owner]
-    if values.enrolled:
-        command.append("ENROLLED")
+    command += _corrected(values)
     if onward:
         command.append("ONWARD")
     return tuple(command)
+
+
+def undo_command(
+    correction_id: str,
+    follower: str,
+    period: str,
+    reason: str,
+    values: CorrectedValues,
+    span: tuple[int, int],
+) -> CommandWords:
+    """Return FLEET CORRECT for the time between two changes. It holds from now on if that ends at LAST_MS."""
+    begin, end = span
+    undone = str(begin) if end == LAST_MS else f"{begin}-{end}"
+    return ("FLEET", "CORRECT", correction_id, follower, period, reason, "UNDO", undone, *_corrected(values))
+
+
+def _corrected(values: CorrectedValues) -> list[str]:
+    options = []
+    if values.weight is not None:
+        options += ["WEIGHT", str(values.weight)]
+    if values.group is not None:
+        options += ["GROUP", values.group]
+    if values.owner is not None:
+        options += ["OWNER", values.owner]
+    if values.enrolled:
+        options.append("ENROLLED")
+    return options
 
 
 def withdraw_command(correction_id: str, follower: str, reason: str) -> CommandWords:

@@ -11,8 +11,6 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from uuid import uuid4
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.money.correction_replies import PreviewedChange
 from super_node.ledger.money.corrections import CorrectedValues
@@ -22,6 +20,7 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import correct_command, excuse_command
 from super_node.ledger_client.section import CommandWords
+from super_node.operations.correction_warnings import new_first_owners, overridden, replaced_first_owners
 from super_node.operations.effects import Preview
 from super_node.operations.fleet.forecast import later_periods
 from super_node.operations.fleet.maintenance import services_of
@@ -30,14 +29,12 @@ from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.previews import CommandsByService, Previewer
-from super_node.operations.service_changes import first_batch, old_and_new
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
-from super_node.runtime.wording import moment_label, period_label, service_label
+from super_node.runtime.wording import period_label
 
 _AT_ONCE = 50  # commands
-_MAX_SHOWN = 10  # in a sentence
 
 
 class CorrectionRequest(NamedTuple):
@@ -59,14 +56,6 @@ class CorrectionRequest(NamedTuple):
         return correct_command(
             self.id, service, self.period, self.reason, values, begins_at=self.begin, onward=self.onward
         )
-
-
-def abbreviated(texts: Sequence[str]) -> str:
-    """Return the first texts, and the number of the others."""
-    shown = list(texts[:_MAX_SHOWN])
-    if len(texts) > _MAX_SHOWN:
-        shown.append(f"and {len(texts) - _MAX_SHOWN:,} more")
-    return "; ".join(shown)
 
 
 def unpaid_periods(cluster: Asker) -> list[ListedPeriod]:
@@ -156,7 +145,7 @@ def preview_correction(
     if correction.onward or correction.period == latest_period.name:
         groups = {service: corrected.group for service, corrected in values.items()}
         outlook.warnings.extend(lost_maintenance(cluster, roster, groups))
-        outlook.warnings.extend(_first_owners(roster, values))
+        outlook.warnings.extend(new_first_owners(roster, values))
     return outlook
 
 
@@ -174,20 +163,11 @@ def preview_backdated(
 
     entries, _ = read_audit(cluster, span[0])
     groups = {service: corrected.group for service, corrected in values.items()}
-    warnings = _replaced_changes(entries, values, span, has_start=correction.begin > 0)
+    warnings = list(overridden(entries, values, span, has_start=correction.begin > 0))
+    warnings += replaced_first_owners(cluster, entries, values, span, unpaid_periods(cluster))
     warnings += mismatched_excuses(entries, groups, span)
     free_in_steps(entries)
     return Outlook(outlook.previews, warnings + outlook.warnings)
-
-
-def _first_owners(roster: Roster, values: Mapping[str, CorrectedValues]) -> list[str]:
-    with_new_owner = [roster.followers[service] for service, corrected in values.items() if corrected.owner]
-    names = [service.name for service in with_new_owner if not service.owner]
-    if not names:
-        return []
-    return [
-        f"whatever the start, the new owner gets all pay from the time without an owner: {abridged(names)}"
-    ]
 
 
 def _erased_gainers(roster: Roster, previews: Sequence[Preview]) -> list[str]:
@@ -206,53 +186,6 @@ def _erased_gainers(roster: Roster, previews: Sequence[Preview]) -> list[str]:
 
     fix = "The money stays owed until you enter their details again"
     return [f"this gives money to owners who have left and cannot be paid: {abridged(names)}. {fix}"]
-
-
-def _replaced_changes(
-    entries: Sequence[ListedAuditEntry],
-    values: Mapping[str, CorrectedValues],
-    span: tuple[int, int],
-    *,
-    has_start: bool,
-) -> list[str]:
-    """Return a warning with the changes that a correction overrides. Some of them may have been right.
-
-    A correction with a chosen start is meant to undo the first change after it, if it has the old value."""
-    begins_at, until = span
-    overridden = []
-    for entry in entries:
-        corrected = values.get(entry.follower or "")
-        if corrected and begins_at <= entry.at < until and _overrides(corrected, entry):
-            overridden.append(entry)
-
-    intended = set()
-    for entry in first_batch(overridden) if has_start else ():
-        if getattr(values[entry.follower or ""], entry.action) == (entry.old or ""):
-            intended.add(entry.serial)
-
-    changes = []
-    for entry in overridden:
-        if entry.serial not in intended:
-            old, new = old_and_new(entry)
-            service = service_label(entry.follower or "")
-            changes.append(f"{entry.action} of {service} from {old} to {new} on {moment_label(entry.at)}")
-    if not changes:
-        return []
-
-    fix = "If one of them was right, choose a start after it, or restore it with a second correction"
-    return [f"the correction overrides these changes: {abbreviated(changes)}. {fix}"]
-
-
-def _overrides(values: CorrectedValues, entry: ListedAuditEntry) -> bool:
-    """Return whether a correction sets the value that an audit entry has changed."""
-    match entry.action:
-        case AuditAction.WEIGHT:
-            return values.weight is not None
-        case AuditAction.GROUP:
-            return values.group is not None
-        case AuditAction.OWNER:
-            return values.owner is not None
-    return False
 
 
 def preview_excuse(

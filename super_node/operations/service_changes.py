@@ -1,4 +1,4 @@
-"""Finds the changes of services in the audit trail, and the corrections that undo them.
+"""Finds the changes of services in the audit trail. undo_changes.py undoes them.
 
 All functions that take a cluster raise ClusterError.
 """
@@ -13,16 +13,15 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.money_list import abridged
+from super_node.operations.service_history import SAME_ACT_MS, histories_of, term_change
 from super_node.runtime.asking import Asker
 from super_node.runtime.wording import owner_label, service_label
-from super_node.settings import RewardSettings
 
-_SAME_SHEET_MS = 2000  # between two changes; nobody sends forms as quickly
-_LOOK_BACK_TURNS = 3
-_CORRECTABLE = (AuditAction.WEIGHT, AuditAction.GROUP, AuditAction.OWNER, AuditAction.RETIRE)
-_OF_CORRECTIONS = (AuditAction.CORRECT, AuditAction.WITHDRAW)
 _OF_SHEETS = (
-    *_CORRECTABLE,
+    AuditAction.WEIGHT,
+    AuditAction.GROUP,
+    AuditAction.OWNER,
+    AuditAction.RETIRE,
     AuditAction.ADD,
     AuditAction.ENROLL,
     AuditAction.NAME,
@@ -39,7 +38,9 @@ _OF_SHEETS = (
 
 def can_be_corrected(entry: ListedAuditEntry) -> bool:
     """Whether a correction can restore the value from before an entry. It cannot remove a first owner."""
-    return entry.action in _CORRECTABLE and bool(entry.old or entry.action != AuditAction.OWNER)
+    if entry.action == AuditAction.OWNER:
+        return bool(entry.old)
+    return term_change(entry) is not None
 
 
 def old_and_new(entry: ListedAuditEntry) -> tuple[str, str]:
@@ -52,8 +53,13 @@ def old_and_new(entry: ListedAuditEntry) -> tuple[str, str]:
 
 def change_in_words(entry: ListedAuditEntry) -> str:
     """Return a change that can be corrected, as in "weight 11, was 1"."""
-    if entry.action == AuditAction.RETIRE:
-        return "retired"
+    match entry.action:
+        case AuditAction.RETIRE:
+            return "retired"
+        case AuditAction.ADD:
+            return "added"
+        case AuditAction.ENROLL | AuditAction.PARDON:
+            return "enrolled again"
     old, new = old_and_new(entry)
     return f"{entry.action} {new}, was {old}"
 
@@ -79,43 +85,41 @@ class ChangeBatch(NamedTuple):
         return abridged(self.services, service_label)
 
     @property
+    def needs_the_right_sheet(self) -> bool:
+        """Whether it has changed something that an undo cannot restore, such as a check or an account."""
+        restored = (AuditAction.NAME, AuditAction.OWNER_ADD)  # an owner without a service earns nothing
+        return not all(can_be_corrected(entry) or entry.action in restored for entry in self.entries)
+
+    @property
     def correctable(self) -> dict[int, str]:
         """The changes that a correction can undo, in words by serial number."""
         return {entry.serial: change_in_words(entry) for entry in self.entries if can_be_corrected(entry)}
 
 
 def recent_batches(cluster: Asker, unpaid: Sequence[ListedPeriod]) -> list[ChangeBatch]:
-    """Return the latest changes in the unpaid periods, except those that a correction has covered."""
+    """Return the latest changes that can be undone."""
     return uncorrected_batches(LedgerClient(cluster).fleet.audit().entries, unpaid)
 
 
 def uncorrected_batches(
     newest_first: Sequence[ListedAuditEntry], unpaid: Sequence[ListedPeriod]
 ) -> list[ChangeBatch]:
-    """Return the changes in the unpaid periods that no correction among these entries has covered."""
+    """Return the changes in the unpaid periods that are still in force. Additions alone are no batch."""
     since_ms = min((period.begins_at for period in unpaid), default=0)
     entries = [entry for entry in newest_first if entry.at >= since_ms]
-    if not any(map(can_be_corrected, entries)):
-        return []
+    histories = histories_of(entries[::-1], (entry.follower for entry in entries if entry.follower))
 
-    undone = {entry.new["id"] for entry in entries if entry.action == AuditAction.WITHDRAW}
-    by_service: dict[str | None, list[ListedAuditEntry]] = {}
-    for entry in entries:
-        if entry.action in _OF_CORRECTIONS:
-            by_service.setdefault(entry.follower, []).append(entry)
+    def is_in_force(entry: ListedAuditEntry) -> bool:
+        change = term_change(entry)
+        if change is None:
+            return True
+        history = histories[entry.follower or ""]
+        return not history.is_by_correction(change) and bool(history.in_force(change))
 
-    def is_covered(change: ListedAuditEntry) -> bool:
-        value = "enrolled" if change.action == AuditAction.RETIRE else change.action
-        for correction in by_service.get(change.follower, ()):
-            if correction.at == change.at:  # the correction has made this change itself
-                return True
-            is_in_force = correction.new["id"] not in undone and value in correction.new["values"]
-            if is_in_force and correction.new["from"] <= change.at < correction.at:
-                return True
-        return False
+    def changes_a_service(batch: ChangeBatch) -> bool:
+        return any(can_be_corrected(entry) and entry.action != AuditAction.ADD for entry in batch.entries)
 
-    batches = _batches(entry for entry in entries if not is_covered(entry))
-    return [batch for batch in batches if any(map(can_be_corrected, batch.entries))]
+    return list(filter(changes_a_service, _batches(filter(is_in_force, entries))))
 
 
 def find_change(cluster: Asker, serial: int) -> ListedAuditEntry | None:
@@ -136,35 +140,6 @@ def first_batch(oldest_first: Sequence[ListedAuditEntry]) -> list[ListedAuditEnt
     return batches[-1].entries if batches else []
 
 
-def correction_start(
-    cluster: Asker, rewards: RewardSettings, unpaid: Sequence[ListedPeriod], batch: ChangeBatch
-) -> tuple[str, int]:
-    """Return the period and the moment from which a correction undoes a batch. unpaid: newest first.
-
-    The moment is 0 if the batch is older than that period: a correction cannot reach across a payout."""
-    oldest = batch.entries[-1]
-    first = unpaid[0]
-    for period in unpaid[1:]:
-        if period.until <= oldest.at or period.until != first.begins_at:
-            break
-        first = period
-    if oldest.at < first.begins_at:
-        return first.name, 0
-
-    # A change counts from the service's last turn. So begin before that, but not before its previous change.
-    begins_at = max(first.begins_at, oldest.at - _LOOK_BACK_TURNS * rewards.interval_ms * rewards.turn_every)
-    changed = {(entry.follower, entry.action) for entry in batch.entries}
-    for entry in _entries_from(cluster, oldest.serial - 1):
-        if entry.at < begins_at:
-            break
-        is_same_value = (entry.follower, entry.action) in changed
-        if is_same_value or (
-            entry.action == AuditAction.ENROLL and (entry.follower, AuditAction.RETIRE) in changed
-        ):
-            return first.name, entry.at
-    return first.name, begins_at
-
-
 def _entries_from(cluster: Asker, serial: int) -> Iterator[ListedAuditEntry]:
     for page in LedgerClient(cluster).fleet.audit_pages(before=serial + 1):
         yield from page.entries
@@ -175,7 +150,7 @@ def _batches(newest_first: Iterable[ListedAuditEntry]) -> Iterator[ChangeBatch]:
     for entry in newest_first:
         if entry.action not in _OF_SHEETS:
             continue
-        if batch and (entry.user != batch[-1].user or batch[-1].at - entry.at > _SAME_SHEET_MS):
+        if batch and (entry.user != batch[-1].user or batch[-1].at - entry.at > SAME_ACT_MS):
             yield ChangeBatch(batch)
             batch = []
         batch.append(entry)

@@ -21,7 +21,8 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import revert_command, withdraw_command
 from super_node.ledger_client.section import CommandWords
-from super_node.operations.corrections import Outlook, abbreviated, preview_commands, send
+from super_node.operations.correction_warnings import abbreviated
+from super_node.operations.corrections import Outlook, preview_commands, send
 from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.money_list import abridged

@@ -16,7 +16,9 @@ from msgspec.structs import replace
 from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
-from super_node.ledger.money.corrections import CorrectedValues, Correction, Withdrawal
+from super_node.ledger.money.corrected_figures import values_at
+from super_node.ledger.money.correction_replies import audited_corrections
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.pay.compute import PayoutResult
 from super_node.pay.explanation import exact_duration
 from super_node.pay.record import PeriodInfo
@@ -74,9 +76,7 @@ class StatementHistory:
         self._owners_then = {
             entry.follower: entry.owner for entry in entries if entry.action == AuditAction.CORRECT
         }
-        self._owner_corrections = _owner_corrections(
-            entry for entry in entries if entry.at <= self._complete_at
-        )
+        self._corrections = audited_corrections(entry for entry in entries if entry.at <= self._complete_at)
         for entry in entries:
             # A follower's first owner also gets the time from before it was named.
             if (
@@ -112,16 +112,16 @@ class StatementHistory:
 
     def _reassigned(self, follower: str) -> Iterator[tuple[str, int, int]]:
         """Yield each owner and span that replace those of the transfers. A later span takes precedence."""
-        corrections = self._owner_corrections.get(follower, {}).values()
+        records = self._corrections.get(follower, {}).values()
+        corrections = [record for record in records if record.values and record.values.owner]
         for correction in corrections:
             if correction.reversal and correction.replaced:
                 later = [entry.at for entry in self._transfers.get(follower, []) if entry.at > correction.at]
                 for span in _within(correction.reversal.spans, 0, min([correction.reversal.at, *later])):
                     yield correction.replaced.owner, *span
         for correction in corrections:
-            if correction.values and correction.values.owner:
-                for span in correction.in_force:
-                    yield correction.values.owner, *span
+            for begin, end in correction.in_force:
+                yield values_at(correction, corrections, self._period.begins_at).owner or "", begin, end
 
     def _owned(self, follower: str, owner: str) -> Iterator[Span]:
         transfers = self._transfers.get(follower, [])
@@ -201,22 +201,6 @@ class StatementHistory:
                 downtime = f"{exact_duration(excused_ms)} of downtime" if span == whole else "Downtime"
                 text = f"{downtime} excused and counted as maintenance: {entry.new['reason']}"
                 yield owner, Change(entry.at, follower, text, span)
-
-
-def _owner_corrections(entries: Iterable[ListedAuditEntry]) -> dict[str, dict[str, Correction]]:
-    """Return each correction of an owner, by follower and id."""
-    by_follower: dict[str, dict[str, Correction]] = defaultdict(dict)
-    for entry in entries:
-        if entry.action not in (AuditAction.CORRECT, AuditAction.WITHDRAW):
-            continue
-        by_id = by_follower[entry.follower or ""]
-        record_id = entry.new["id"]
-        if entry.action == AuditAction.CORRECT and "owner" in entry.new["values"]:
-            by_id[record_id] = msgspec.convert(entry.new, Correction)
-        elif entry.action == AuditAction.WITHDRAW and record_id in by_id:
-            withdrawal = msgspec.convert(entry.new, Withdrawal)
-            by_id[record_id] = by_id[record_id].withdrawn(withdrawal, entry.new["kind"])
-    return by_follower
 
 
 def _changed(entry: ListedAuditEntry) -> Iterator[tuple[str, Change]]:

@@ -109,7 +109,7 @@ _VERBS: dict[str, str] = {  # by the new state of a payout or a request
 }
 _HIDDEN = {"id", "serial", "state", "at", "user", "secrets_index", "usual_weight", "outages"}
 _HIDDEN_IN = {
-    AuditAction.CORRECT: {"past_weights", "replaced", "names_first_owner"},
+    AuditAction.CORRECT: {"past_weights", "replaced", "names_first_owner", "is_undo"},
     AuditAction.WITHDRAW: {"kept"},
     AuditAction.ANNOUNCEMENT: {"posted_at", "updated_at"},
     AuditAction.PAYOUT: {"followers", "points", "rules", "plan", "sha256"},

@@ -9,9 +9,10 @@ import pytest
 
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.period_payout import pay_period
+from super_node.runtime.rules import Rules
 from super_node.settings import PayoutSettings
 from tests.support.examples import sample
-from tests.support.local_cluster import LocalCluster
+from tests.support.local_cluster import SLOW_POLICY, LocalCluster
 from tests.support.local_network import LocalNetwork, local_network
 from tests.support.visitors import Visitor
 from tests.web.test_money_pages import BOB, Club, click, club, net, otto  # noqa: F401 - fixtures
@@ -42,16 +43,51 @@ def test_undoing_a_change_needs_only_a_reason(club: Club, otto: Visitor, page: s
     assert "Recent changes" not in listed.text
 
 
-def test_undoing_a_change_warns_of_a_later_one_and_of_a_payout(club: Club, otto: Visitor) -> None:
+def test_an_undo_leaves_a_payout_and_a_later_change(club: Club, otto: Visitor) -> None:
     club.ok("FOLLOWER", "WEIGHT", "s-1", 11)
     link = otto.get("/corrections").links["Undo s-1: weight 11, was 1"]
     club.pay(club.day())
-    club.run_interval()
-    club.ok("FOLLOWER", "WEIGHT", "s-1", 3)
+    unpaid = club.day()
+    club.ok("FOLLOWER", "WEIGHT", "s-1", 4)
+    later = club.day()
 
-    form = otto.get(link).text
-    assert "The time before 18 November 2023 has a payout" in form and "from 11 to 3" in form
+    form = otto.get(link)
+    assert "The pay for 17 November 2023 has a payout" in form.text and "until 19 Nov" in form.text
+    otto.send(form, "Apply", reason="a typo")
+    assert amounts(club, unpaid) == USUAL
+    assert amounts(club, later) == amounts(club, club.day()) == {"o-1": "200.00", "o-2": "100.00"}
+
+    assert "nothing to undo" in otto.get(link).text
     assert otto.get("/corrections/new?undo=999").code == 404
+
+
+def test_undoing_a_retirement_leaves_a_later_one(club: Club, otto: Visitor) -> None:
+    for command in ("RETIRE s-1", "SET s-1 ENROLL"):
+        club.run_interval()
+        club.ok("FOLLOWER", *command.split())
+    link = otto.get("/corrections").links["Undo s-1: retired"]
+    repaired = club.day()
+    club.run_interval()
+    club.ok("FOLLOWER", "RETIRE", "s-1")
+    last = club.day()
+    before = amounts(club, last)
+
+    otto.send(link, "Apply", reason="retired by mistake")
+    assert amounts(club, repaired) == USUAL
+    assert amounts(club, last) == before
+    assert "o-1" not in amounts(club, club.day())
+
+
+def test_undo_waits_for_the_upgrade_of_all_nodes(tmp_path: Path) -> None:
+    cluster = LocalCluster(Rules.UNDONE_CHANGES - 1, **SLOW_POLICY)
+    cluster.begin_periods()
+    cluster.add_fleet()
+    cluster.run_interval()
+    cluster.ok("FOLLOWER", "WEIGHT", "roof", 11)
+    cluster.run_interval()
+    with local_network(tmp_path, cluster, payouts={"period": "day"}) as network:
+        form = click(network.visitor("operator"), "/corrections", "Undo roof")
+    assert "all nodes are upgraded" in form.text and "Apply the correction" not in form.text
 
 
 @pytest.mark.parametrize("link", ["Undo roof: weight 1000", "Undo the sheet"])
@@ -83,11 +119,13 @@ def test_a_sheet_that_has_changed_a_check_needs_the_right_sheet(club: Club, otto
     period = club.day()
 
     form = click(otto, "/sheet", "Undo the sheet")
-    assert "upload the right sheet" in form.text
-    preview = otto.send(form, "Show", file=("right.csv", b"name,weight\ns-1,1\ns-2,2"))
-    assert "warning" not in preview.text
-    assert "Undo the sheet" not in otto.send(preview, "Apply").links
+    assert "asks for the right sheet" in form.text
+    upload = otto.send(form, "Apply")
+    assert "upload the right sheet" in upload.text
     assert amounts(club, period) == USUAL
+
+    preview = otto.send(upload, "Show", file=("right.csv", b"name,weight,url\ns-1,1,\ns-2,2,"))
+    assert "Undo the sheet" not in otto.send(preview, "Apply").links
 
 
 def test_an_excuse_names_its_services_and_hours(club: Club, otto: Visitor) -> None:

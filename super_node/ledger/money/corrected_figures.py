@@ -26,7 +26,7 @@ from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import Part, PeriodFigures
 
 Bonus = tuple[int, int]  # the moment and the points of a REWARD ADJUST
-_Term = Literal["weight", "group", "owner", "enrolled"]
+PayTerm = Literal["weight", "group", "owner", "enrolled"]
 
 
 # --- Withdrawn settings
@@ -42,12 +42,12 @@ def reverted(figures: PeriodFigures, records: Sequence[Correction]) -> PeriodFig
 
 def _reverted_part(part: Part, records: Sequence[Correction]) -> Part:
     last_ms = part.until - 1
-    part.owner = _unwound(records, "owner", part.owner, last_ms, last_ms)
-    part.group = _unwound(records, "group", part.group, last_ms, last_ms)
-    if not _unwound(records, "enrolled", True, last_ms, last_ms):
+    part.owner = unwound(records, "owner", part.owner, last_ms, last_ms)
+    part.group = unwound(records, "group", part.group, last_ms, last_ms)
+    if not unwound(records, "enrolled", True, last_ms, last_ms):
         return Part(part.owner, part.until, points=part.points, group=part.group)
 
-    weight = _unwound(records, "weight", part.weight, last_ms, last_ms)
+    weight = unwound(records, "weight", part.weight, last_ms, last_ms)
     part.add_weight_ms((weight - part.weight) * part.enrolled_ms)
     return part
 
@@ -55,14 +55,14 @@ def _reverted_part(part: Part, records: Sequence[Correction]) -> Part:
 def reverted_terms(terms: PayTerms, records: Sequence[Correction], now_ms: int) -> PayTerms:
     """Return a follower's current terms without the settings of a correction that was just reversed."""
     return PayTerms(
-        weight=_unwound(records, "weight", terms.weight, now_ms, now_ms),
-        group=_unwound(records, "group", terms.group, now_ms, now_ms),
-        owner=_unwound(records, "owner", terms.owner, now_ms, now_ms),
-        enrolled=_unwound(records, "enrolled", terms.enrolled, now_ms, now_ms),
+        weight=unwound(records, "weight", terms.weight, now_ms, now_ms),
+        group=unwound(records, "group", terms.group, now_ms, now_ms),
+        owner=unwound(records, "owner", terms.owner, now_ms, now_ms),
+        enrolled=unwound(records, "enrolled", terms.enrolled, now_ms, now_ms),
     )
 
 
-def _unwound(records: Sequence[Correction], term: _Term, value: Any, had_at: int, paid_at: int) -> Any:
+def unwound(records: Sequence[Correction], term: PayTerm, value: Any, had_at: int, paid_at: int) -> Any:
     """Return what a value would have been without the reversed corrections that have led to it.
 
     had_at: when the follower had the value. paid_at: a moment of the time that the value is paid for."""
@@ -78,11 +78,29 @@ def _unwound(records: Sequence[Correction], term: _Term, value: Any, had_at: int
             continue
 
         is_reversed = reversal and any(begin <= paid_at < end for begin, end in reversal.spans)
-        if value != setting or not is_reversed:
+        if value != setting or not (is_reversed or record.is_undo):
             break
-        value = getattr(record.replaced, term)
-        had_at = record.at
+        if is_reversed:
+            value = getattr(record.replaced, term)
+            had_at = record.at
+        else:
+            had_at = record.begins_at - 1
     return value
+
+
+def values_at(correction: Correction, records: Sequence[Correction], paid_at: int) -> CorrectedValues:
+    """Return a correction's values for a moment. An undo does not restore a reversed correction's values."""
+    values = correction.values or CorrectedValues()
+    if not correction.is_undo:
+        return values
+
+    had_at = correction.begins_at - 1
+    return CorrectedValues(
+        weight=unwound(records, "weight", values.weight, had_at, paid_at),
+        group=unwound(records, "group", values.group, had_at, paid_at),
+        owner=unwound(records, "owner", values.owner, had_at, paid_at),
+        enrolled=unwound(records, "enrolled", values.enrolled, had_at, paid_at),
+    )
 
 
 # --- Corrections
@@ -97,12 +115,13 @@ def corrected(measured: PeriodFigures, period: Period, records: Sequence[Correct
     for correction in in_force:
         if correction.past_weights:
             for part, retired_ms in _covered_parts(figures, period, correction):
-                part.add_weight_ms(_weight_before(part, correction, records) * retired_ms)
-                part.maintenance_ms += retired_ms
+                if values_at(correction, records, part.until - 1).enrolled:
+                    part.add_weight_ms(_weight_before(part, correction, records) * retired_ms)
+                    part.maintenance_ms += retired_ms
 
     for correction in in_force:
-        values = correction.values or CorrectedValues()
         for part, retired_ms in _covered_parts(figures, period, correction):
+            values = values_at(correction, records, part.until - 1)
             if values.enrolled and retired_ms:
                 _enroll_without_past_weights(part, retired_ms, correction.usual_weight)
             _set_values(part, values)
@@ -124,7 +143,7 @@ def _weight_before(part: Part, correction: Correction, records: Sequence[Correct
     """Return the weight that the follower had when it was retired. Retired time is at a part's start."""
     position = max(0, bisect_left(correction.past_weights, (part.until, 0)) - 1)
     until, weight = correction.past_weights[position]
-    return int(_unwound(records, "weight", weight, until - 1, part.until - 1))
+    return int(unwound(records, "weight", weight, until - 1, part.until - 1))
 
 
 def _enroll_without_past_weights(part: Part, retired_ms: int, usual_weight: int) -> None:

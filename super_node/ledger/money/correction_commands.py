@@ -1,11 +1,16 @@
 """FLEET CORRECT changes what a follower counts for in unpaid periods.
 
 It is for one follower, so that each entry is small. Many followers can share an id.
+
+A correction covers the parts of the follower's figures (tally.py) that end within its time. FROM can be any
+moment, so the part around it is divided. UNDO names the moments of two changes, which have divided the
+figures already.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from msgspec.structs import replace
@@ -17,6 +22,7 @@ from super_node.ledger.enrollment import owner_commands, roster
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.services import MAX_WEIGHT
+from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import cuts
 from super_node.ledger.money.corrected_figures import corrected, divided, position_at
@@ -38,13 +44,14 @@ from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 WORK = 10  # of a command in each period, in followers of an interval
+_UNDONE_SPAN = re.compile(rb"(?P<begin>\d{1,15})(?:-(?P<end>\d{1,15}))?")
 
 correcting = partial(handler, kind=WRITE, group="fleet", admin=True, nested=False, rules=Rules.DRAFT_PERIODS)
 
 
 @correcting(
     "FLEET CORRECT id name period reason [FROM time] [WEIGHT n] [GROUP text] [OWNER owner] [ENROLLED] "
-    "[ONWARD]",
+    "[ONWARD | UNDO span]",
     words=(6, 16),
     help="Corrects a follower's weight, group, owner or enrollment in an unpaid period, once per id",
 )
@@ -60,9 +67,8 @@ def correct(
     """Everything is validated before anything changes."""
     follower = ledger.known(arguments.outside_id(raw_name))
     period = readable_period(ledger, context, raw_period)
-    correction, is_onward = _new_correction(
-        ledger, context, correction_id, follower, period, reason, raw_options
-    )
+    options = _options(context, raw_options)
+    correction, is_onward = _new_correction(ledger, context, correction_id, follower, period, reason, options)
     if _is_recorded(ledger, follower, correction):
         return OK
 
@@ -70,7 +76,10 @@ def correct(
     if correction.begins_at >= correction.until or not periods:
         return OK  # the follower was added after that time
     _require_correctable(ledger, follower, correction)
-    _require_divisible(ledger, follower, correction, PeriodReader(ledger, periods[0]).measured(follower))
+    if correction.is_undo:
+        _require_whole_parts(ledger, follower, correction, periods)
+    else:
+        _require_divisible(ledger, follower, correction, PeriodReader(ledger, periods[0]).measured(follower))
 
     values = correction.values or CorrectedValues()
     if is_onward:
@@ -132,14 +141,29 @@ def _align_periods(
     tally = Tally.of(follower, ledger.periods)
     terms = ledger.terms.of(follower.id)
     for period in periods:
-        figures = _aligned(ledger, context, follower, correction, period, tally.figures(period, terms))
-        if correction.until < period.until:  # later time must not join a corrected part
+        figures = _extended(tally.figures(period, terms), terms, min(correction.until, period.until))
+        if correction.is_undo:
+            _divide_retired_time(ledger, follower, correction, period, figures)
+        else:
+            _divide_at_start(ledger, context, follower, correction, period, figures)
+
+        has_later_part = correction.until < min(figures.parts[-1].until, context.at_ms)
+        if (
+            correction.until < period.until and not has_later_part
+        ):  # later time must not join a corrected part
             figures.parts.append(Part(terms.owner, correction.until, group=terms.group))
         tally.keep(period, figures)
 
     cuts.keep_tally(ledger, context, follower, tally, periods)
     cuts.mark_corrected(ledger, context, periods)
     ledger.events.worked_on += WORK * len(periods)
+
+
+def _options(context: Context, raw_options: Sequence[bytes]) -> dict[str, bytes]:
+    with_value = ["from", "weight", "group", "owner"]
+    if context.rules >= Rules.UNDONE_CHANGES:
+        with_value.append("undo")
+    return arguments.options(raw_options, with_value, ("enrolled", "onward"))
 
 
 def _new_correction(
@@ -149,10 +173,9 @@ def _new_correction(
     follower: Follower,
     period: Period,
     reason: str,
-    raw_options: Sequence[bytes],
+    options: Mapping[str, bytes],
 ) -> tuple[Correction, bool]:
     """Return what FLEET CORRECT asks for, and whether it also holds from now on. Raises RefusedError."""
-    options = arguments.options(raw_options, ("from", "weight", "group", "owner"), ("enrolled", "onward"))
     values = CorrectedValues(
         weight=context.whole(options["weight"], "weight", 0, MAX_WEIGHT) if "weight" in options else None,
         group=arguments.label(options["group"], "the group") if "group" in options else None,
@@ -162,23 +185,40 @@ def _new_correction(
     if values == CorrectedValues():
         raise RefusedError("ERR there is nothing to correct: give WEIGHT, GROUP, OWNER or ENROLLED")
 
-    begins_at = times.moment(options["from"], context) if "from" in options else period.begins_at
+    begins_at, ends_at = _span(context, period, options)
     if not period.begins_at <= begins_at < min(period.until, context.at_ms):
         raise RefusedError(f"ERR the start must be in the past, and within period {period.name}")
 
     enrolled_since = ledger.corrections.enrolled_since(follower.id, ledger.timesheet_of(follower))
-    is_onward = "onward" in options or context.at_ms < period.until
     correction = Correction(
         id=correction_id,
         at=context.at_ms,
         user=context.actor.user,
         reason=reason,
         begins_at=max(begins_at, enrolled_since),
-        until=context.at_ms if is_onward else period.until,
+        until=ends_at or context.at_ms,
         values=values,
         usual_weight=ledger.terms.of(follower.id).weight,
+        is_undo="undo" in options,
     )
-    return correction, is_onward
+    return correction, ends_at is None
+
+
+def _span(context: Context, period: Period, options: Mapping[str, bytes]) -> tuple[int, int | None]:
+    """Return when a correction begins and ends. It has no end if it holds from now on."""
+    if "undo" not in options:
+        begins_at = times.moment(options["from"], context) if "from" in options else period.begins_at
+        is_onward = "onward" in options or context.at_ms < period.until
+        return begins_at, None if is_onward else period.until
+
+    span = _UNDONE_SPAN.fullmatch(options["undo"])
+    if span is None or "from" in options or "onward" in options:
+        raise RefusedError("ERR UNDO takes begin or begin-end in Unix milliseconds, without FROM and ONWARD")
+    begins_at = int(span["begin"])
+    ends_at = int(span["end"]) if span["end"] else None
+    if ends_at is not None and not begins_at < ends_at <= context.at_ms:
+        raise RefusedError("ERR the end must be after the start, and in the past")
+    return begins_at, ends_at
 
 
 def _is_recorded(ledger: Ledger, follower: Follower, correction: Correction) -> bool:
@@ -255,34 +295,73 @@ def _require_divisible(
         )
 
 
-def _aligned(
+def _require_whole_parts(
+    ledger: Ledger, follower: Follower, correction: Correction, periods: Sequence[Period]
+) -> None:
+    """Raise RefusedError unless the changes at both ends of an undo have begun new parts.
+
+    A new weight counts from the last turn before it, so such a part may begin a little earlier."""
+    values = correction.values or CorrectedValues()
+    for period, at_ms in ((periods[0], correction.begins_at), (periods[-1], correction.until)):
+        figures = PeriodReader(ledger, period).measured(follower)
+        division = _divided_at(ledger, follower, period, figures, at_ms)
+        if division is None:
+            continue
+
+        position, _ = division
+        part = figures.parts[position]
+        is_enrolled_since_then = part.enrolled_ms in (0, part.until - at_ms)
+        mixes_enrollment = (values.enrolled or values.weight == 0) and not is_enrolled_since_then
+        mixes_weights = values.weight and part.exact_weight_ms != part.weight * part.enrolled_ms
+        if mixes_enrollment or mixes_weights:
+            raise RefusedError(
+                f"ERR the weight or the enrollment of {follower.id} at that time is not on record: correct "
+                "the whole period"
+            )
+
+
+def _extended(figures: PeriodFigures, terms: Terms, end: int) -> PeriodFigures:
+    """Return figures whose parts reach a moment, although the follower may have been retired before."""
+    parts = list(figures.parts)
+    if not parts:
+        parts = [Part(terms.owner_at(end), end, group=terms.group)]
+    elif parts[-1].until < end:
+        parts.append(Part(parts[-1].owner, end, group=parts[-1].group))
+    return PeriodFigures(figures.period, figures.gained_before, parts)
+
+
+def _divide_retired_time(
+    ledger: Ledger, follower: Follower, correction: Correction, period: Period, figures: PeriodFigures
+) -> None:
+    """Retired time is the start of the part that follows it. An undone retirement covers only that start."""
+    division = _divided_at(ledger, follower, period, figures, correction.until)
+    if division is not None and correction.values and correction.values.enrolled:
+        position, _ = division
+        part = figures.parts[position]
+        figures.parts.insert(position, Part(part.owner, correction.until, group=part.group))
+
+
+def _divide_at_start(
     ledger: Ledger,
     context: Context,
     follower: Follower,
     correction: Correction,
     period: Period,
     figures: PeriodFigures,
-) -> PeriodFigures:
-    """Return figures with the same sums, whose parts begin and end where the correction does."""
-    parts = list(figures.parts)
-    end = min(correction.until, period.until)
-    terms = ledger.terms.of(follower.id)
-    if not parts:
-        parts = [Part(terms.owner_at(end), end, group=terms.group)]
-    elif parts[-1].until < end:
-        parts.append(Part(parts[-1].owner, end, group=parts[-1].group))
-    figures = PeriodFigures(figures.period, figures.gained_before, parts)
-
+) -> None:
+    """Divide the part in which a correction begins. The sums of the figures stay the same."""
     division = _divided_at(ledger, follower, period, figures, correction.begins_at)
-    if division is not None:
-        position, begin = division
-        down = spans_of(ledger.timesheet_of(follower).outages_within(begin, end))
-        excused = spans_of(ledger.corrections.excused(follower.id, begin, end))
-        bonuses = bonuses_in(ledger, follower.id, period, context.rules)
-        bonuses = [(at_ms, points) for at_ms, points in bonuses if position_at(figures, at_ms) == position]
-        early, late = divided(parts[position], begin, correction.begins_at, down, excused, bonuses)
-        parts[position : position + 1] = [early, late]
-    return figures
+    if division is None:
+        return
+
+    position, begin = division
+    end = min(correction.until, period.until)
+    down = spans_of(ledger.timesheet_of(follower).outages_within(begin, end))
+    excused = spans_of(ledger.corrections.excused(follower.id, begin, end))
+    bonuses = bonuses_in(ledger, follower.id, period, context.rules)
+    bonuses = [(at_ms, points) for at_ms, points in bonuses if position_at(figures, at_ms) == position]
+    early, late = divided(figures.parts[position], begin, correction.begins_at, down, excused, bonuses)
+    figures.parts[position : position + 1] = [early, late]
 
 
 def set_values(ledger: Ledger, context: Context, follower: Follower, values: CorrectedValues) -> None:

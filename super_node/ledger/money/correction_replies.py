@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Iterable
 from typing import Annotated
 
 import msgspec
 
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.field_types import Spans
-from super_node.ledger.money.corrections import Correction, PayTerms
+from super_node.ledger.money.corrections import Correction, PayTerms, Withdrawal
 from super_node.ledger.money.payments import Share
 from super_node.ledger.points.policy import Policy
 from super_node.runtime.rules import Rules
@@ -97,3 +101,19 @@ class EditsPage(msgspec.Struct, frozen=True):
 
     cursor: int | None
     followers: list[EditedFollower]
+
+
+def audited_corrections(oldest_first: Iterable[ListedAuditEntry]) -> dict[str, dict[str, Correction]]:
+    """Return the corrections in some audit entries with their withdrawals, by follower and id."""
+    by_follower: dict[str, dict[str, Correction]] = defaultdict(dict)
+    for entry in oldest_first:
+        if entry.action not in (AuditAction.CORRECT, AuditAction.WITHDRAW):
+            continue
+        by_id = by_follower[entry.follower or ""]
+        record_id = entry.new["id"]
+        if entry.action == AuditAction.CORRECT:
+            by_id[record_id] = msgspec.convert(entry.new, Correction)
+        elif record_id in by_id:
+            withdrawal = msgspec.convert(entry.new, Withdrawal)
+            by_id[record_id] = by_id[record_id].withdrawn(withdrawal, entry.new["kind"])
+    return by_follower

@@ -117,6 +117,9 @@ class Correction(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     names_first_owner: Annotated[bool, Rules.FULL_WITHDRAWALS] = False
     reversal: Annotated[Withdrawal | None, Rules.FULL_WITHDRAWALS] = None
 
+    # It restores the values from before a change. If a correction had set those, its reversal ends them.
+    is_undo: Annotated[bool, Rules.UNDONE_CHANGES] = False
+
     @property
     def in_force(self) -> Spans:
         """The time for which it is not withdrawn."""

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from flask import abort, request, url_for
+from flask import abort, redirect, request, url_for
 from werkzeug import Response
 from wtforms import BooleanField, SelectField, StringField, TextAreaField
 from wtforms.validators import DataRequired, Optional
 
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations import corrections, service_changes, withdrawals
 from super_node.operations.corrections import CorrectionRequest, Outlook
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
 from super_node.operations.payouts.money_list import abridged
+from super_node.operations.service_changes import ChangeBatch
+from super_node.operations.undo_changes import UndoPlan
 from super_node.operations.withdrawals import ExcuseOrCorrection
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import moment_label, owner_label, service_label
@@ -66,6 +66,12 @@ class CorrectionForm(Previewed):
     reason = StringField("Reason", description=_WHO_READS, **_REASON)
 
 
+class UndoForm(Previewed):
+    """Undoes a change of a service, or a sheet."""
+
+    reason = StringField("Reason", description=_WHO_READS, **_REASON)
+
+
 class WithdrawalForm(Form):
     """Withdraws a correction or an excuse."""
 
@@ -84,22 +90,19 @@ def index() -> Response:
 
 @pages.form("/corrections/new", Needs(*_READ, "FLEET PREVIEW", "FLEET CORRECT"), slow=True)
 def new() -> Response:
-    """Parameters: `service` and `period`, or `undo` with the serial number of a change in the audit trail."""
+    """Parameters: `service` and `period`; or `undo` with the serial number of an audit entry, and `sheet` if
+    that is the last entry of a sheet."""
     roster = read_roster(visit.cluster)
+    if "undo" in request.args:
+        return _undo(roster)
+
     service_id = request.args.get("service", "")
     form = CorrectionForm(services=roster.label(service_id), period=request.args.get("period"))
     form.period.choices = unpaid_period_choices()
 
-    change = None
     warnings: list[str] = []
-    if "undo" in request.args and not form.is_submitted():
-        change = service_changes.find_change(visit.cluster, number(request.args, "undo", 0))
-        if change is None or not form.period.choices:
-            abort(404, "there is no such change to undo")
-        warnings = _fill_to_undo(form, roster, change)
-
     summary = ""
-    if change or form.validate_for_preview():
+    if form.validate_for_preview():
         correction, values = _correction(form, roster)
         form.depends_on(roster.followers[service] for service in values)
         service_id = next(iter(values)) if len(values) == 1 else ""
@@ -112,48 +115,63 @@ def new() -> Response:
                     corrections.send(visit.cluster, correction.commands(values), visit.progress)
                     return done("The correction is applied.", url_for("corrections.index"))
                 form.previews = outlook.previews or []
-                warnings += outlook.warnings
+                warnings = outlook.warnings
                 summary = _summary(correction, values)
 
     return show(
         "corrections/new.html",
         form=form,
-        change=change,
         service=roster.followers.get(service_id),
         summary=summary,
         warnings=warnings,
         owners=sorted(owner.name for owner in roster.owners.values())[:SUGGESTED],
         groups=roster.groups()[:SUGGESTED],
-        in_words=service_changes.change_in_words,
         name_of=owner_label,
     )
 
 
-def _fill_to_undo(form: CorrectionForm, roster: Roster, change: ListedAuditEntry) -> list[str]:
-    """Enter the value from before a change. Return a warning if a payout includes a part of the change."""
-    form.services.data = roster.label(change.follower or "")
-    match change.action:
-        case AuditAction.WEIGHT:
-            form.weight.data = str(change.old)
-        case AuditAction.GROUP:
-            form.group.data = change.old
-            form.no_group.data = not change.old
-        case AuditAction.OWNER:
-            form.owner.data = change.old
-        case _:
-            form.enrolled.data = True
+def _undo(roster: Roster) -> Response:
+    serial = number(request.args, "undo", 0)
+    batch = _batch_to_undo(serial)
+    plan = UndoPlan(visit.cluster, batch.entries)
+    rest_url = url_for("sheet.upload", undo=serial, rest=1) if batch.needs_the_right_sheet else None
+    if plan.is_empty and rest_url:
+        return redirect(rest_url, 303)
 
-    unpaid = corrections.unpaid_periods(visit.cluster)
-    batch = service_changes.ChangeBatch([change])
-    period, begins_at = service_changes.correction_start(visit.cluster, visit.settings.rewards, unpaid, batch)
-    form.period.data = period
-    form.begins.fill(begins_at)
-    if begins_at:
-        return []
-    return [
-        f"the time before {period_title(period)} has a payout, and stays as it is: a bonus or deduction can "
-        "make up for it"
-    ]
+    form = UndoForm(reason="A wrong sheet was uploaded" if batch.is_sheet else "")
+    form.depends_on(roster.followers[service] for service in batch.services if service in roster.followers)
+    is_valid = form.validate_for_preview()
+    warnings: list[str] = []
+    with refusals(form):
+        outlook = plan.preview(visit.cluster, roster, visit.progress)
+        if is_valid and form.is_confirmed:
+            plan.apply(visit.cluster, visit.short_key, form.data["reason"], visit.progress)
+            message = f"The {'sheet' if batch.is_sheet else 'change'} is undone."
+            return done(message, rest_url or url_for("corrections.index"))
+        form.previews = outlook.previews
+        warnings = outlook.warnings
+
+    return show(
+        "corrections/undo.html",
+        form=form,
+        batch=batch,
+        plan=plan,
+        warnings=warnings,
+        in_words=service_changes.change_in_words,
+        service_label=service_label,
+        owner_label=owner_label,
+    )
+
+
+def _batch_to_undo(serial: int) -> ChangeBatch:
+    if "sheet" in request.args:
+        batch = service_changes.find_batch(visit.cluster, serial)
+    else:
+        change = service_changes.find_change(visit.cluster, serial)
+        batch = ChangeBatch([change]) if change else None
+    if batch is None or not corrections.unpaid_periods(visit.cluster):
+        abort(404, "there is no such change to undo")
+    return batch
 
 
 def _summary(correction: CorrectionRequest, values: dict[str, CorrectedValues]) -> str:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from fractions import Fraction
 from functools import partial
 
-from flask import abort, request, url_for
+from flask import abort, redirect, request, url_for
 from werkzeug import Response
 from wtforms import (
     BooleanField,
@@ -23,17 +23,15 @@ from wtforms.validators import Optional
 
 from super_node.database.xlsx import XLSX
 from super_node.ledger.arguments import MAX_REASON_BYTES
-from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
 from super_node.operations.fleet.planning import FleetPlan
-from super_node.operations.fleet.rewind import sheet_before
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
 from super_node.operations.fleet.sheet_review import review_file, sections_of, summary
-from super_node.operations.service_changes import correction_start, find_batch
+from super_node.operations.service_changes import find_batch
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
@@ -61,7 +59,6 @@ MAX_LINES = 200  # of each section of a preview; its download has all
 _READ = Needs("FLEET LIST", "OWNER LIST")
 _APPLY = Needs(*_READ.commands, "FLEET LEASE", "FLEET APPLY", "FOLLOWER SET", "FOLLOWER RETIRE", "OWNER SET")
 _TYPES = {"csv": CSV, "xlsx": XLSX, "yaml": "application/yaml"}
-_REWOUND = "the services before the wrong sheet.csv"
 _OUTDATED = "Nothing was applied, because the fleet or your choices have changed. Review the changes again."
 
 pages = Routes("sheet")
@@ -151,22 +148,14 @@ def upload() -> Response:
 
 
 def _undo(form: SheetForm) -> Response:
-    """Make the form a correction of the sheet that the parameter `undo` names by its last audit entry."""
-    batch = find_batch(visit.cluster, number(request.args, "undo", 0))
-    unpaid = unpaid_periods(visit.cluster)
-    if batch is None or not unpaid:
+    """The parameter `undo` names a sheet by its last audit entry. `rest`: all else about it is undone."""
+    serial = number(request.args, "undo", 0)
+    if "rest" not in request.args:
+        return redirect(url_for("corrections.new", undo=serial, sheet=1), 303)
+
+    batch = find_batch(visit.cluster, serial)
+    if batch is None:
         abort(404, "there is no such sheet to undo")
-
-    period, begins_at = correction_start(visit.cluster, visit.settings.rewards, unpaid, batch)
-    form.correct.data = period
-    form.since.fill(begins_at)
-    form.reason.data = "A wrong sheet was uploaded"
-    form.prune.data = any(entry.action in (AuditAction.ADD, AuditAction.ENROLL) for entry in batch.entries)
-
-    if content := sheet_before(visit.cluster, batch):
-        form.carried.put(_REWOUND, content)
-        with refusals(form):
-            return _review(form, _REWOUND, content)
     return show("sheet.html", form=form, wrong=batch)
 
 

@@ -1,0 +1,195 @@
+"""Warns of what a correction overrides, and of the pay that it leaves with a wrong first owner.
+
+`entries` is always the audit trail since the correction's start, oldest first.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.correction_replies import audited_corrections
+from super_node.ledger.money.corrections import CorrectedValues
+from super_node.ledger.money.journal import as_decimal
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.payments import UNOWNED
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.roster import Roster
+from super_node.operations.payouts.money_list import abridged
+from super_node.operations.service_changes import first_batch, old_and_new
+from super_node.operations.service_history import term_change
+from super_node.pay.currency_units import display
+from super_node.runtime.asking import Asker, NoPermissionError
+from super_node.runtime.wording import moment_label, owner_label, period_label, service_label, worded
+
+_MAX_SHOWN = 10  # in a sentence
+
+Span = tuple[int, int]
+ValuesByService = Mapping[str, CorrectedValues]
+
+
+def abbreviated(texts: Sequence[str]) -> str:
+    """Return the first texts, and the number of the others."""
+    shown = list(texts[:_MAX_SHOWN])
+    if len(texts) > _MAX_SHOWN:
+        shown.append(f"and {len(texts) - _MAX_SHOWN:,} more")
+    return "; ".join(shown)
+
+
+# --- What a correction overrides
+
+
+def overridden(
+    entries: Sequence[ListedAuditEntry], values: ValuesByService, span: Span, *, has_start: bool
+) -> Iterator[str]:
+    """Yield a warning with the changes and corrections that a correction overrides. Some may be right."""
+    in_span = [entry for entry in entries if entry.follower in values and span[0] <= entry.at < span[1]]
+    texts = [
+        *_later_retirements(in_span, values),
+        *_changed_values(in_span, values, has_start=has_start),
+        *_earlier_corrections(entries, values, span),
+    ]
+    if texts:
+        fix = "If one of them was right, choose a start after it, or use Undo on the page Corrections instead"
+        yield f"the correction overrides these changes: {abbreviated(texts)}. {fix}"
+
+
+def _later_retirements(entries: Sequence[ListedAuditEntry], values: ValuesByService) -> Iterator[str]:
+    """A correction of the enrollment is meant for the first time in which the service was retired."""
+    has_been_retired = set()
+    for entry in entries:
+        service = entry.follower or ""
+        change = term_change(entry)
+        if change is None or change.term != "enrolled" or not values[service].enrolled:
+            continue
+        if entry.action == AuditAction.RETIRE and service in has_been_retired:
+            yield f"retirement of {service_label(service)} on {moment_label(entry.at)}"
+        if entry.action != AuditAction.ADD:
+            has_been_retired.add(service)
+
+
+def _changed_values(
+    entries: Sequence[ListedAuditEntry], values: ValuesByService, *, has_start: bool
+) -> Iterator[str]:
+    """A correction with a start is meant to undo the first change after it, if it has the old value."""
+    changes = [entry for entry in entries if _value_for(entry, values) is not None]
+    intended = set()
+    for entry in first_batch(changes) if has_start else ():
+        if _value_for(entry, values) == (entry.old or ""):
+            intended.add(entry.serial)
+
+    for entry in changes:
+        if entry.serial not in intended:
+            old, new = old_and_new(entry)
+            service = service_label(entry.follower or "")
+            yield f"{entry.action} of {service} from {old} to {new} on {moment_label(entry.at)}"
+
+
+def _value_for(entry: ListedAuditEntry, values: ValuesByService) -> int | str | None:
+    """Return the corrected weight, group or owner, if the audit entry has changed that."""
+    corrected = values[entry.follower or ""]
+    match entry.action:
+        case AuditAction.WEIGHT:
+            return corrected.weight
+        case AuditAction.GROUP:
+            return corrected.group
+        case AuditAction.OWNER:
+            return corrected.owner
+    return None
+
+
+def _earlier_corrections(
+    entries: Sequence[ListedAuditEntry], values: ValuesByService, span: Span
+) -> Iterator[str]:
+    for service, records in audited_corrections(
+        entry for entry in entries if entry.follower in values
+    ).items():
+        for record in records.values():
+            overlaps = any(begin < span[1] and span[0] < end for begin, end in record.in_force)
+            if overlaps and record.values and _contradicts(record.values, values[service]):
+                old_values = record.values.in_words(owner_label)
+                yield f"correction of {service_label(service)} to {old_values} on {moment_label(record.at)}"
+
+
+def _contradicts(old: CorrectedValues, new: CorrectedValues) -> bool:
+    pairs = ((old.weight, new.weight), (old.group, new.group), (old.owner, new.owner))
+    return any(None not in pair and pair[0] != pair[1] for pair in pairs)
+
+
+# --- First owners
+
+
+def new_first_owners(roster: Roster, values: ValuesByService) -> Iterator[str]:
+    """Yield a warning if a correction that holds from now on gives services their first owner."""
+    with_new_owner = [roster.followers[service] for service, corrected in values.items() if corrected.owner]
+    if names := [service.name for service in with_new_owner if not service.owner]:
+        text = "whatever the start, the new owner gets all pay from the time without an owner"
+        yield f"{text}: {abridged(names)}"
+
+
+def replaced_first_owners(
+    cluster: Asker,
+    entries: Sequence[ListedAuditEntry],
+    values: ValuesByService,
+    span: Span,
+    unpaid: Sequence[ListedPeriod],
+) -> Iterator[str]:
+    """Yield what stays with first owners whom a correction replaces. unpaid: newest first."""
+    namings = []
+    added = set()
+    for entry in entries:
+        if entry.follower not in values or not span[0] <= entry.at < span[1]:
+            continue
+        if entry.action == AuditAction.ADD:
+            added.add(entry.follower)
+        if entry.action == AuditAction.OWNER and not entry.old:
+            right_owner = values[entry.follower or ""].owner
+            if right_owner and right_owner != entry.new:
+                namings.append(entry)
+
+    yield from _kept_balances(cluster, namings, values)
+
+    older = [entry.follower or "" for entry in namings if entry.follower not in added]
+    if older and unpaid and unpaid[-1].begins_at < span[0]:
+        yield (
+            f"the wrong first owner keeps the pay from before {moment_label(span[0])}, when these services "
+            f"had no owner: {abridged(older, service_label)}. To move it too, correct "
+            f"{period_label(unpaid[-1].name)} from its start"
+        )
+
+
+def _kept_balances(
+    cluster: Asker, namings: Sequence[ListedAuditEntry], values: ValuesByService
+) -> Iterator[str]:
+    """A correction moves no balance. Only the books know how much has passed to a first owner."""
+    for naming in namings:
+        service = naming.follower or ""
+        wrong_owner = naming.new
+        right_owner = values[service].owner or ""
+        for currency, amount in _passed_balances(cluster, naming).items():
+            command = ["money", "move", wrong_owner, right_owner, "--amount", amount, "--currency", currency]
+            command += ["--id", f"first-owner-{naming.serial}-{currency}", "--reason", "wrong first owner"]
+            fix = worded(
+                f"run `{shlex.join(command)}`",
+                page=f"deduct it, and add a bonus for {owner_label(right_owner)}",
+            )
+            yield (
+                f"{owner_label(wrong_owner)} keeps the balance of {display(amount, currency)} that "
+                f"{service_label(service)} earned without an owner. To move it, {fix}"
+            )
+
+
+def _passed_balances(cluster: Asker, naming: ListedAuditEntry) -> dict[str, str]:
+    """Return by currency what has passed from a service's own balance to an owner since it got that owner."""
+    units = Counter[tuple[str, int]]()
+    with suppress(NoPermissionError):
+        for transaction, entry in LedgerClient(cluster).money.all_entries(f"{UNOWNED}{naming.follower}"):
+            is_automatic = transaction.action == JournalAction.MOVE and not transaction.key
+            if is_automatic and transaction.at >= naming.at:
+                units[transaction.currency, transaction.decimals] -= entry.owed_units
+    return {currency: as_decimal(total, decimals) for (currency, decimals), total in (+units).items()}

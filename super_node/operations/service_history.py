@@ -1,0 +1,134 @@
+"""Decides for which time a change of a service is still in force, and which value undoes it.
+
+An undo ends at the next change of the same value. It passes a later change that has been undone, and it
+leaves the time alone for which a correction has set another value. So changes can be undone in any order.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.field_types import LAST_MS, Spans
+from super_node.ledger.measurement.uptime import without
+from super_node.ledger.money.corrected_figures import PayTerm, unwound, values_at
+from super_node.ledger.money.correction_replies import audited_corrections
+from super_node.ledger.money.corrections import Correction
+
+SAME_ACT_MS = 2000  # between two audit entries; nobody sends forms as quickly
+_UNPAID = LAST_MS - 1  # a moment that no payout includes
+
+Value = int | str | bool
+
+
+class TermChange(NamedTuple):
+    """A change of something that a service is paid by."""
+
+    term: PayTerm
+    old: Value
+    new: Value
+    at: int
+    serial: int
+
+
+def term_change(entry: ListedAuditEntry) -> TermChange | None:
+    """Return what an audit entry has changed about a service's pay, if anything."""
+    match entry.action:
+        case AuditAction.WEIGHT:
+            return TermChange("weight", entry.old, entry.new, entry.at, entry.serial)
+        case AuditAction.GROUP:
+            return TermChange("group", entry.old or "", entry.new or "", entry.at, entry.serial)
+        case AuditAction.OWNER:
+            return TermChange("owner", entry.old or "", entry.new or "", entry.at, entry.serial)
+        case AuditAction.RETIRE:
+            return TermChange("enrolled", True, False, entry.at, entry.serial)
+        case AuditAction.ADD:
+            return TermChange("enrolled", False, True, entry.at, entry.serial)
+        case AuditAction.ENROLL | AuditAction.PARDON if entry.old == "retired":
+            return TermChange("enrolled", False, True, entry.at, entry.serial)
+    return None
+
+
+class ServiceHistory:
+    """One service's changes and corrections, oldest first."""
+
+    def __init__(self, entries: Sequence[ListedAuditEntry], records: Iterable[Correction]) -> None:
+        self.records = list(records)
+        self._changes = [change for change in map(term_change, entries) if change]
+
+        withdrawn_at = {entry.at for entry in entries if entry.action == AuditAction.WITHDRAW}
+        self._undone_at = withdrawn_at | {record.at for record in self.records if record.is_undo}
+        self._corrected_at = withdrawn_at | {record.at for record in self.records}
+
+    def is_by_correction(self, change: TermChange) -> bool:
+        """Whether a correction, or its withdrawal, has made this change itself."""
+        return change.at in self._corrected_at
+
+    def value_before(self, change: TermChange) -> Value:
+        """Return the value that would hold without a change. The change before it may have been undone."""
+        for record in reversed(self.records):
+            value = self._corrected_value(record, change.term)
+            if value is None or (change.term == "weight" and not value):
+                continue
+            # A wrongly enrolled service is retired a moment after its correction.
+            if record.is_undo and any(0 <= change.at - end <= SAME_ACT_MS for _, end in record.in_force):
+                return value
+        return self._without_reversed(change.term, change.old, change.at - 1)
+
+    def in_force(self, change: TermChange) -> Spans:
+        """Return the time in which the service differs because of a change. It may end at LAST_MS."""
+        if self.value_before(change) == change.new:
+            return ()
+
+        changes = [
+            other for other in self._changes if other.term == change.term and other.serial >= change.serial
+        ]
+        ends = [*(later.at for later in changes[1:]), LAST_MS]
+        spans = []
+        for other, end in zip(changes, ends, strict=True):
+            if self._without_reversed(other.term, other.new, other.at) == change.new:
+                spans.append((other.at, end))
+
+        for record in self.records:
+            value = self._corrected_value(record, change.term)
+            if value is not None:
+                spans = list(without(spans, record.in_force))
+            if record.is_undo and value == change.new:
+                spans += record.in_force
+
+        # Whoever sets the same value again means it.
+        repeats = [later.at for later in changes[1:] if later.new == change.new]
+        repeated_at = min(set(repeats) - self._undone_at, default=LAST_MS)
+        gaps = tuple(without([(0, LAST_MS)], sorted(spans)))
+        return tuple(without([(change.at, repeated_at)], gaps))
+
+    def _without_reversed(self, term: PayTerm, value: Value, had_at: int) -> Value:
+        unwound_value: Value = unwound(self.records, term, value, had_at, _UNPAID)
+        return unwound_value
+
+    def _corrected_value(self, record: Correction, term: PayTerm) -> Value | None:
+        """Return the value that a correction sets, if any. The weight 0 is like time not enrolled."""
+        values = values_at(record, self.records, _UNPAID)
+        if term != "enrolled":
+            value: Value | None = getattr(values, term)
+            return value
+        if values.weight == 0:
+            return False
+        return True if values.enrolled else None
+
+
+def histories_of(
+    oldest_first: Sequence[ListedAuditEntry], services: Iterable[str]
+) -> dict[str, ServiceHistory]:
+    """Return these services' histories, as far as the entries have them."""
+    wanted = set(services)
+    entries = [entry for entry in oldest_first if entry.follower in wanted]
+    records = audited_corrections(entries)
+
+    by_service: dict[str | None, list[ListedAuditEntry]] = defaultdict(list)
+    for entry in entries:
+        by_service[entry.follower].append(entry)
+    return {service: ServiceHistory(by_service[service], records[service].values()) for service in wanted}

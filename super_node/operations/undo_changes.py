@@ -1,0 +1,182 @@
+"""Undoes changes of services, one or a whole sheet, in the periods that have no payout.
+
+service_history.py decides the time and the value of each correction. It sees the corrections that exist, so
+planning again after an interruption gives the rest. All functions that take a cluster raise ClusterError.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain, count
+from typing import Any, NamedTuple
+
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.field_types import LAST_MS
+from super_node.ledger.measurement.uptime import without
+from super_node.ledger.money.corrections import CorrectedValues
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.periods import PeriodState
+from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.fleet import undo_command
+from super_node.ledger_client.follower import retire_command, set_command
+from super_node.ledger_client.section import CommandWords
+from super_node.operations.corrections import Outlook, preview_commands, send
+from super_node.operations.fleet.regrouping import lost_maintenance, mismatched_excuses
+from super_node.operations.fleet.roster import Roster
+from super_node.operations.payouts.statement_facts import read_audit
+from super_node.operations.service_changes import can_be_corrected
+from super_node.operations.service_history import ServiceHistory, TermChange, Value, histories_of, term_change
+from super_node.runtime.asking import Asker, BatchAsker, OldRulesError
+from super_node.runtime.formatting import listed
+from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.threads import free_in_steps
+from super_node.runtime.wording import period_label
+
+Span = tuple[int, int]
+
+
+class RestoredValue(NamedTuple):
+    """A value that a service gets back. spans: they have no payout; the last may end at LAST_MS."""
+
+    service: str
+    change: TermChange
+    value: Value
+    spans: Sequence[Span]
+
+    @property
+    def until(self) -> int | None:
+        """When a later change or correction takes over; None if the value holds from now on."""
+        _, end = self.spans[-1]
+        return None if end == LAST_MS else end
+
+    @property
+    def values(self) -> CorrectedValues:
+        """The value as a correction has it. A wrongly enrolled service gets the weight 0."""
+        if self.change.term == "enrolled" and not self.value:
+            return CorrectedValues(weight=0)
+        fields: dict[str, Any] = {self.change.term: self.value}
+        return CorrectedValues(**fields)
+
+
+class UndoPlan:
+    """What undoes some audit entries, as of the moment at which it is made."""
+
+    def __init__(self, cluster: Asker, changes: Sequence[ListedAuditEntry]) -> None:
+        self._periods = LedgerClient(cluster).period.all_periods()[::-1]
+        services = {entry.follower for entry in changes if entry.follower}
+        trail, _ = read_audit(cluster, 0)  # a withdrawn correction may be older than any change
+        self._entries = [entry for entry in trail if not entry.follower or entry.follower in services]
+        free_in_steps(trail)
+
+        self._histories = histories_of(self._entries, services)
+        self.names = _former_names(changes, self._entries)
+        self.restored: list[RestoredValue] = []
+        self._paid_periods: set[str] = set()
+
+        for service, change in _net_changes(changes):
+            history = self._histories[service]
+            if spans := self._unpaid_spans(history, change):
+                self.restored.append(RestoredValue(service, change, history.value_before(change), spans))
+
+    def _unpaid_spans(self, history: ServiceHistory, change: TermChange) -> list[Span]:
+        spans = list(history.in_force(change))
+        for period in self._periods:
+            if period.payout or period.state == PeriodState.EXPIRED:
+                unpaid = list(without(spans, [(period.begins_at, period.until)]))
+                if unpaid != spans:
+                    self._paid_periods.add(period.name)
+                spans = unpaid
+        return list(without(spans, [(0, self._periods[0].begins_at)]))
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether nothing is left to undo."""
+        return not (self.restored or self.names)
+
+    def commands(self, record_id: str, reason: str) -> dict[str, list[CommandWords]]:
+        """Return the commands by service. A service's further corrections get the ids ID-2, ID-3, ...."""
+        by_service: dict[str, list[RestoredValue]] = defaultdict(list)
+        for restored in self.restored:
+            by_service[restored.service].append(restored)
+
+        commands: dict[str, list[CommandWords]] = defaultdict(list)
+        for service, all_restored in by_service.items():
+            ids = _unused_ids(record_id, self._histories[service])
+            for span, values in _by_span(all_restored).items():
+                period = self._period_at(span[0])
+                commands[service].append(undo_command(next(ids), service, period.name, reason, values, span))
+            if any(restored.values.weight == 0 and restored.until is None for restored in all_restored):
+                commands[service].append(retire_command(service))
+
+        for service, name in self.names.items():
+            commands[service].append(set_command(service, name=name))
+        return commands
+
+    def _period_at(self, at_ms: int) -> ListedPeriod:
+        return next(period for period in reversed(self._periods) if period.begins_at <= at_ms)
+
+    def preview(self, cluster: Asker, roster: Roster, progress: Progress = quiet) -> Outlook:
+        """Return who gains and loses. The warnings name the periods in which a change stays."""
+        outlook = preview_commands(cluster, roster, self.commands("preview", "preview"), None, progress)
+        if outlook.previews is None:
+            raise OldRulesError("Undo requires that all nodes are upgraded. Until then, correct the period")
+
+        if self._paid_periods:
+            periods = listed([period_label(name) for name in sorted(self._paid_periods)])
+            fix = "a bonus or deduction can make up for it"
+            outlook.warnings.append(f"the pay for {periods} has a payout, and stays as it is: {fix}")
+
+        regrouped = [restored for restored in self.restored if restored.change.term == "group"]
+        if regrouped:
+            groups = {restored.service: restored.values.group for restored in regrouped}
+            onward = {restored.service: restored.values.group for restored in regrouped if not restored.until}
+            begin = min(restored.spans[0][0] for restored in regrouped)
+            end = max(restored.until or LAST_MS for restored in regrouped)
+            outlook.warnings.extend(mismatched_excuses(self._entries, groups, (begin, end)))
+            outlook.warnings.extend(lost_maintenance(cluster, roster, onward))
+        return outlook
+
+    def apply(self, cluster: BatchAsker, record_id: str, reason: str, progress: Progress = quiet) -> None:
+        """Make the corrections. Preview them first, which validates them all."""
+        send(cluster, list(chain.from_iterable(self.commands(record_id, reason).values())), progress)
+
+
+def _net_changes(entries: Sequence[ListedAuditEntry]) -> Iterator[tuple[str, TermChange]]:
+    """Yield one change for each value of each service, although a batch may have set a value twice."""
+    changes: dict[tuple[str, str], TermChange] = {}
+    for entry in sorted(filter(can_be_corrected, entries), key=lambda entry: entry.serial):
+        change = term_change(entry)
+        if change and entry.follower:
+            first = changes.get((entry.follower, change.term), change)
+            changes[entry.follower, change.term] = change._replace(old=first.old, at=first.at)
+
+    for (service, _), change in changes.items():
+        yield service, change
+
+
+def _former_names(changes: Sequence[ListedAuditEntry], trail: Sequence[ListedAuditEntry]) -> dict[str, str]:
+    """Return the names from before some changes, of the services that have not been renamed since."""
+    latest = {entry.follower: entry.serial for entry in trail if entry.action == AuditAction.NAME}
+    names = {}
+    for entry in changes:
+        if entry.follower and latest.get(entry.follower) == entry.serial:
+            names[entry.follower] = entry.old
+    return names
+
+
+def _by_span(all_restored: Sequence[RestoredValue]) -> Mapping[Span, CorrectedValues]:
+    """Return one service's corrections. The weight 0 takes precedence over a restored weight."""
+    fields_by_span: dict[Span, dict[str, Any]] = defaultdict(dict)
+    for restored in sorted(all_restored, key=lambda restored: restored.values.weight == 0):
+        term = "weight" if restored.values.weight == 0 else restored.change.term
+        for span in restored.spans:
+            fields_by_span[span][term] = getattr(restored.values, term)
+    return {span: CorrectedValues(**fields) for span, fields in fields_by_span.items()}
+
+
+def _unused_ids(record_id: str, history: ServiceHistory) -> Iterator[str]:
+    used = {record.id for record in history.records}
+    ids = chain([record_id], (f"{record_id}-{number}" for number in count(2)))
+    return (candidate for candidate in ids if candidate not in used)

@@ -16,7 +16,6 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.effects import Effect, Preview
 from super_node.operations.payouts.lookups import read_groups
 from super_node.operations.payouts.periods import CURRENT, period_name
-from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.previews import Previewer
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
@@ -236,32 +235,41 @@ def set_plan(
         update.warnings.append(f"no service is in these groups: {', '.join(unused)}")
 
     if dry_run:
-        return _with_effects(cluster, update, plan, periods, progress)
+        is_coming = all(period.name != before.period for period in periods)
+        return _with_effects(Previewer(cluster, progress), update, plan, is_coming=is_coming)
     client.plan.set(before.period, file, changes)
     return update
 
 
-def _with_effects(
-    cluster: Asker, update: PlanUpdate, plan: Plan, periods: Sequence[ListedPeriod], progress: Progress
-) -> PlanUpdate:
+def _with_effects(previewer: Previewer, update: PlanUpdate, plan: Plan, *, is_coming: bool) -> PlanUpdate:
     """Add what each owner earns under the old and the new plan."""
-    # A future period has no figures. Use the latest closed period, or the current period if none is closed.
-    stand_in = next((period for period in periods if period.state == PeriodState.CLOSED), periods[0])
-    sample = next((period for period in periods if period.name == update.before.period), stand_in)
-    if sample.state == PeriodState.EXPIRED or sample.kind != update.file.unit:
+    if is_coming:  # it has no figures yet
+        closed = [period for period in previewer.periods if period.state == PeriodState.CLOSED]
+        samples = closed or previewer.periods
+    else:
+        samples = [period for period in previewer.periods if period.name == update.before.period]
+    if not samples or samples[-1].kind != update.file.unit:
         return update
 
-    effects = _effects(Settlement(cluster, sample, progress), update.before.plan, plan)
-    if sample.payout and sample.name == update.before.period:
+    sample = samples[-1]
+    if sample.payout and not is_coming:
         update.warnings.append(f"period {sample.name} has the payout '{sample.payout}', so its plan is fixed")
-    return update._replace(
-        sample=sample.name, effects=effects, later=_later_effects(cluster, update, plan, progress)
-    )
+
+    before = {}
+    if old := update.before.plan:
+        with suppress(PlanError):
+            old_payments = previewer.payments_under(sample, old, is_stand_in=is_coming)
+            before = {payment.owner: payment.earned for payment in old_payments}
+
+    effects = [
+        Effect(payment.owner, payment.name, before.get(payment.owner), payment.earned)
+        for payment in previewer.payments_under(sample, plan, is_stand_in=is_coming)
+    ]
+    return update._replace(sample=sample.name, effects=effects, later=_later_effects(previewer, update, plan))
 
 
-def _later_effects(cluster: Asker, update: PlanUpdate, plan: Plan, progress: Progress) -> list[Preview]:
+def _later_effects(previewer: Previewer, update: PlanUpdate, plan: Plan) -> list[Preview]:
     """Amounts in another currency, or with other decimals, have no difference to show."""
-    previewer = Previewer(cluster, progress)
     previews = []
     is_later = False
     for period in previewer.periods:
@@ -295,16 +303,3 @@ def _approval(
             return True, ["approval stays on, because only the running period's plan can turn it off"]
     why = worded("the file lacks `approval: true`, so ", page="")
     return False, [f"{why}payouts no longer require a second user"]
-
-
-def _effects(settlement: Settlement, old: Plan | None, new: Plan) -> list[Effect]:
-    try:
-        before = (
-            {payment.owner: payment.earned for payment in settlement.compute(old).payments} if old else {}
-        )
-    except PlanError:
-        before = {}
-    return [
-        Effect(payment.owner, payment.name, before.get(payment.owner), payment.earned)
-        for payment in settlement.compute(new).payments
-    ]

@@ -19,7 +19,7 @@ from super_node.ledger.money.correction_replies import (
     PreviewedShares,
 )
 from super_node.ledger.money.journal import decimals_of, exact, rounded_down
-from super_node.ledger.money.payments import UNOWNED, BackPay, Share
+from super_node.ledger.money.payments import UNOWNED, BackPay, Payment, Share
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.money.plans import Plan
@@ -47,6 +47,7 @@ class Previewer:
     def __init__(self, cluster: Asker, progress: Progress = quiet) -> None:
         self.client = LedgerClient(cluster)
         self.progress = progress
+        self._cluster = cluster
         periods = reversed(self.client.period.all_periods())
         self.periods = [period for period in periods if period.state != PeriodState.EXPIRED]  # oldest first
         self._settlement = Settlement(cluster, ListedPeriod.unknown("", None), progress)
@@ -208,10 +209,23 @@ class Previewer:
 
     def under_plan(self, period: ListedPeriod, old: Plan, new: Plan) -> Preview:
         """Return who gains and loses if an unpaid period gets another plan. Also raises PlanError."""
-        shares = self.shares(period)
-        before = earned(old, period.length_ms, shares, self.borne_by(period, old, self.back_pay))
-        after = earned(new, period.length_ms, shares, self.borne_by(period, new, self.back_pay))
+        before = _earned_units(self.payments_under(period, old), old)
+        after = _earned_units(self.payments_under(period, new), new)
         return compared(period.name, _unpaid_basis(period), new, before, after, self.names)
+
+    def payments_under(self, period: ListedPeriod, plan: Plan, *, is_stand_in: bool = False) -> list[Payment]:
+        """Return the payments of a period under a plan, if the periods are paid in order. Only `earned` and
+        `back_pay` anticipate the earlier payouts. Also raises PlanError.
+
+        is_stand_in: the figures stand for a coming period, before which the back pay is paid."""
+        back_pay: list[BackPay] | None = None  # a paid period keeps what was due before its payout
+        if is_stand_in:
+            back_pay = []
+        elif not self.is_paid(period):
+            back_pay = self.borne_by(period, plan, self.back_pay)
+
+        settlement = Settlement(self._cluster, period, self.progress)
+        return settlement.compute(plan, shares=self.shares(period), back_pay=back_pay).payments
 
     def _of_period(
         self, change: PreviewedChange, period: ListedPeriod, plan: Plan, back_pay: Mapping[str, list[BackPay]]
@@ -260,6 +274,10 @@ class Previewer:
             yield compared(
                 "", Basis.BALANCE, Plan(currency=currency, decimals=decimals), before, after, self.names
             )
+
+
+def _earned_units(payments: Sequence[Payment], plan: Plan) -> dict[str, int]:
+    return {payment.owner: to_units(payment.earned, plan.decimals) for payment in payments}
 
 
 def _unpaid_basis(period: ListedPeriod) -> Basis:

@@ -72,14 +72,19 @@ class Settlement:
             self._results[payout.name] = result
         return self._results[payout.name]
 
-    def compute(self, plan: Plan) -> PayoutResult:
+    def compute(
+        self, plan: Plan, *, shares: Sequence[Share] | None = None, back_pay: Sequence[BackPay] | None = None
+    ) -> PayoutResult:
         """Return what the period pays under a plan, as the cluster is now. Nothing changes.
 
-        For a period that already has a payout, only what came before that payout counts."""
+        For a period that already has a payout, only what came before that payout counts.
+        shares, back_pay: a preview's own, instead of the period's shares and the back pay that waits now."""
         self.warnings = []
         own_payout, earlier_payouts = self._payouts()
-        shares = self.shares()
-        back_pay = self.back_pay(plan, earlier_payouts)
+        if shares is None:
+            shares = self.shares()
+        if back_pay is None:
+            back_pay = self.back_pay(plan, earlier_payouts)
 
         if own_payout is not None:
             balances = self._balances_recorded_in(own_payout, plan.currency)

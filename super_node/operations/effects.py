@@ -9,7 +9,7 @@ from typing import NamedTuple, assert_never
 
 import msgspec
 
-from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.ledger.money.journal import as_decimal, decimals_of, exact, rounded_down
 from super_node.ledger.money.payments import UNOWNED, BackPay, Share
 from super_node.ledger.money.plans import Plan
 from super_node.pay.compute import back_pay_by_budget, earnings_of
@@ -80,6 +80,12 @@ class Preview(msgspec.Struct, frozen=True):
                 units = sum(exact(effect.after) - exact(effect.before or "0") for effect in effects)
                 sides.append(Side(label, as_decimal(units, decimals_of(self.after))))
         return sides
+
+    @property
+    def differs_by_rounding(self) -> bool:
+        """Whether the gains and the losses differ only because each owner's pay is rounded down."""
+        units = rounded_down(abs(exact(self.after) - exact(self.before)), decimals_of(self.after))
+        return 0 < units <= len(self.owners) and len(self.sides()) == 2
 
     @property
     def title(self) -> str:

@@ -20,7 +20,7 @@ from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.downloads import PlannedFile, plan_sending
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.operations.payouts.period_totals import earned_in
+from super_node.operations.payouts.period_totals import earned_in, left_by_rounding
 from super_node.operations.payouts.review import PayoutStep
 from super_node.pay.plan import in_words
 from super_node.runtime.wording import owner_label
@@ -108,13 +108,17 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
 
     previous = form.review.previous if form.review else None
     earlier = reviews.read_earlier(visit.cluster, payout.period, payout.plan.currency, previous)
-    earned_before = earlier.earned if earlier else {}
+    is_running = payout.period.state == PeriodState.RUNNING  # its page has only what is earned
+    shown_amount = attrgetter("earned" if is_running else "amount")
+    amounts_before = {}
+    if earlier:
+        amounts_before = earlier.earned if is_running else earlier.amounts
     payments = {payment.owner: payment for payment in payout.payments}
 
     def urgency(row: Payment) -> tuple[int, Decimal]:
         payment = payments.get(row.owner)
         rank = RANKS.get(payment.state, LAST_RANK) if payment else LAST_RANK
-        change = abs(Decimal(row.earned) - Decimal(earned_before.get(row.owner, 0)))
+        change = abs(Decimal(shown_amount(row)) - Decimal(amounts_before.get(row.owner, 0)))
         return rank, -change
 
     paged = searched(sorted(payout.listed.payments, key=urgency), attrgetter("owner"))
@@ -129,13 +133,16 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         payout=payout,
         plan=plan,
         warnings=warning_rows(form.concerns, payout),
-        expected=earned_in(payout.result) if payout.period.state == PeriodState.RUNNING else "",
+        expected=earned_in(payout.result) if is_running else "",
+        left_by_rounding=left_by_rounding(payout.result),
         earlier=earlier,
         pending=_pending_part(payout),
         reopened_by={payment.user for payment in payout.payments if payment.action == JournalAction.REOPEN},
-        earned_before=sum_of(earned_before.values()),
+        amounts_before=amounts_before,
+        total_before=sum_of(amounts_before.values()),
+        shown_amount=shown_amount,
         paid_owners=sum(not is_zero(row.amount) for row in payout.result.payments),
-        absent=sorted(earned_before.keys() - {row.owner for row in payout.result.payments}),
+        absent=sorted(amounts_before.keys() - {row.owner for row in payout.result.payments}),
         paged=paged,
         payments=payments,
         redirected=payout.redirected,

@@ -6,12 +6,12 @@ from collections.abc import Collection
 from contextlib import suppress
 from typing import NamedTuple
 
-from super_node.ledger.money.journal import sum_of
+from super_node.ledger.money.journal import decimals_of, sum_of
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PayoutResult, PlanError
-from super_node.pay.currency_units import display
+from super_node.pay.currency_units import display, to_units
 from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
@@ -62,3 +62,10 @@ def read_period_totals(
                 note = _expected(planned.plan)
             totals[period.name] = PeriodTotal(amount, planned.plan.currency, note)
     return totals
+
+
+def left_by_rounding(result: PayoutResult) -> str:
+    """Return what stays in the pool if that is only because each owner's pay is rounded down; else ""."""
+    remainder = result.totals.remainder
+    units = to_units(remainder, decimals_of(remainder))
+    return remainder if 0 < units <= len(result.payments) else ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -10,6 +11,7 @@ import msgspec
 
 from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
@@ -93,10 +95,18 @@ def read_payout(
 
 
 class EarlierEarnings(NamedTuple):
-    """What each owner has earned in an earlier period."""
+    """What each owner has earned in an earlier period, and the amount of each owner in its payout."""
 
     period: str
     earned: dict[str, str]
+    amounts: dict[str, str]
+
+    @classmethod
+    def of(cls, period: str, payments: Sequence[Payment]) -> EarlierEarnings:
+        """Return the figures of a payout's payments."""
+        earned = {payment.owner: payment.earned for payment in payments}
+        amounts = {payment.owner: payment.amount for payment in payments}
+        return cls(period, earned, amounts)
 
 
 def read_earlier(
@@ -116,19 +126,18 @@ def read_earlier(
         if totals and totals.currency == currency:
             if known and known.period == earlier.name:
                 return known
-            return EarlierEarnings(earlier.name, _earned_by_owner(cluster, payout))
+            return EarlierEarnings.of(earlier.name, _payments_of(cluster, payout))
     return None
 
 
-def _earned_by_owner(cluster: Asker, payout: PayoutDescription) -> dict[str, str]:
-    earned = {}
+def _payments_of(cluster: Asker, payout: PayoutDescription) -> list[Payment]:
+    payments: list[Payment] = []
     for number in reversed(range(payout.pages)):  # the payments are on the last pages
         page = LedgerClient(cluster).money.recorded_page(payout, number)
         if not page.payments:
             break
-        for payment in page.payments:
-            earned[payment.owner] = payment.earned
-    return earned
+        payments += page.payments
+    return payments
 
 
 def difference(before: str, after: str) -> str:

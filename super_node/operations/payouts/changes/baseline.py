@@ -83,9 +83,7 @@ class Baseline:
         """What each owner has earned in `previous`."""
         if self.previous is None or self.previous_result is None:
             return None
-        return EarlierEarnings(
-            self.previous.period, {row.owner: row.earned for row in self.previous_result.payments}
-        )
+        return EarlierEarnings.of(self.previous.period, self.previous_result.payments)
 
     @cached_property
     def previous_shares(self) -> Sequence[Share] | None:

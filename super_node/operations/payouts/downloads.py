@@ -225,7 +225,7 @@ def payment_file(cluster: Asker, settings: PayoutSettings, draft: Draft, progres
     """Record a draft of one format. Return its file, or an archive if it has several parts.
 
     Raises ClusterError, PlanError and PaymentFileError."""
-    ((form, contents),) = draft.files.contents.items()
+    (form,) = draft.files.contents
     if not draft.files.transfers[form]:
         raise PaymentFileError("no payment is left for this file")
     if record_files(cluster, settings, draft, progress) is not draft.files:
@@ -233,7 +233,12 @@ def payment_file(cluster: Asker, settings: PayoutSettings, draft: Draft, progres
     if draft.payout.books and not draft.unrecorded:
         with suppress(OldRulesError, NoPermissionError):  # 0.11.0 repeats a file without this command
             LedgerClient(cluster).money.repeat(draft.payout.name, runs.new_run_id(), form)
+    return drafted_file(draft)
 
+
+def drafted_file(draft: Draft) -> Download:
+    """As `payment_file`, for a download that is already recorded."""
+    ((form, contents),) = draft.files.contents.items()
     if len(contents) > 1:
         return _archive(file_name(draft.payout, f"{form}.zip"), contents.items())
 

@@ -10,3 +10,10 @@ form?.addEventListener("submit", () => {
     setTimeout(() => location.assign(form.dataset.next), 1000);
   }, 200);
 }, { once: true });
+
+// On a fast network, both clicks of a double click would save the file.
+let submittedAt = -Infinity;
+form?.addEventListener("submit", (event) => {
+  if (event.timeStamp - submittedAt < 2000) event.preventDefault();
+  else submittedAt = event.timeStamp;
+});

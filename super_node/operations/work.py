@@ -9,11 +9,12 @@ from urllib.parse import urlencode
 
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.money.journal import decimals_of
+from super_node.ledger.money.journal import decimals_of, sum_of
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.notification.work_replies import (
     MAX_LISTED_OWNERS,
     Colleague,
+    OpenPayments,
     OwedOwner,
     PayoutInForce,
     WorkFacts,
@@ -254,7 +255,7 @@ def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
 def _payout_task(step: TaskKind, payout: PayoutInForce) -> Task:
     amount = ""
     if remaining := payout.remaining:
-        amount = display(remaining.sent if step is TaskKind.CONFIRM else remaining.unsent, remaining.currency)
+        amount = display(_amount_of(step, remaining), remaining.currency)
     return Task(
         step,
         payout_phrase(payout.name),
@@ -265,6 +266,13 @@ def _payout_task(step: TaskKind, payout: PayoutInForce) -> Task:
         amount=amount,
         payout=payout.name,
     )
+
+
+def _amount_of(step: TaskKind, remaining: OpenPayments) -> str:
+    """An approval covers all open payments, because a new file would also have those that were exported."""
+    if step is TaskKind.APPROVE:
+        return sum_of([remaining.unsent, remaining.sent])
+    return remaining.sent if step is TaskKind.CONFIRM else remaining.unsent
 
 
 def _sending(payout: PayoutInForce) -> Task:

@@ -17,7 +17,7 @@ from super_node.ledger.money.payment_states import OPEN_STATES
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts import review as reviews
-from super_node.operations.payouts.concern import Concern, by_code
+from super_node.operations.payouts.concern import Concern, by_code, by_summary
 from super_node.operations.payouts.downloads import PlannedFile, plan_sending
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.period_totals import earned_in, left_by_rounding
@@ -33,15 +33,17 @@ from super_node.web.visit import visit
 from super_node.web.wording import listed_owners
 
 _WARNINGS_OF_A_KIND = 10  # so that many of one kind hide no other kind
+_FOLDED_WARNINGS = 25  # below one row
 
 
 class WarningRow(NamedTuple):
-    """amount: what is at stake; "" if that is not known.
+    """One concern, or the summary of several. amount: what is at stake; "" if that is not known.
 
-    more: how many further concerns of its kind have no row."""
+    folded: the largest of the summarized concerns. more: how many concerns of its kind are left out."""
 
     concern: Concern
     amount: str
+    folded: Sequence[Concern] = ()
     more: int = 0
 
 
@@ -55,14 +57,26 @@ def warning_rows(concerns: Sequence[Concern], payout: PeriodPayout | None) -> li
             return [amounts[owner] for owner in concern.owners if owner in amounts]
         return [concern.amount] if concern.amount else []
 
+    def size(group: Sequence[Concern]) -> float:
+        return sum(float(amount) for concern in group for amount in at_stake(concern))
+
+    def row_of(group: Sequence[Concern]) -> WarningRow:
+        parts = [amount for concern in group for amount in at_stake(concern)]
+        total = sum_of(parts) if parts else ""
+        if len(group) == 1:
+            return WarningRow(group[0], total)
+
+        summary = Concern(group[0].code, group[0].summary)
+        details = [concern for concern in group if concern.text != summary.text]
+        details.sort(key=lambda concern: size([concern]), reverse=True)
+        return WarningRow(summary, total, details[:_FOLDED_WARNINGS], len(details[_FOLDED_WARNINGS:]))
+
     rows = []
-    for group in by_code(concerns).values():
-        largest_first = sorted(group, key=lambda concern: sum(map(float, at_stake(concern))), reverse=True)
-        shown = largest_first[:_WARNINGS_OF_A_KIND]
-        for concern in shown:
-            parts = at_stake(concern)
-            rows.append(WarningRow(concern, sum_of(parts) if parts else ""))
-        rows[-1] = rows[-1]._replace(more=len(group) - len(shown))
+    for of_kind in by_code(concerns).values():
+        groups = sorted(by_summary(of_kind), key=size, reverse=True)
+        rows += map(row_of, groups[:_WARNINGS_OF_A_KIND])
+        without_row = sum(map(len, groups[_WARNINGS_OF_A_KIND:]))
+        rows[-1] = rows[-1]._replace(more=rows[-1].more + without_row)
     return sorted(rows, key=lambda row: (not row.concern.needs_consent, -float(row.amount or 0)))
 
 
@@ -133,6 +147,7 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         payout=payout,
         plan=plan,
         warnings=warning_rows(form.concerns, payout),
+        by_summary=by_summary,
         expected=earned_in(payout.result) if is_running else "",
         left_by_rounding=left_by_rounding(payout.result),
         earlier=earlier,

@@ -128,7 +128,9 @@ class Concern(NamedTuple):
     owners: the ids of those concerned; empty if it is about the whole payout.
 
     is_warning: `warnings` in JSON has the text too. Programs stop at a warning or match its words, so that
-    list gains no kind of concern."""
+    list gains no kind of concern.
+
+    summary: a sentence about all concerns that have it, such as those of one act. They share a row."""
 
     code: ConcernCode
     text: str
@@ -136,6 +138,7 @@ class Concern(NamedTuple):
     is_warning: bool = False
     services: Sequence[str] = ()  # that it is about
     amount: str = ""  # at stake, unless that is the owners' whole pay
+    summary: str = ""
 
     @property
     def is_action(self) -> bool:
@@ -153,9 +156,9 @@ class Concern(NamedTuple):
         return self.code in _NEED_CONSENT
 
 
-def warning(code: ConcernCode, text: str, owners: Iterable[str] = ()) -> Concern:
+def warning(code: ConcernCode, text: str, owners: Iterable[str] = (), *, summary: str = "") -> Concern:
     """Return a concern that is also a warning."""
-    return Concern(code, text, sorted(set(owners)), is_warning=True)
+    return Concern(code, text, sorted(set(owners)), is_warning=True, summary=summary)
 
 
 def by_code(concerns: Iterable[Concern]) -> dict[ConcernCode, list[Concern]]:
@@ -164,3 +167,11 @@ def by_code(concerns: Iterable[Concern]) -> dict[ConcernCode, list[Concern]]:
     for concern in concerns:
         groups[concern.code].append(concern)
     return {code: group for code, group in groups.items() if group}
+
+
+def by_summary(concerns: Iterable[Concern]) -> list[list[Concern]]:
+    """Group the concerns that have the same code and summary. A concern without a summary stays alone."""
+    groups: dict[tuple[ConcernCode, str | int], list[Concern]] = {}
+    for position, concern in enumerate(concerns):
+        groups.setdefault((concern.code, concern.summary or position), []).append(concern)
+    return list(groups.values())

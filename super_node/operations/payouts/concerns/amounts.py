@@ -122,9 +122,9 @@ def unpaid_services(payout: PeriodPayout) -> Iterator[Concern]:
         if is_zero(line.factor) or not base_of(payout.plan, line):
             unpaid.append(line)
 
+    summary = f"{len(unpaid):,} of {len(lines):,} services earn nothing"
     if len(unpaid) > 1:
-        text = f"{len(unpaid):,} of {len(lines):,} services earn nothing"
-        yield Concern(ConcernCode.EARNS_NOTHING, text, _owners(unpaid))
+        yield Concern(ConcernCode.EARNS_NOTHING, summary, _owners(unpaid), summary=summary)
 
     steps = thresholds(payout.plan)
     services = service_labels([line.follower for line in unpaid])
@@ -138,7 +138,9 @@ def unpaid_services(payout: PeriodPayout) -> Iterator[Concern]:
             text += ", because it has no weight"
         else:
             text += ", because it has no points to pay"
-        yield Concern(ConcernCode.EARNS_NOTHING, text, _owners([line]), services=[line.follower])
+        yield Concern(
+            ConcernCode.EARNS_NOTHING, text, _owners([line]), services=[line.follower], summary=summary
+        )
 
 
 def corrections(payout: PeriodPayout) -> Iterator[Concern]:

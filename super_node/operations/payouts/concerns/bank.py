@@ -32,6 +32,7 @@ _ACTIONS = (
     JournalAction.TAKE_BACK,
     JournalAction.REVIVE,
 )
+_UNMATCHED = "several bookings of the bank are in no balance"
 
 
 def in_books(scope: Scope) -> Iterator[Concern]:
@@ -50,13 +51,23 @@ def in_books(scope: Scope) -> Iterator[Concern]:
             f"executed a payment of {payout_label(transaction.payout)} that was already paid, returned or "
             "cancelled"
         )
-        yield Concern(ConcernCode.OVERPAID, text, [entry.owner], amount=entry.amount)
+        summary = (
+            f"several owners are owed less: the bank has executed payments of "
+            f"{payout_label(transaction.payout)} that were already paid, returned or undone"
+        )
+        yield Concern(ConcernCode.OVERPAID, text, [entry.owner], amount=entry.amount, summary=summary)
 
     for reason, booking, owner in unsettled(scope.cluster, transactions):
         amount = display(booking.amount, currency) if booking.amount else "an unknown amount"
         day = booking.day or "an unknown day"
         text = f"the bank's booking of {amount} on {day} is in no balance: {reason}"
-        yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [], amount=booking.amount)
+        yield Concern(
+            ConcernCode.UNMATCHED_BOOKING,
+            text,
+            [owner] if owner else [],
+            amount=booking.amount,
+            summary=_UNMATCHED,
+        )
 
     yield from _late_rejections(scope)
     yield from _lost(transactions, currency, BankIds(scope.cluster))
@@ -89,7 +100,11 @@ def _lost(transactions: Sequence[ListedTransaction], currency: str, ids: BankIds
             advice = lost_advice(booking, ids)
             text = f"the bank has {verb} {amount} for {recipient} on {booking.day}, but {advice}"
             yield Concern(
-                ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [], amount=booking.amount
+                ConcernCode.UNMATCHED_BOOKING,
+                text,
+                [owner] if owner else [],
+                amount=booking.amount,
+                summary=_UNMATCHED,
             )
 
 

@@ -28,6 +28,16 @@ from super_node.runtime.wording import moment_label, owner_label, payout_label, 
 
 _MAX_ASKED = 200  # owners whose payments are read one by one; for more, all payments are read
 
+# A sheet of owners, or a reply of the bank, causes these for many owners at once.
+_CHANGED = "several accounts have changed: confirm each with its owner"
+_REPLACED = "several accounts have changed since the payout was made: confirm each with its owner"
+_NEW = "several accounts have never been paid: confirm each with its owner"
+_FAILED = "several payments came back or were refused, but their accounts are still the same"
+_KEPT = "this payout keeps the former accounts of several owners"
+_NOT_WITHHELD = (
+    "several owners have a negative balance in another currency, which this payout does not withhold"
+)
+
 
 def warnings(result: PayoutResult, redirected: Mapping[str, ListedPayment]) -> Iterator[Concern]:
     """Yield the accounts that have changed lately, and the amounts that have no account to go to.
@@ -43,7 +53,7 @@ def warnings(result: PayoutResult, redirected: Mapping[str, ListedPayment]) -> I
         elif transfer.state != PaymentState.DUE:  # `due_payments` warns about the others
             text = _replaced(payment.name, transfer)
             is_warning = bool(payment.account_changed_at)  # see Concern
-            yield Concern(ConcernCode.CHANGED_ACCOUNT, text, [payment.owner], is_warning)
+            yield Concern(ConcernCode.CHANGED_ACCOUNT, text, [payment.owner], is_warning, summary=_REPLACED)
         if payment.held != HoldReason.NO_ACCOUNT:
             continue
         if payment.owner.startswith(UNOWNED):
@@ -62,7 +72,7 @@ def warnings(result: PayoutResult, redirected: Mapping[str, ListedPayment]) -> I
 
 def _changed(owner: str, name: str, account: str, at_ms: int) -> Concern:
     text = f"the account of {name} changed on {moment_label(at_ms)}: confirm {account} with the owner"
-    return warning(ConcernCode.CHANGED_ACCOUNT, text, [owner])
+    return warning(ConcernCode.CHANGED_ACCOUNT, text, [owner], summary=_CHANGED)
 
 
 def _replaced(name: str, payment: ListedPayment) -> str:
@@ -80,7 +90,7 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
         text = _replaced(row.name, payment)
         if row.account.startswith(OTHER):
             text += f". If you have already paid {row.account}, enter it again until the payment is confirmed"
-        yield warning(ConcernCode.REPLACED_ACCOUNT, text, [payment.owner])
+        yield warning(ConcernCode.REPLACED_ACCOUNT, text, [payment.owner], summary=_REPLACED)
 
     due = [payment for payment in payout.payments if payment.state == PaymentState.DUE]
     if due and payout.recorded and payout.recorded.paid_at:
@@ -119,7 +129,11 @@ def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:
                 f"check that {owner_label(payment.owner)} has not received {amount}, which {payment.user} "
                 f"changed from paid to pending on {moment_label(payment.at)}: {payment.reason}"
             )
-            yield Concern(ConcernCode.REOPENED, text, [payment.owner], amount=payment.amount)
+            summary = (
+                f"check that the owners have not received the payments that {payment.user} changed from paid "
+                f"to pending: {payment.reason}"
+            )
+            yield Concern(ConcernCode.REOPENED, text, [payment.owner], amount=payment.amount, summary=summary)
 
 
 def former_accounts(scope: Scope) -> Iterator[Concern]:
@@ -135,7 +149,7 @@ def former_accounts(scope: Scope) -> Iterator[Concern]:
                 f"this payout keeps {kept}, the former account of {owner.name}: if the payment is not sent "
                 "yet, return it, and pay what is owed"
             )
-            yield Concern(ConcernCode.REPLACED_ACCOUNT, text, [owner.id])
+            yield Concern(ConcernCode.REPLACED_ACCOUNT, text, [owner.id], summary=_KEPT)
 
 
 def forgotten_payments(scope: Scope) -> Iterator[Concern]:
@@ -168,10 +182,11 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
         payment = latest.get(row.owner)
         if payment and payment.state == PaymentState.RETURNED:
             text = "the last payment came back, but the account is still the same"
-            yield Concern(ConcernCode.FAILED_ACCOUNT, f"{text}: {row.name} ({payment.reason})", [row.owner])
+            text += f": {row.name} ({payment.reason})"
+            yield Concern(ConcernCode.FAILED_ACCOUNT, text, [row.owner], summary=_FAILED)
         elif payment and row.owner in refused:
             text = f"the bank has refused an earlier payment, but the account is still the same: {row.name}"
-            yield Concern(ConcernCode.FAILED_ACCOUNT, text, [row.owner])
+            yield Concern(ConcernCode.FAILED_ACCOUNT, text, [row.owner], summary=_FAILED)
         elif not payment and scope.unsent.get(row.owner) == row.account and not row.account_changed_at:
             new.append(row)  # any other row has a warning already
     if not new:
@@ -184,7 +199,7 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
             yield _changed(row.owner, row.name, row.account, owner.account_changed_at)
         elif scope.sent:
             text = f"the account of {row.name} has never been paid: confirm {row.account} with the owner"
-            yield Concern(ConcernCode.NEW_ACCOUNT, text, [row.owner])
+            yield Concern(ConcernCode.NEW_ACCOUNT, text, [row.owner], summary=_NEW)
 
     if not scope.sent:
         text = f"no earlier payout was sent, so check {counted(len(new), 'account')} for the first time"
@@ -285,7 +300,7 @@ def negative_balances(scope: Scope) -> Iterator[Concern]:
                 f"which a payout in {currency} does not withhold: to convert it, enter a bonus in "
                 f"{balance.currency} and a deduction in {currency}"
             )
-            yield Concern(ConcernCode.DEBT, text, [balance.owner])
+            yield Concern(ConcernCode.DEBT, text, [balance.owner], summary=_NOT_WITHHELD)
 
 
 def open_requests(scope: Scope) -> Iterator[Concern]:

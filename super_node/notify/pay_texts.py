@@ -54,8 +54,8 @@ def points_in_payout(event: Event, part: PointsInPayout, network: NetworkFacts) 
     points = counted(part.points, "point")
 
     if event.kind == NoticeKind.UNDONE:
-        subject = f"The payout of {points} for {name} was canceled"
-        text = f"The {payout} was canceled, so {name} has its {points} back. A later payout will pay them."
+        subject = f"The payout of {points} for {name} was canceled"  # also a webhook's title
+        text = f"The {payout} was undone, so {name} has its {points} back. A later payout will pay them."
     elif event.kind == NoticeKind.PAID:
         subject = f"The pay for {points} of {name} was sent"
         text = f"The {payout} has paid {points} for {name}. {_IF_MISSING}"
@@ -76,7 +76,7 @@ def money_in_payout(event: Event, part: MoneyInPayout, network: NetworkFacts) ->
 
     if event.kind == NoticeKind.UNDONE:
         subject = f"{with_amount} will not be sent as announced"
-        advice = "The payout was canceled. We will write again when another payout replaces it."
+        advice = "The payout was undone. We will write again when another payout replaces it."
     elif part.only_follower:  # the owner's payment may have another amount, or be held back
         state = "was settled with its owner" if event.kind == NoticeKind.PAID else "is part of a payout"
         subject = f"{with_amount} {state}"
@@ -126,7 +126,7 @@ def single_payment(event: Event, notice: PaymentNotice) -> Letter:
         advice = _IF_MISSING
         if notice.effect == BalanceEffect.DEDUCTED:
             advice = (
-                "The money was sent although this payment was canceled or already paid. It is deducted from "
+                "The money was sent although this payment was undone or already paid. It is deducted from "
                 "your balance, and later payouts withhold a negative balance."
             )
     elif notice.kind == NoticeKind.REOPENED:

@@ -132,4 +132,4 @@ def _text(transaction: ListedTransaction, entry: JournalEntry) -> str:
         JournalEntryKind.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
         JournalEntryKind.REDATED: f"Payment of payout {payout}, {reason}",
     }
-    return texts.get(entry.kind, f"Payout {payout} was cancelled")
+    return texts.get(entry.kind, f"Payout {payout} was undone")

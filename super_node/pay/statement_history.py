@@ -182,7 +182,7 @@ class StatementHistory:
 
         for owner in sorted(filter(None, owners)):
             if entry.action == AuditAction.WITHDRAW:
-                text = f"{new['kind'].capitalize()} withdrawn"
+                text = f"{new['kind'].capitalize()} undone"
             else:
                 whose = "you" if values.owner == owner else "someone else"
                 text = f"Corrected ({replace(values, owner=values.owner and f'is {whose}').in_words()})"

@@ -27,7 +27,7 @@ def _display_of(state: PaymentState) -> _StateDisplay:
         case PaymentState.PAID:
             return _StateDisplay("Paid", "Paid", rank=LAST_RANK)
         case PaymentState.CANCELLED:
-            return _StateDisplay("Cancelled", "Cancelled", rank=LAST_RANK)
+            return _StateDisplay("Undone", "Undone", rank=LAST_RANK)
         case _:
             assert_never(state)
 

@@ -42,8 +42,10 @@ TOKEN = "0x" + "2" * 40
 PAYER = {"payer_name": "Net e.V.", "payer_iban": IBAN}
 CALENDAR = {"period": "day", "timezone": "Asia/Tokyo"}
 MAKE, DOWNLOAD = "Make the payout", "Download the file"
-# The pages call money earned, owed, pending, paid, returned or cancelled.
-OTHER_WORDS = re.compile(r"(?i)\b(credited|carried|due|in (?:a|no) (?:\w+ )?file|exported|undone|reversed)\b")
+# The pages call money earned, owed, pending, paid, returned or undone.
+OTHER_WORDS = re.compile(
+    r"(?i)\b(credited|carried|due|in (?:a|no) (?:\w+ )?file|exported|cancell?ed(?! out)|reversed)\b"
+)
 
 
 class Club(LocalCluster):
@@ -336,7 +338,7 @@ def test_paying_again_after_a_download_must_be_confirmed(club: Club, tess: Visit
     fresh = tess.send(stale, "Undo")
     assert tess.send(fresh, "Undo").invalid == ["understood"]
     review = click(tess, tess.send(fresh, "Undo", understood="y"), "Review")
-    assert "Cancelled" in tess.get(payout).text
+    assert "Undone" in tess.get(payout).text
     assert "twice" in review.text and tess.send(review, MAKE).invalid == ["understood"]
     tess.send(review, MAKE, understood="y")
     assert club.states() == ["cancelled", "cancelled", "due", "due"]

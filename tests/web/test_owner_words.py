@@ -123,5 +123,5 @@ def test_a_year_lists_an_undone_bonus_only_if_a_payout_includes_it(local: LocalN
     undo_entry(cluster, entry_with_id(cluster, "bonus"))
 
     (year,) = read_year(cluster, "ann", datetime.now(UTC).year, UTC)
-    expected = ["Earned for January 2024", "Bonus: typo", "Earlier bonus cancelled: entered by mistake"]
+    expected = ["Earned for January 2024", "Bonus: typo", "Earlier bonus undone: entered by mistake"]
     assert [line.text for line in year.lines] == (expected if payout == "stays" else [])

@@ -103,7 +103,7 @@ def test_a_url_is_validated_and_can_be_withdrawn(net: Network) -> None:
     bob, port = net.visitor(owner="bob"), net.ports[0]
     for url in ("shop", f"http://127.0.0.2:{port}", f"http://bob:secret@127.0.0.1:{port}"):
         assert bob.send("/f/b/url", "Send", url=url).invalid == ["url"]
-    assert "Cancelled" in bob.send(bob.send("/f/b/url", "Send", url=net.url), "Undo").text
+    assert "Undone" in bob.send(bob.send("/f/b/url", "Send", url=net.url), "Undo").text
     net.visitor("operator").send(bob.send("/f/b/url", "Send", url=f"{net.url}/health/live").url, "Accept")
     assert "Edit the service" in net.visitor("operator").get("/f/b").links.keys() - {*bob.get("/f/b").links}
     assert read_roster(net.cluster).followers["b"].url == f"{net.url}/health/live"

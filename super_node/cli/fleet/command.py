@@ -22,7 +22,7 @@ SUBCOMMANDS = {
     "window": ("windows", "announce, cancel or list maintenance windows"),
     "excuse": ("excuse", "excuse an outage, so that it does not reduce pay"),
     "correct": ("correct", "correct a service's weight, group, owner or enrollment in an unpaid period"),
-    "withdraw": ("withdraw", "list or withdraw the excuses and corrections that are in no payout"),
+    "withdraw": ("withdraw", "list or undo the excuses and corrections that are in no payout"),
 }
 
 

@@ -21,7 +21,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet correct`."""
     parser.description = (
         "Correct the weight, group, owner or enrollment that services had in a period without a payout. "
-        "Each ID applies once, so you can safely repeat the command. `fleet withdraw` takes it back."
+        "Each ID applies once, so you can safely repeat the command. `fleet withdraw` undoes it."
     )
     add = parser.add_argument
     add("correction", metavar="ID", help="a name for this correction, such as a ticket number")

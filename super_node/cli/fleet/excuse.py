@@ -22,7 +22,7 @@ from super_node.settings import ConfigError
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet excuse`."""
     parser.description = (
-        "Turn the downtime in a past window into maintenance. `fleet withdraw` takes that back until its "
+        "Turn the downtime in a past window into maintenance. `fleet withdraw` undoes that until its "
         "payout. Points do not change. Each ID applies once, so you can safely repeat the command."
     )
     parser.add_argument("excuse", metavar="ID", help="a name for this correction, such as a ticket number")

@@ -19,8 +19,8 @@ from super_node.settings import ConfigError
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet withdraw`."""
     parser.description = (
-        "Withdraw an excuse, a correction or an adjustment of points, as far as no payout includes it. "
-        "Without ID, list the excuses and corrections that can be withdrawn."
+        "Undo an excuse, a correction or an adjustment of points, as far as no payout includes it. "
+        "Without ID, list the excuses and corrections that can be undone."
     )
     parser.add_argument(
         "record", nargs="?", metavar="ID", help="the id of the excuse, correction or adjustment"
@@ -56,7 +56,7 @@ def run(options: argparse.Namespace) -> int:
 
     is_partial = listed.final or (listed.keeps_settings and not options.onward)
     extent = " in part: the warnings name what stays" if is_partial and outlook.warnings else ""
-    print_outcome(options, options.record, outlook, f"{options.record} is withdrawn{extent}.")
+    print_outcome(options, options.record, outlook, f"{options.record} is undone{extent}.")
     return 0
 
 
@@ -67,9 +67,7 @@ def _print_list(all_listed: Sequence[withdrawals.ExcuseOrCorrection], *, as_json
         return
     rows = [(it.first.id, abridged([*it.records]), it.what, it.first.user, it.first.reason) for it in listed]
     print_table(("id", "services", "change", "user", "reason"), rows)
-    print(f"{len(rows):,} can be withdrawn. For adjusted points, `audit` has the ids")
+    print(f"{len(rows):,} can be undone. For adjusted points, `audit` has the ids")
     for record in all_listed:
         if record.keeps_settings and not record.can_be_withdrawn:
-            print(
-                f"{record.first.id} is withdrawn, except for its values from then on: --onward undoes those"
-            )
+            print(f"{record.first.id} is undone, except for its values from then on: --onward undoes those")

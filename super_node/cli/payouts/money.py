@@ -88,7 +88,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def _add_payment_changes(add: Callable[[str, _Handler, str], argparse.ArgumentParser]) -> None:
     confirm = add("confirm", _settle, "mark one payment as paid")
-    confirm.add_argument("--reason", metavar="TEXT", help="required if the payment is returned or cancelled")
+    confirm.add_argument("--reason", metavar="TEXT", help="required if the payment is returned or undone")
     confirm.add_argument(
         "--on", type=parse_date, metavar="DATE", help="the day on which the money was sent (default: today)"
     )

@@ -100,7 +100,7 @@ def _add_steps(group: OptionGroup) -> None:
     instead.add_argument(
         "--undo",
         action="store_true",
-        help="cancel the payments and return the claimed points, unless any is paid",
+        help="undo the payments and give back the claimed points, unless any is paid",
     )
     instead.add_argument(
         "--paid",

@@ -210,7 +210,7 @@ def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout, export:
     )
     if export and export.left_out and not has_file:
         when = "no payment is in a file, so only once you have paid all of them by hand"
-    print(f"{when}: {command} --paid\nto cancel the payout: {command} --undo")
+    print(f"{when}: {command} --paid\nto undo the payout: {command} --undo")
 
 
 def _pay(

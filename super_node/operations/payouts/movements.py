@@ -84,7 +84,7 @@ def adjustment_text(transaction: ListedTransaction, entry: JournalEntry) -> str:
     """Describe a bonus, a deduction, or the entry that undoes either."""
     is_credit = entry.credit == BookAccount.OWED
     if transaction.key.startswith(UNDO_OF):
-        return f"Earlier {'deduction' if is_credit else 'bonus'} cancelled: {transaction.reason}"
+        return f"Earlier {'deduction' if is_credit else 'bonus'} undone: {transaction.reason}"
     return f"{'Bonus' if is_credit else 'Deduction'}: {transaction.reason}"
 
 
@@ -99,9 +99,9 @@ def _explain(transaction: ListedTransaction, entry: JournalEntry) -> str:
         JournalEntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
         JournalEntryKind.CARRIED: "Balance taken over in a restore",
         JournalEntryKind.BACK_PAY: f"Back pay with payout {payout}",
-        JournalEntryKind.REVERSED: f"Back pay of payout {payout} was cancelled",
+        JournalEntryKind.REVERSED: f"Back pay of payout {payout} was undone",
         JournalEntryKind.OVERPAID: f"Paid once more with payout {payout}: {reason}",
         JournalEntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
-        JournalEntryKind.CANCELLED: f"Payout {payout} was cancelled",
+        JournalEntryKind.CANCELLED: f"Payout {payout} was undone",
     }
     return texts.get(entry.kind, f"Paid with payout {payout}")

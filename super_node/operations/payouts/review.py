@@ -23,7 +23,6 @@ from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.work import payout_step
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import worded
 from super_node.settings import PayoutSettings
 
 
@@ -80,7 +79,7 @@ def is_in_force(payout: PayoutDescription) -> bool:
 def require_in_force(payout: PayoutDescription) -> None:
     """Raise ClusterError unless a payout is in force."""
     if not is_in_force(payout):
-        problem = worded("was undone", page="was cancelled") if payout.totals else "is not complete"
+        problem = "was undone" if payout.totals else "is not complete"
         raise ClusterError(f"payout '{payout.name}' {problem}")
 
 

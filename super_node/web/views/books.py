@@ -159,7 +159,7 @@ def undo() -> Response:
         return show("money/undo_entry.html", subject=subject, warnings=warnings, back=back)
 
     warnings = undo_entry(visit.cluster, transaction)
-    return done(" ".join([f"The {subject} are cancelled.", *map(sentence, warnings)]), back)
+    return done(" ".join([f"The {subject} are undone.", *map(sentence, warnings)]), back)
 
 
 def _unique_names(owners: list[ListedOwner]) -> dict[str, str]:

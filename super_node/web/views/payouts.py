@@ -312,7 +312,7 @@ def undo() -> Response:
     if not is_paid and form.confirms(reviews.version_of(books), of_undoing(visit.cluster, [description])):
         with money_refusals(form):
             runs.undo(visit.cluster, description.name, progress=visit.progress)
-            return done(sentence(f"{payout_phrase(description.name)} is cancelled"), url_for("payouts.index"))
+            return done(sentence(f"{payout_phrase(description.name)} is undone"), url_for("payouts.index"))
     return show(
         "money/undo.html",
         form=form,

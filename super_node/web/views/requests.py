@@ -80,7 +80,7 @@ def withdraw(request_id: str) -> Response:
         LedgerClient(visit.cluster).request.withdraw(request_id)
     if form.errors:
         return _page(request_id, form)
-    return done("The request is cancelled.", url_for("requests.index"))
+    return done("The request is undone.", url_for("requests.index"))
 
 
 def _page(request_id: str, form: Decision) -> Response:

@@ -60,7 +60,7 @@ def of_balances(baseline: Baseline) -> Changes:
     for (payout, owner), units in credits.items():
         if units and baseline.scope.covers(owner):
             source = payout_label(payout)
-            summary = f"balance of {owner_label(owner)} from {source}, which is cancelled or not approved"
+            summary = f"balance of {owner_label(owner)} from {source}, which is undone or not approved"
             amount = as_decimal(units, baseline.payout.plan.decimals)
             changes.rows.append(Change(ConcernCode.EARLIER_PERIODS, summary, amount, [owner]))
     return changes

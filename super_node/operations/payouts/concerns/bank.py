@@ -49,7 +49,7 @@ def in_books(scope: Scope) -> Iterator[Concern]:
         text = (
             f"{owner_label(entry.owner)} is owed {display(entry.amount, currency)} less: the bank has "
             f"executed a payment of {payout_label(transaction.payout)} that was already paid, returned or "
-            "cancelled"
+            "undone"
         )
         summary = (
             f"several owners are owed less: the bank has executed payments of "

@@ -64,7 +64,7 @@ def _uploaded_files(name: str, books: BookedPayout) -> Iterator[Concern]:
     fix = worded(
         "use `money return` and `payout NAME --owed` instead; to record a transfer that was "
         "made all the same, use `money confirm --reason`",
-        page="mark that payment as returned and pay what is owed instead. If a cancelled "
+        page="mark that payment as returned and pay what is owed instead. If an undone "
         "payment was sent all the same, mark it as paid",
     )
     text = (

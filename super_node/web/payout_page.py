@@ -71,7 +71,7 @@ def warning_rows(concerns: Sequence[Concern], payout: PeriodPayout | None) -> li
         details.sort(key=lambda concern: size([concern]), reverse=True)
         return WarningRow(summary, total, details[:_FOLDED_WARNINGS], len(details[_FOLDED_WARNINGS:]))
 
-    rows = []
+    rows: list[WarningRow] = []
     for of_kind in by_code(concerns).values():
         groups = sorted(by_summary(of_kind), key=size, reverse=True)
         rows += map(row_of, groups[:_WARNINGS_OF_A_KIND])

@@ -58,6 +58,16 @@ def test_a_preview_knows_whether_rounding_explains_its_sums() -> None:
     assert not any(differs_by_rounding(*after) for after in ((600, 400), (600, 300), (501, 500)))
 
 
+def test_an_undone_deduction_is_no_bonus(club: Club, tess: Visitor) -> None:
+    club.ok("MONEY", "ADJUST", "o-2", "-7", "EUR", "a typo", "typo")
+    assert club.command("money", "undo", "typo").code == 0
+
+    entries = tess.get("/payouts/entries?owner=o-2").text
+    assert "Earlier deduction undone" in entries and "Bonus" not in entries
+    shown = club.command("payout", "test", "--period", club.period, "--dry-run", "--json").json
+    assert not any("bonus" in concern["text"] for concern in shown["concerns"])
+
+
 def warning_rows(page: Document) -> int:
     return page.body.partition(b'id="warnings"')[2].partition(b"</section>")[0].count(b"<tr>")
 

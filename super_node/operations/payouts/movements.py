@@ -80,12 +80,17 @@ def _journal_range(
     return after_serial, last_serial
 
 
-def adjustment_text(transaction: ListedTransaction, entry: JournalEntry) -> str:
-    """Describe a bonus, a deduction, or the entry that undoes either."""
+def adjustment_title(transaction: ListedTransaction, entry: JournalEntry) -> str:
+    """Name a bonus, a deduction, or the entry that undoes either."""
     is_credit = entry.credit == BookAccount.OWED
     if transaction.key.startswith(UNDO_OF):
-        return f"Earlier {'deduction' if is_credit else 'bonus'} undone: {transaction.reason}"
-    return f"{'Bonus' if is_credit else 'Deduction'}: {transaction.reason}"
+        return f"Earlier {'deduction' if is_credit else 'bonus'} undone"
+    return "Bonus" if is_credit else "Deduction"
+
+
+def adjustment_text(transaction: ListedTransaction, entry: JournalEntry) -> str:
+    """Return `adjustment_title` with the reason."""
+    return f"{adjustment_title(transaction, entry)}: {transaction.reason}"
 
 
 def _explain(transaction: ListedTransaction, entry: JournalEntry) -> str:

@@ -24,6 +24,7 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import downloads
+from super_node.operations.payouts.movements import adjustment_title
 from super_node.operations.reconcile import PaymentChange, Reconciliation, reconcile
 from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry, undo_warnings
 from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
@@ -84,6 +85,7 @@ def entries() -> Response:
         owner=owner,
         name=owner_label(owner),
         paged=Paged(rows[::-1]),
+        adjustment_title=adjustment_title,
         state_after={state.entry_kind: label for state, label in STAFF_LABELS.items()},
     )
 

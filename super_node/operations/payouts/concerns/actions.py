@@ -94,6 +94,10 @@ def _entered(transaction: ListedTransaction) -> tuple[ConcernCode, str]:
     owner = owner_label(entry.owner)
     is_credit = entry.credit == BookAccount.OWED
 
+    if transaction.action == JournalAction.ADJUST and transaction.key.startswith(journal.UNDO_OF):
+        kind = "deduction" if is_credit else "bonus"
+        return ConcernCode.ADJUSTMENT, f"a {kind} of {amount} for {owner} was undone"
+
     if transaction.action == JournalAction.ADJUST:
         kind = "bonus" if is_credit else "deduction"
         return ConcernCode.ADJUSTMENT, f"a {kind} of {amount} for {owner} was entered"

@@ -32,7 +32,6 @@ _ACTIONS = (
     JournalAction.TAKE_BACK,
     JournalAction.REVIVE,
 )
-_UNMATCHED = "several bookings of the bank are in no balance"
 
 
 def in_books(scope: Scope) -> Iterator[Concern]:
@@ -61,16 +60,16 @@ def in_books(scope: Scope) -> Iterator[Concern]:
         amount = display(booking.amount, currency) if booking.amount else "an unknown amount"
         day = booking.day or "an unknown day"
         text = f"the bank's booking of {amount} on {day} is in no balance: {reason}"
-        yield Concern(
-            ConcernCode.UNMATCHED_BOOKING,
-            text,
-            [owner] if owner else [],
-            amount=booking.amount,
-            summary=_UNMATCHED,
-        )
+        yield _unmatched(text, owner, booking.amount)
 
     yield from _late_rejections(scope)
     yield from _lost(transactions, currency, BankIds(scope.cluster))
+
+
+def _unmatched(text: str, owner: str, amount: str) -> Concern:
+    owners = [owner] if owner else []
+    summary = "several bookings of the bank are in no balance"
+    return Concern(ConcernCode.UNMATCHED_BOOKING, text, owners, amount=amount, summary=summary)
 
 
 def _late_rejections(scope: Scope) -> Iterator[Concern]:
@@ -99,13 +98,7 @@ def _lost(transactions: Sequence[ListedTransaction], currency: str, ids: BankIds
             amount = display(booking.amount, currency)
             advice = lost_advice(booking, ids)
             text = f"the bank has {verb} {amount} for {recipient} on {booking.day}, but {advice}"
-            yield Concern(
-                ConcernCode.UNMATCHED_BOOKING,
-                text,
-                [owner] if owner else [],
-                amount=booking.amount,
-                summary=_UNMATCHED,
-            )
+            yield _unmatched(text, owner, booking.amount)
 
 
 def _not_withheld(

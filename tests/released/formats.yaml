@@ -5099,6 +5099,7 @@ state in a snapshot 15:
     replaced: PayTerms | None
     names_first_owner: bool
     reversal: Withdrawal | None
+    is_undo: bool
   Announcement:
     id: str
     title: str

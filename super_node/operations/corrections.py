@@ -21,8 +21,8 @@ from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import correct_command, excuse_command
 from super_node.ledger_client.section import CommandWords
 from super_node.operations.correction_warnings import new_first_owners, overridden, replaced_first_owners
-from super_node.operations.effects import Preview
-from super_node.operations.fleet.forecast import later_periods
+from super_node.operations.effects import Preview, for_programs
+from super_node.operations.fleet.forecast import later_periods, with_expected
 from super_node.operations.fleet.maintenance import services_of
 from super_node.operations.fleet.regrouping import changed_members, lost_maintenance, mismatched_excuses
 from super_node.operations.fleet.roster import Roster
@@ -116,8 +116,10 @@ def preview_commands(
     except OldRulesError:
         return Outlook(None, ["the amounts cannot be previewed until all nodes are upgraded"])
 
-    previews = previewer.price(change) + later_periods(previewer, roster, change)
-    return Outlook(previews, _erased_gainers(roster, previews), _excused_ms(change) if span else {})
+    previews = with_expected(previewer, change, roster) + later_periods(previewer, roster, change)
+    return Outlook(
+        previews, _erased_gainers(roster, for_programs(previews)), _excused_ms(change) if span else {}
+    )
 
 
 def _excused_ms(change: PreviewedChange) -> dict[str, int]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum, auto
 from typing import NamedTuple, assert_never
 
@@ -40,7 +40,9 @@ class Effect(msgspec.Struct, frozen=True):
 
 
 class Basis(StrEnum):
-    """The figures that a preview is computed from."""
+    """The figures that a preview is computed from.
+
+    For the running period, people read AT_BEST, and programs get SO_FAR or FORECAST."""
 
     CLOSED = auto()
     SO_FAR = auto()
@@ -94,16 +96,14 @@ class Preview(msgspec.Struct, frozen=True):
         match self.basis:
             case Basis.CLOSED:
                 return f"Pay for {period}"
-            case Basis.SO_FAR:
-                return f"Expected for {period}, by the figures so far"
             case Basis.BACK_PAY:
                 return f"Back pay for {period}, which a later payout pays"
-            case Basis.FORECAST:
-                return f"Expected by the end of {period}, if the uptimes stay as they are"
+            case Basis.SO_FAR | Basis.FORECAST:
+                return f"Pay for {period}, by the figures so far"
             case Basis.NEXT:
                 return f"Expected for {period}, the first whole period, if the changed services are up"
             case Basis.AT_BEST:
-                return f"Expected by the end of {period}, if every service is up from now on"
+                return f"Expected for {period}, without further downtime"
             case Basis.IF_ENROLLED:
                 return "Expected for a whole period, once the retired services are enrolled again and up"
             case Basis.BALANCE:
@@ -112,6 +112,16 @@ class Preview(msgspec.Struct, frozen=True):
                 return f"Pay without an owner in {period}, which is passed on after its payout"
             case _:
                 assert_never(self.basis)
+
+
+def for_people(previews: Iterable[Preview]) -> list[Preview]:
+    """Return the tables for a page or a terminal."""
+    return [preview for preview in previews if preview.basis not in (Basis.SO_FAR, Basis.FORECAST)]
+
+
+def for_programs(previews: Iterable[Preview]) -> list[Preview]:
+    """Return the tables for JSON, in which a second table of the running period would count twice."""
+    return [preview for preview in previews if preview.basis != Basis.AT_BEST]
 
 
 def compared(

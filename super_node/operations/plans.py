@@ -181,6 +181,7 @@ class PlanUpdate(NamedTuple):
     warnings: list[str]
     sample: str = ""
     later: Sequence[Preview] = ()  # for the unpaid periods after `sample` that get the plan too
+    is_forecast: bool = False  # see fleet/forecast.py: `effects` are those at the running period's end
 
     @property
     def is_change(self) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from super_node.ledger.enrollment.request_commands import excuse_id
@@ -17,9 +18,11 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import excuse_command
-from super_node.operations.effects import Basis, Preview
+from super_node.operations.effects import Basis, Preview, for_people
+from super_node.operations.fleet.forecast import with_expected
+from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.previews import Previewer
-from super_node.runtime.asking import Asker
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -73,11 +76,15 @@ def dispute_costs(
         return costs
 
     previewer = Previewer(cluster)
+    roster = None
+    with suppress(NoPermissionError):
+        roster = read_roster(cluster)
+
     all_periods = LedgerClient(cluster).period.all_periods()[::-1]
     for done, dispute in enumerate(requests):
         progress("computing what the disputes cost", done, len(requests))
         if periods := [period for period in all_periods if _downtime_ms(dispute, period)]:
-            costs[dispute.id] = list(_costs(previewer, dispute, periods))
+            costs[dispute.id] = list(_costs(previewer, roster, dispute, periods))
     return costs
 
 
@@ -85,13 +92,15 @@ def _downtime_ms(request: ListedRequest, period: ListedPeriod) -> int:
     return overlap_ms(request.downtime, period.until) - overlap_ms(request.downtime, period.begins_at)
 
 
-def _costs(previewer: Previewer, dispute: ListedRequest, periods: Sequence[ListedPeriod]) -> Iterator[Cost]:
+def _costs(
+    previewer: Previewer, roster: Roster | None, dispute: ListedRequest, periods: Sequence[ListedPeriod]
+) -> Iterator[Cost]:
     """Preview the excuse that accepting a dispute makes."""
     begin = dispute.begins_at
     end = dispute.until
     command = excuse_command(excuse_id(dispute), str(begin), str(end), "preview", follower=dispute.follower)
     change = previewer.run({dispute.follower: [command]}, previewer.overlapping(begin, end))
-    previews = previewer.price(change)
+    previews = for_people(with_expected(previewer, change, roster))
     by_period = {preview.period: preview for preview in previews}
     payees = (dispute.owner, UNOWNED + dispute.follower)  # back pay goes to the payee at the payout
 

@@ -197,6 +197,7 @@ def priced(cluster: Asker, outages: Sequence[WideOutage]) -> list[WideOutage]:
 def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[WideOutage]:
     from super_node.ledger.money.periods import PeriodState
     from super_node.operations.effects import earned
+    from super_node.operations.rest_of_period import read_rest
 
     periods = client.period.all_periods()
     running = next((period for period in periods if period.state == PeriodState.RUNNING), None)
@@ -205,9 +206,8 @@ def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[Wid
         return list(outages)
 
     plan = planned.plan
-    counted_until = max(service.until for outage in outages for service in outage.services)
-    left_ms = max(0, running.until - counted_until)
-    shares = [_with_uptime(share, left_ms) for share in client.period.all_shares(running.name, full=True)]
+    so_far = client.period.all_shares(running.name, full=True)
+    shares = read_rest(client, running, so_far).completed(so_far)
     before = earned(plan, running.length_ms, shares)
     with_costs = []
     for outage in outages:
@@ -219,7 +219,7 @@ def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[Wid
 
         if_it_lasts = not gain
         if if_it_lasts:
-            gain = _gain(earned(plan, running.length_ms, _lasting(shares, outage, left_ms)), after)
+            gain = _gain(earned(plan, running.length_ms, _lasting(shares, so_far, outage)), after)
         cost = OutageCost(running.name, to_money(gain, plan.decimals), plan.currency, if_it_lasts)
         with_costs.append(replace(outage, cost=cost))
     return with_costs
@@ -229,22 +229,16 @@ def _gain(before: Mapping[str, int], after: Mapping[str, int]) -> int:
     return sum(max(0, units - before[payee]) for payee, units in after.items())
 
 
-def _lasting(shares: Sequence[Share], outage: WideOutage, left_ms: int) -> list[Share]:
+def _lasting(shares: Sequence[Share], so_far: Sequence[Share], outage: WideOutage) -> list[Share]:
     """Return the shares if the outage's services are down for the rest of the period, instead of up."""
     down = {(service.id, service.owner) for service in outage.services}
+    up_so_far_ms = {(share.follower, share.owner): share.up_ms for share in so_far}
     lasting = []
     for share in shares:
-        moved_ms = min(share.up_ms, left_ms) if (share.follower, share.owner) in down else 0
+        key = share.follower, share.owner
+        moved_ms = share.up_ms - up_so_far_ms.get(key, 0) if key in down else 0
         lasting.append(replace(share, up_ms=share.up_ms - moved_ms, down_ms=share.down_ms + moved_ms))
     return lasting
-
-
-def _with_uptime(share: Share, length_ms: int) -> Share:
-    """Return a share after further uptime at its mean weight. A missed step costs the whole period's pay."""
-    if not share.enrolled_ms:
-        return share
-    weight_ms = share.weight_ms + share.weight_ms * length_ms // share.enrolled_ms
-    return replace(share, up_ms=share.up_ms + length_ms, weight_ms=weight_ms)
 
 
 def _excused(shares: Sequence[Share], outage: WideOutage) -> list[Share]:

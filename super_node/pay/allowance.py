@@ -27,12 +27,11 @@ class Allowance(NamedTuple):
     """What downtime would cost a service, compared with being up for the rest of the period.
 
     can_earn: it has pay to lose. is_gradual: any downtime costs pay. threshold: the next step that it can
-    miss. can_recover: its factor can still rise."""
+    miss."""
 
     can_earn: bool
     is_gradual: bool = False
     threshold: Threshold | None = None
-    can_recover: bool = False
 
 
 def is_funded(budget: Budget) -> bool:
@@ -48,7 +47,6 @@ def allowance_of(plan: Plan, share: Share, left_ms: int, planned_ms: int = 0) ->
     budgets = plan.by_group()
     budget = budgets.get(share.group, budgets[""])
     rule = factor_rule(plan, budget)
-    so_far = rule(share) or 0
     share = replace(share, maintenance_ms=share.maintenance_ms + planned_ms)
 
     def factor(down_ms: int) -> int:
@@ -72,4 +70,4 @@ def allowance_of(plan: Plan, share: Share, left_ms: int, planned_ms: int = 0) ->
             break
 
     is_gradual = left_ms > 0 and (plan.basis == "points" or not budget.steps)
-    return Allowance(can_earn=True, is_gradual=is_gradual, threshold=threshold, can_recover=best > so_far)
+    return Allowance(can_earn=True, is_gradual=is_gradual, threshold=threshold)

@@ -49,9 +49,14 @@ class _Price(NamedTuple):
 
 
 class Calculation:
-    """Explains the result of a period whose calendar length is `length_ms`."""
+    """Explains the result of a period whose calendar length is `length_ms`.
 
-    def __init__(self, plan: Plan, length_ms: int, result: PayoutResult) -> None:
+    is_forecast: the result is that of a running period, without further downtime."""
+
+    def __init__(
+        self, plan: Plan, length_ms: int, result: PayoutResult, *, is_forecast: bool = False
+    ) -> None:
+        self._is_forecast = is_forecast
         self._plan = plan
         self._length_ms = length_ms
         self._budgets = plan.by_group()
@@ -94,21 +99,26 @@ class Calculation:
         product = f"{base} × {factor} × {self._prices[line.group].figure}"
         return Explained(base, self._why_base(line), factor, self._why_factor(line), product)
 
-    def sentence(self, line: Line, left_ms: int | None = None) -> str:
-        """Say whether a service gets its full pay, and why. left_ms: how much of a running period is still to
-        be counted; None for a payout."""
-        pay = "pay" if left_ms is None else "pay so far"
+    def sentence(self, line: Line) -> str:
+        """Say whether a service gets its full pay, and why."""
+        pay = "pay is expected" if self._is_forecast else "pay"
         if reason := self._why_nothing(line):
             return f"No {pay}: {reason}."
-        if reasons := self._why_less(line, left_ms or 0):
+        if reasons := self._why_less(line):
             return f"Reduced {pay}: {', and '.join(reasons)}."
         if self._plan.basis == "points":
             return f"{pay.capitalize()} for {counted(base_of(self._plan, line), 'point')}."
+        if line.down_ms and self._is_forecast:
+            return f"Full {pay}: its uptime can still reach {self.uptime(line)}, which is high enough."
         if line.down_ms:
             return f"Full {pay}: its uptime of {self.uptime(line)} is high enough."
         return (
             f"Full {pay}: it had no downtime{' that counts' if line.maintenance_ms else ''} in this period."
         )
+
+    def is_flawless(self, line: Line) -> bool:
+        """Whether a service gets its full pay and had no downtime, so that `sentence` has nothing to add."""
+        return not (line.down_ms or self._why_nothing(line) or self._why_less(line))
 
     def _why_nothing(self, line: Line) -> str:
         if line.corrections and line.enrolled_ms and not line.weight_ms:
@@ -126,12 +136,12 @@ class Calculation:
             return "its points were already claimed" if is_claimed else "it has no points in this period"
         return "its weight is 0" if line.enrolled_ms else "it has no time in this period"
 
-    def _why_less(self, line: Line, left_ms: int) -> list[str]:
+    def _why_less(self, line: Line) -> list[str]:
         reasons = []
         if line.factor != "1" and line.enrolled_ms:
             reasons.append(self._why_lower_factor(line))
-        if self._plan.basis == "time" and self._has_lost_time(line, left_ms):
-            reasons.append(f"it counts for only {rough_duration(line.enrolled_ms + left_ms)} of the period")
+        if self._plan.basis == "time" and self._has_lost_time(line):
+            reasons.append(f"it counts for only {rough_duration(line.enrolled_ms)} of the period")
         if self._plan.basis == "points" and line.payable_points < line.points:
             reasons.append(f"{line.points - line.payable_points:,} of its points were already claimed")
         return reasons
@@ -144,20 +154,21 @@ class Calculation:
         if not line.down_ms or has_best_step:
             return f"the plan gives it {as_percent(line.factor)} of the full pay"
 
-        reason = f"it was down for {rough_duration(line.down_ms)}, so its uptime was {self.uptime(line)}"
+        verb = "can reach only" if self._is_forecast else "was"
+        reason = f"it was down for {rough_duration(line.down_ms)}, so its uptime {verb} {self.uptime(line)}"
         if better_steps:
             goal = "more pay" if factor else "any pay"
             reason += f", below the {better_steps[0].uptime_percent}% required for {goal}"
         return reason
 
-    def _has_lost_time(self, line: Line, left_ms: int) -> bool:
+    def _has_lost_time(self, line: Line) -> bool:
         """A pool is divided in full, so time that all of its services lack costs nothing.
 
         A sheet adds its services one by one, so their times may differ slightly."""
         longest_ms = self._longest_ms[line.group]
-        if self._budgets[line.group].pool is not None and longest_ms + left_ms < self._length_ms:
-            return 100 * (line.enrolled_ms + left_ms) < 99 * (longest_ms + left_ms)
-        return line.enrolled_ms + left_ms < self._length_ms
+        if self._budgets[line.group].pool is not None and longest_ms < self._length_ms:
+            return 100 * line.enrolled_ms < 99 * longest_ms
+        return line.enrolled_ms < self._length_ms
 
     def capped(self, payment: Payment, lines: Iterable[Line]) -> str:
         """Return how much of an owner's lines is above the plan's cap."""

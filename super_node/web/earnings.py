@@ -1,6 +1,7 @@
-"""What an owner's page and JSON show: the running period so far, the ended ones, and the latest payouts.
+"""What an owner's page and JSON show: the running period, the ended ones, and the latest payouts.
 
-One owner's amount depends on all services, so one computation serves all owners.
+One owner's amount depends on all services, so one computation serves all owners. For the running period, the
+page has the forecast, and the JSON has the amounts so far.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from collections.abc import Sequence
 from fractions import Fraction
 from functools import cached_property
 from itertools import takewhile
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 import msgspec
@@ -31,7 +32,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statement_facts import by_owner
-from super_node.pay.compute import PlanError
+from super_node.pay.compute import PayoutResult, PlanError
 from super_node.pay.currency_units import to_money
 from super_node.pay.explanation import Calculation
 from super_node.pay.plan import Plan, file_of, thresholds
@@ -73,9 +74,51 @@ class _Ended(msgspec.Struct, frozen=True):
     inputs: object
 
 
+class ServiceShares(NamedTuple):
+    """An owner's part of a service. so_far: None before its first check. expected: None without a plan."""
+
+    so_far: Share | None
+    expected: Line | None = None
+
+
 def has_statements(payout: PayoutDescription) -> bool:
     """Return whether the ledger has the recorded result of a period's payout that is still in force."""
     return bool(payout.period and payout.sha256 and payout.totals) and payout.undone is None
+
+
+class _Priced:
+    """A result for the running period, by owner."""
+
+    def __init__(self, plan: Plan, period: ListedPeriod, result: PayoutResult, *, is_forecast: bool) -> None:
+        self._plan = plan
+        self._payments = {payment.owner: payment for payment in result.payments}
+        self.lines = by_owner(result.lines)
+        self.calculation = Calculation(plan, period.length_ms, result, is_forecast=is_forecast)
+
+    def payment(self, owner: str) -> Payment:
+        return self._payments.get(owner) or _zero_payment(owner, self._plan)
+
+    def of_owner(self, owner: str) -> dict[str, Any]:
+        plan = self._plan
+        payment = self.payment(owner)
+        lines = self.lines.get(owner, ())
+        steps = self.calculation.sums(payment, lines)
+
+        return {
+            "provisional": True,
+            "currency": plan.currency,
+            "pool": plan.pool,
+            "rate": plan.rate,
+            "basis": plan.basis,
+            "earned": payment.earned,
+            "back_pay": payment.back_pay,
+            "carried_in": payment.carried_in,
+            "amount": payment.amount,
+            "carried": payment.carried,
+            "held": payment.held or None,
+            "terms": self.calculation.terms(lines)._asdict(),
+            "steps": [{"text": text, "amount": amount} for text, amount in steps],
+        }
 
 
 class Earnings:
@@ -101,18 +144,22 @@ class Earnings:
         self.ended: list[_Ended] = []
         self.problem: str | None = None
         self._shares: dict[str, Sequence[Share]] = {}
-        self._payments: dict[str, Payment] = {}
+        self._so_far: _Priced | None = None
+        self._expected: _Priced | None = None
         self._pay: Outlooks | None = None
         self._sums: dict[str, dict[str, Any]] = {}  # of the owners that have asked
-        self._ranked: dict[str, tuple[dict[str, Share], int]] = {}  # likewise
+        self._ranked: dict[str, tuple[dict[str, ServiceShares], int]] = {}  # likewise
         self._forecasts: dict[str, OwnerForecast] = {}  # likewise
 
     def read_pay(self, cluster: Asker, period: ListedPeriod, plan: Plan) -> None:
-        """Compute what a dry run of the period's payout does. Raises PlanError."""
-        result = Settlement(cluster, period).compute(plan)
-        self._shares = {**by_owner(result.lines)}
-        self._payments = {each.owner: each for each in result.payments}
-        self._pay = Outlooks(plan, Calculation(plan, period.length_ms, result), period, self._board)
+        """Compute what a dry run of the period's payout does, and the forecast. Raises PlanError."""
+        settlement = Settlement(cluster, period)
+        shares = settlement.shares()
+        so_far = _Priced(plan, period, settlement.compute(plan, shares), is_forecast=False)
+        self._expected = _Priced(plan, period, settlement.expected(plan, shares), is_forecast=True)
+        self._so_far = so_far
+        self._shares = {**so_far.lines}
+        self._pay = Outlooks(plan, self._expected.calculation, period, self._board)
 
     def read_points(self, cluster: Asker, period: ListedPeriod) -> None:
         """Read the period's times and points, without money."""
@@ -126,7 +173,8 @@ class Earnings:
         payment_in = {payment.payout: payment for payment in payments}
         shares = self._shares.get(owner, ())
         if owner not in self._sums:
-            self._sums[owner] = {**_figures(shares, self._steps), "pay": self._pay_of(owner, shares)}
+            pay = self._so_far.of_owner(owner) if self._so_far else None
+            self._sums[owner] = {**_figures(shares, self._steps), "pay": pay}
 
         return {
             "at": self._at,
@@ -143,31 +191,6 @@ class Earnings:
             ],
         }
 
-    def _pay_of(self, owner: str, shares: Sequence[Share]) -> dict[str, Any] | None:
-        if self._pay is None:
-            return None
-        plan = self._pay.plan
-        calculation = self._pay.calculation
-        payment = self._payments.get(owner) or _zero_payment(owner, plan)
-        lines = [share for share in shares if isinstance(share, Line)]
-        steps = calculation.sums(payment, lines)
-
-        return {
-            "provisional": True,
-            "currency": plan.currency,
-            "pool": plan.pool,
-            "rate": plan.rate,
-            "basis": plan.basis,
-            "earned": payment.earned,
-            "back_pay": payment.back_pay,
-            "carried_in": payment.carried_in,
-            "amount": payment.amount,
-            "carried": payment.carried,
-            "held": payment.held or None,
-            "terms": calculation.terms(lines)._asdict(),
-            "steps": [{"text": text, "amount": amount} for text, amount in steps],
-        }
-
     def services(self, owner: str, page: int) -> dict[str, Any]:
         """Return one page of an owner's services, by id."""
         shares = self._shares.get(owner, ())
@@ -176,50 +199,62 @@ class Earnings:
         services = [self.service(each) for each in shares[(page - 1) * PAGE : page * PAGE]]
         return {"page": page, "pages": pages, "services": services}
 
-    def worst_first(self, owner: str) -> tuple[dict[str, Share], int]:
+    def worst_first(self, owner: str) -> tuple[dict[str, ServiceShares], int]:
         """Return an owner's shares by id, and how many are unpaid. These come first, then by downtime."""
         if owner not in self._ranked:
-            unpaid: list[Share] = []
-            others: list[Share] = []
-            for each in sorted(self._shares.get(owner, ()), key=lambda each: -each.down_ms):
-                is_unpaid = self._pay and isinstance(each, Line) and self._pay.earns_nothing(each)
-                (unpaid if is_unpaid else others).append(each)
-            self._ranked[owner] = {share.follower: share for share in unpaid + others}, len(unpaid)
+            self._ranked[owner] = self._rank(owner)
         return self._ranked[owner]
+
+    def _rank(self, owner: str) -> tuple[dict[str, ServiceShares], int]:
+        so_far = {share.follower: share for share in self._shares.get(owner, ())}
+        if self._expected is None or self._pay is None:
+            by_downtime = sorted(so_far.values(), key=lambda share: -share.down_ms)
+            return {share.follower: ServiceShares(share) for share in by_downtime}, 0
+
+        unpaid: dict[str, ServiceShares] = {}
+        others: dict[str, ServiceShares] = {}
+        for line in sorted(self._expected.lines.get(owner, ()), key=lambda line: -line.down_ms):
+            ranked = unpaid if self._pay.earns_nothing(line) else others
+            ranked[line.follower] = ServiceShares(so_far.get(line.follower), line)
+        return unpaid | others, len(unpaid)
 
     def _row_of(self, share: Share) -> BoardRow | None:
         """Return a share's service, unless that has another owner now."""
         row = self._rows.get(share.follower)
         return row if row and row.owner == share.owner else None
 
-    def outlook(self, share: Share) -> Outlook | None:
-        """Describe a share's pay; None without a plan."""
-        return self._pay.of(share, self._row_of(share)) if self._pay and isinstance(share, Line) else None
+    def outlook(self, shares: ServiceShares) -> Outlook | None:
+        """Describe a service's expected pay; None without a plan."""
+        if self._pay is None or shares.expected is None:
+            return None
+        return self._pay.of(shares.expected, shares.so_far, self._row_of(shares.expected))
 
     def outlook_of(self, owner: str, follower: str) -> Outlook | None:
-        """Describe a service's pay; None without a plan or a share."""
-        shares = self._shares.get(owner, ())
-        outlook = next((self.outlook(share) for share in shares if share.follower == follower), None)
+        """Describe a service's expected pay; None without a plan or a share."""
+        ranked, _unpaid = self.worst_first(owner)
+        outlook = self.outlook(ranked[follower]) if follower in ranked else None
         if outlook and (forecast := self.forecast(owner)):
             return outlook._replace(cap=forecast.cap)
         return None
 
     def forecast(self, owner: str) -> OwnerForecast | None:
-        """Describe an owner's pay; None without a plan."""
-        if self._pay and owner not in self._forecasts:
-            payment = self._payments.get(owner) or _zero_payment(owner, self._pay.plan)
-            lines = [share for share in self._shares.get(owner, ()) if isinstance(share, Line)]
-            self._forecasts[owner] = self._pay.of_owner(payment, lines)
+        """Describe an owner's expected pay; None without a plan."""
+        if self._pay and self._expected and owner not in self._forecasts:
+            expected = self._expected
+            lines = expected.lines.get(owner, ())
+            self._forecasts[owner] = self._pay.of_owner(
+                expected.payment(owner), lines, expected.of_owner(owner)
+            )
         return self._forecasts.get(owner)
 
     def service(self, share: Share) -> dict[str, Any]:
         """Return a share's figures and its calculation."""
         pay = None
-        if self._pay and isinstance(share, Line):
+        if self._so_far and isinstance(share, Line):
             pay = {
                 "amount": share.amount,
                 "flagged": share.flagged,
-                **self._pay.calculation.of(share)._asdict(),
+                **self._so_far.calculation.of(share)._asdict(),
             }
         name = row.name if (row := self._row_of(share)) else share.follower  # a former owner gets the id
         return {"id": share.follower, "name": name, **_figures([share], self._steps), "pay": pay}

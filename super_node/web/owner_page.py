@@ -10,17 +10,17 @@ from typing import Any, NamedTuple
 from flask import request
 
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.terms import Away
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.interruptions import interruptions_of, joined
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
-from super_node.ledger.money.payments import Share
 from super_node.ledger.views.board import RETIRED, Board, BoardRow, Summary
 from super_node.web.day_bars import DayBar, days_of
-from super_node.web.earnings import Earnings
+from super_node.web.earnings import Earnings, ServiceShares
 from super_node.web.fleet_view import MAX_SEARCH, SORTS, first_rows, searchable
 from super_node.web.forms import Paged
 from super_node.web.outage_rows import OutageRow, open_disputes
-from super_node.web.outlook import Outlook
+from super_node.web.outlook import Outlook, maintenance_of
 from super_node.web.overview import is_measuring
 from super_node.web.owner_periods import ended_periods
 from super_node.web.pages import PageError
@@ -44,6 +44,13 @@ class ServiceCard(NamedTuple):
     days: Sequence[DayBar] = ()
     outages: Sequence[OutageRow] = ()
     more_outages: int = 0
+    maintenance: Sequence[Away] = ()  # in progress or planned
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the service is up, and has nothing to explain."""
+        is_flawless = self.outlook is None or self.outlook.is_flawless
+        return self.health == ServiceHealth.UP and is_flawless and not self.outages
 
 
 def owner_page(owner: str, name: str | None) -> dict[str, Any]:
@@ -72,8 +79,7 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
     shares, unpaid_services = earnings.worst_first(owner) if earnings else ({}, 0)
     paged = Paged(_listed(rows, shares), SERVICES_A_PAGE, "part" if "part" in request.args else "page")
     cards = [
-        _card(follower, rows.get(follower), shares.get(follower), earnings, board.at)
-        for follower in paged.rows
+        _card(follower, rows.get(follower), shares.get(follower), earnings, board) for follower in paged.rows
     ]
     return {
         "owner": owner,
@@ -89,7 +95,7 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
     }
 
 
-def _listed(rows: Mapping[str, BoardRow], shares: Mapping[str, Share]) -> list[str]:
+def _listed(rows: Mapping[str, BoardRow], shares: Mapping[str, ServiceShares]) -> list[str]:
     """Return the ids that the query asks for. By default, services that are down precede the other shares."""
     sort = request.args.get("sort", "")
     if sort.removeprefix("-") in SORTS:
@@ -121,15 +127,25 @@ def _listed(rows: Mapping[str, BoardRow], shares: Mapping[str, Share]) -> list[s
 
 
 def _card(
-    follower: str, row: BoardRow | None, share: Share | None, earnings: Earnings | None, at_ms: int
+    follower: str, row: BoardRow | None, shares: ServiceShares | None, earnings: Earnings | None, board: Board
 ) -> ServiceCard:
-    figures = earnings.service(share) if earnings and share else None
-    outlook = earnings.outlook(share) if earnings and share else None
+    figures = earnings.service(shares.so_far) if earnings and shares and shares.so_far else None
+    outlook = earnings.outlook(shares) if earnings and shares else None
     if row is None:  # a former owner does not learn the new name
         return ServiceCard(follower, follower, figures, outlook)
 
-    days = days_of(row, at_ms, SHOWN_DAYS, visit.zone)
-    return ServiceCard(follower, row.name, figures, outlook, row.health, days, *_latest_outages(row, at_ms))
+    outages, more_outages = _latest_outages(row, board.at)
+    return ServiceCard(
+        id=follower,
+        name=row.name,
+        figures=figures,
+        outlook=outlook,
+        health=row.health,
+        days=days_of(row, board.at, SHOWN_DAYS, visit.zone),
+        outages=outages,
+        more_outages=more_outages,
+        maintenance=[] if row.health == RETIRED else maintenance_of(row, board.windows, board.at),
+    )
 
 
 def _latest_outages(row: BoardRow, at_ms: int) -> tuple[list[OutageRow], int]:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from super_node.cli.output import print_json, print_table
 from super_node.operations.corrections import Outlook
-from super_node.operations.effects import Preview
+from super_node.operations.effects import Preview, for_people, for_programs
 from super_node.pay.currency_units import display
 from super_node.runtime.formatting import printable
 
@@ -24,7 +24,7 @@ def add_dry_run(parser: argparse.ArgumentParser) -> None:
 
 def print_previews(previews: Sequence[Preview]) -> None:
     """Print a table for each period."""
-    for each in previews:
+    for each in for_people(previews):
         print(f"{each.title}: {display(each.after, each.currency)} in all, {display(each.before)} before")
         rows = [(it.name, *map(display, (it.before or "0", it.after, it.change))) for it in each.owners]
         print_table(_HEAD, rows, right=_HEAD[1:])
@@ -42,12 +42,12 @@ def print_outcome(options: argparse.Namespace, record_id: str, outlook: Outlook,
             {
                 "id": record_id,
                 "applied": not options.dry_run,
-                "effects": previews or [],
+                "effects": for_programs(previews or []),
                 "warnings": warnings,
             }
         )
         return
     print_previews(previews or [])
-    if previews == []:
-        print("No amount changes in any period that has a pay plan.")
+    if previews is not None and not for_people(previews):
+        print("No amount changes in any period that has a pay plan, if there is no further downtime.")
     print("Dry run, nothing changed." if options.dry_run else applied)

@@ -12,6 +12,7 @@ from super_node.cli.payouts.common import RETRY_S, warn, warn_if_empty, with_adv
 from super_node.database.documents import to_date
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import read_plan
+from super_node.operations.fleet.forecast import forecast_plan
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import display
@@ -62,6 +63,8 @@ def run(options: argparse.Namespace) -> int:
                 update = set_plan(
                     cluster, tree, source, options.period, dry_run=options.dry_run, progress=progress
                 )
+                if options.dry_run and not options.json:
+                    update = forecast_plan(cluster, update, progress)
     except ClusterError as error:
         return failed("plan", with_advice(error))
     except PlanError as error:
@@ -113,8 +116,10 @@ def _print_update(update: PlanUpdate, options: argparse.Namespace) -> None:
         (each.name, display(each.before) if each.before else "", display(each.after))
         for each in update.effects
     ]
-    title = f"earned in {update.sample} by its figures so far" if rows else ""
-    print_table(("owner", "before", "after"), rows, right=("before", "after"), title=title)
+    title = f"earned in {update.sample} by its figures so far"
+    if update.is_forecast:
+        title = f"expected for {update.sample}, without further downtime"
+    print_table(("owner", "before", "after"), rows, right=("before", "after"), title=title if rows else "")
     print_previews(update.later)
     print(
         "dry run, nothing changed"

@@ -1,37 +1,35 @@
 """Prices the time that lies ahead of a change. The shares so far and the new terms come from previews.py.
 
-Each service keeps the uptime that it has had in the running period. In later periods, the changed services
-are up, so that their new terms always have a price. All functions raise ClusterError.
+rest_of_period.py has the forecast for the running period. In later periods, the changed services are up, so
+that their new terms always have a price. All functions raise ClusterError.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from fractions import Fraction
-from functools import lru_cache
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.ledger.money.correction_replies import PreviewedChange
 from super_node.ledger.money.corrections import PayTerms
-from super_node.ledger.money.payments import Share
+from super_node.ledger.money.payments import BackPay, Share
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
-from super_node.ledger.money.plans import Plan
+from super_node.ledger.money.plans import Plan, read_plan
 from super_node.ledger.points.policy import Policy
-from super_node.operations.effects import Basis, Preview, compared, earned
+from super_node.operations.effects import Basis, Effect, Preview, compared, earned, for_people
 from super_node.operations.fleet.roster import Roster
+from super_node.operations.plans import PlanUpdate
 from super_node.operations.previews import STEP, CommandsByService, Previewer
+from super_node.operations.rest_of_period import Fleet, FurtherTime, continued, fleet_of, read_rest
 from super_node.pay.compute import PlanError
+from super_node.pay.currency_units import to_money
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
-
-_Fleet = Mapping[str, PayTerms]
 
 
 def forecast(
@@ -53,19 +51,13 @@ def forecast(
 
         previewer.use_roster(roster)
         change = previewer.run(commands, periods)
-        previews = _rest_of_period(previewer, roster, change)
+        previews = _expected(previewer, change, roster)
+        previews += _at_uptimes_so_far(previewer, roster, change)
         previews += later_periods(previewer, roster, change)
         previews += previewer.price(change, so_far=False)
         if previews or has_plan:
             return previews
     return None
-
-
-def _fleet_of(roster: Roster) -> dict[str, PayTerms]:
-    return {
-        service.id: PayTerms(service.weight, service.group, service.owner, not service.retired)
-        for service in roster.followers.values()
-    }
 
 
 def _running_period(previewer: Previewer) -> ListedPeriod | None:
@@ -80,21 +72,52 @@ def _next_plan(previewer: Previewer) -> tuple[str, Plan] | None:
     return (coming.period, coming.plan) if coming and coming.plan else None
 
 
-def _rest_of_period(previewer: Previewer, roster: Roster, change: PreviewedChange) -> list[Preview]:
+def with_expected(previewer: Previewer, change: PreviewedChange, roster: Roster | None) -> list[Preview]:
+    """Return `Previewer.price`, with the forecast for the running period after the earlier periods."""
+    previews = previewer.price(change)
+    running = _running_period(previewer)
+    if running is None or not (previews or change.terms or running.name in change.periods):
+        return previews
+
+    earlier = [preview for preview in previews if preview.period not in (running.name, "")]
+    return earlier + _expected(previewer, change, roster) + previews[len(earlier) :]
+
+
+def _expected(previewer: Previewer, change: PreviewedChange, roster: Roster | None) -> list[Preview]:
+    period = _running_period(previewer)
+    if period is None or not previewer.plan_of(period):
+        return []
+
+    shares = previewer.shares_around(change, period)
+    fleet = fleet_of(roster.followers.values()) if roster else None
+    rest = read_rest(previewer.client, period, shares.before, fleet)
+    before = rest.completed(shares.before)
+    after = rest._replace(fleet={**rest.fleet, **change.terms}).completed(shares.after)
+    return _by_end_of(previewer, period, Basis.AT_BEST, before, after, previewer.back_pay_after(change))
+
+
+def _at_uptimes_so_far(previewer: Previewer, roster: Roster, change: PreviewedChange) -> list[Preview]:
+    """Return the table that only programs read, in which each service keeps the uptime that it has had."""
     period = _running_period(previewer)
     if period is None:
         return []
 
-    fleet = _fleet_of(roster)
+    fleet = fleet_of(roster.followers.values())
     shares = previewer.shares_around(change, period)
-    future = _Future(change.policy, max(0, period.until - change.at), _downtimes(shares.before))
-    before = future.continued(shares.before, fleet)
-    after = future.continued(shares.after, fleet | change.terms)
-    return _by_end_of(previewer, period, Basis.FORECAST, before, after)
+    left_ms = max(0, period.until - change.at)
+    downtimes = _downtimes(shares.before)
+    before = _with_downtimes(shares.before, fleet, left_ms, downtimes, change.policy)
+    after = _with_downtimes(shares.after, fleet | change.terms, left_ms, downtimes, change.policy)
+    return _by_end_of(previewer, period, Basis.FORECAST, before, after, previewer.back_pay)
 
 
 def _by_end_of(
-    previewer: Previewer, period: ListedPeriod, basis: Basis, before: list[Share], after: list[Share]
+    previewer: Previewer,
+    period: ListedPeriod,
+    basis: Basis,
+    before: list[Share],
+    after: list[Share],
+    back_pay_after: Mapping[str, list[BackPay]],
 ) -> list[Preview]:
     plan = previewer.plan_of(period)
     if plan is None:
@@ -105,7 +128,7 @@ def _by_end_of(
         previewer.progress(STEP, 0, 0)
         earned_before = earned(plan, period.length_ms, before, back_pay)
         previewer.progress(STEP, 0, 0)
-        earned_after = earned(plan, period.length_ms, after, back_pay)
+        earned_after = earned(plan, period.length_ms, after, previewer.borne_by(period, plan, back_pay_after))
     except PlanError:  # the back pay exceeds the pool
         return []
     preview = compared(period.name, basis, plan, earned_before, earned_after, previewer.names)
@@ -121,15 +144,17 @@ def later_periods(previewer: Previewer, roster: Roster, change: PreviewedChange)
 
     name, plan = coming
 
-    def amounts(fleet: _Fleet, downtimes: Mapping[str, Fraction]) -> dict[str, int]:
+    def amounts(fleet: Fleet, downtimes: Mapping[str, Fraction]) -> dict[str, int]:
         previewer.progress(STEP, 0, 0)
-        future = _Future(change.policy, running.length_ms, downtimes)
-        return earned(plan, running.length_ms, future.continued([], fleet))
+        shares = _with_downtimes([], fleet, running.length_ms, downtimes, change.policy)
+        return earned(plan, running.length_ms, shares)
 
     downtimes = _downtimes(previewer.shares_without(running, change.terms.keys()))
     previews = []
     with suppress(PlanError):
-        for basis, old_fleet, new_fleet in _fleets_to_compare(_fleet_of(roster), change.terms):
+        for basis, old_fleet, new_fleet in _fleets_to_compare(
+            fleet_of(roster.followers.values()), change.terms
+        ):
             before = amounts(old_fleet, downtimes)
             after = amounts(new_fleet, downtimes)
             if before == after and downtimes:  # all who would lose may earn nothing at present
@@ -141,7 +166,7 @@ def later_periods(previewer: Previewer, roster: Roster, change: PreviewedChange)
 
 def _fleets_to_compare(
     fleet: dict[str, PayTerms], changed: dict[str, PayTerms]
-) -> Iterator[tuple[Basis, _Fleet, _Fleet]]:
+) -> Iterator[tuple[Basis, Fleet, Fleet]]:
     """The new terms of a retired service cost nothing yet, so they are also priced as if it were enrolled."""
     after = fleet | changed
     yield Basis.NEXT, fleet, after
@@ -157,44 +182,68 @@ def _fleets_to_compare(
 
 
 def forecast_maintenance(
-    cluster: Asker,
-    roster: Roster,
-    services: Collection[str],
-    span: tuple[int, int],
-    *,
-    weekly: bool = False,
-    progress: Progress = quiet,
+    cluster: Asker, roster: Roster, window: ListedWindow, progress: Progress = quiet
 ) -> list[Preview]:
-    """Return who gains and loses in the running period by this window alone.
+    """Return who gains and loses in the running period by a further window.
 
     In maintenance, a service earns no points, and cannot make up for earlier downtime."""
     with suppress(NoPermissionError, OldRulesError):
         previewer = Previewer(cluster, progress)
         period = _running_period(previewer)
-        now = previewer.run({}, [])
-        if period is None or max(span[0], now.at) >= period.until or not previewer.plan_of(period):
+        if period is None or window.begins_at >= period.until or not previewer.plan_of(period):
             return []
 
-        maintenance = dict.fromkeys(services, _planned_ms(span, now.at, period.until, weekly=weekly))
-        fleet = _fleet_of(roster)
-        future = _Future(now.policy, period.until - now.at, {})
-        before = future.continued(previewer.shares(period), fleet)
-        after = future.continued(previewer.shares(period), fleet, maintenance)
-        return _by_end_of(previewer, period, Basis.AT_BEST, before, after)
+        shares = previewer.shares(period)
+        rest = read_rest(previewer.client, period, shares, fleet_of(roster.followers.values()))
+        before = rest.completed(shares)
+        after = rest._replace(windows=[*rest.windows, window]).completed(shares)
+        return _by_end_of(previewer, period, Basis.AT_BEST, before, after, previewer.back_pay)
     return []
 
 
-def _planned_ms(window: tuple[int, int], now_ms: int, until_ms: int, *, weekly: bool) -> int:
-    """Return how much of the time from now until a moment is covered by a window and its repetitions."""
-    first_start, first_end = window
-    length_ms = first_end - first_start
-    starts = range(first_start, until_ms, 7 * DAY_MS) if weekly else [first_start]
+def forecast_plan(cluster: Asker, update: PlanUpdate, progress: Progress = quiet) -> PlanUpdate:
+    """Return the dry run of a plan as people read it: the forecast replaces the running period's figures."""
+    previewer = Previewer(cluster, progress)
+    period = _running_period(previewer)
+    new = read_plan(update.file.plan)
+    if period is None or new is None or not update.sample:
+        return update
 
-    planned_ms = 0
-    for start in starts:
-        end = min(start + length_ms, until_ms)
-        planned_ms += max(0, end - max(start, now_ms))
-    return planned_ms
+    so_far = previewer.shares(period)
+    shares = read_rest(previewer.client, period, so_far).completed(so_far)
+    is_stand_in = update.sample == period.name != update.before.period
+
+    def amounts(plan: Plan) -> dict[str, int]:
+        back_pay = [] if is_stand_in else previewer.borne_by(period, plan, previewer.back_pay)
+        return earned(plan, period.length_ms, shares, back_pay)
+
+    if update.sample == period.name:
+        before = {}
+        if old := update.before.plan:
+            with suppress(PlanError):
+                before = {owner: to_money(units, old.decimals) for owner, units in amounts(old).items()}
+        effects = [
+            Effect(
+                owner, previewer.names.get(owner) or owner, before.get(owner), to_money(units, new.decimals)
+            )
+            for owner, units in sorted(amounts(new).items())
+        ]
+        return update._replace(effects=effects, is_forecast=True)
+
+    later = for_people(update.later)
+    old = previewer.plan_of(period)
+    if old and (old.currency, old.decimals) == (new.currency, new.decimals) and _reaches(previewer, update):
+        with suppress(PlanError):
+            later.append(
+                compared(period.name, Basis.AT_BEST, new, amounts(old), amounts(new), previewer.names)
+            )
+    return update._replace(later=[preview for preview in later if preview.owners])
+
+
+def _reaches(previewer: Previewer, update: PlanUpdate) -> bool:
+    """Whether a plan begins with a past period, and no other plan has begun since."""
+    names = [period.name for period in previewer.periods]
+    return update.before.period in names and update.before.next_period not in names
 
 
 def _downtimes(shares: Iterable[Share]) -> dict[str, Fraction]:
@@ -207,69 +256,11 @@ def _downtimes(shares: Iterable[Share]) -> dict[str, Fraction]:
     return {service: Fraction(down_ms, measured[service]) for service, down_ms in down.items() if down_ms}
 
 
-class _Future(NamedTuple):
-    """So much further time. downtimes: the part of it in which a service is down."""
-
-    policy: Policy
-    length_ms: int
-    downtimes: Mapping[str, Fraction]
-
-    def continued(
-        self, so_far: Sequence[Share], fleet: _Fleet, maintenance: Mapping[str, int] = {}
-    ) -> list[Share]:
-        """Return the shares after that time. maintenance: in ms, by service."""
-        by_service: dict[str, dict[str, Share]] = defaultdict(dict)
-        for share in so_far:
-            by_service[share.follower][share.owner] = share
-
-        shares: list[Share] = []
-        for service, terms in fleet.items():
-            by_owner = by_service.get(service, {})
-            if terms.enrolled:
-                past = by_owner.get(terms.owner)
-                future = self._share(service, terms, maintenance.get(service, 0))
-                by_owner[terms.owner] = _extended(past, future) if past else future
-            shares += by_owner.values()
-        return shares
-
-    def _share(self, service: str, terms: PayTerms, maintenance_ms: int) -> Share:
-        measured_ms = self.length_ms - maintenance_ms
-        downtime = self.downtimes.get(service, 0)
-        down_ms = measured_ms * downtime.numerator // downtime.denominator
-        up_ms = measured_ms - down_ms
-
-        policy = self.policy
-        reward, penalty = _weighted(terms.weight, policy.reward, policy.penalty)
-        turn_ms = policy.interval_ms * policy.turn_every
-        points = (reward * up_ms - penalty * down_ms) // turn_ms
-        return Share(
-            follower=service,
-            owner=terms.owner,
-            group=terms.group,
-            weight_ms=terms.weight * self.length_ms,
-            up_ms=up_ms,
-            down_ms=down_ms,
-            maintenance_ms=maintenance_ms,
-            unmeasured_ms=0,
-            points=points,
-            payable_points=max(0, points),
-        )
-
-
-@lru_cache(maxsize=256)  # a large fleet has few different weights
-def _weighted(weight: int, reward: int, penalty: int) -> tuple[int, int]:
-    terms = Terms("", weight=weight)
-    return terms.points(reward), terms.points(penalty)
-
-
-def _extended(past: Share, future: Share) -> Share:
-    """Return a share with the figures of further time added. Its last group counts for all of its time."""
-    return replace(
-        past,
-        group=future.group,
-        weight_ms=past.weight_ms + future.weight_ms,
-        up_ms=past.up_ms + future.up_ms,
-        down_ms=past.down_ms + future.down_ms,
-        maintenance_ms=past.maintenance_ms + future.maintenance_ms,
-        payable_points=past.payable_points + future.payable_points,
-    )
+def _with_downtimes(
+    so_far: Sequence[Share], fleet: Fleet, length_ms: int, downtimes: Mapping[str, Fraction], policy: Policy
+) -> list[Share]:
+    """Return the shares after so much further time. downtimes: the part of it in which a service is down."""
+    times = dict.fromkeys(fleet, FurtherTime(length_ms))
+    for service, downtime in downtimes.items():
+        times[service] = FurtherTime(length_ms, down_ms=int(length_ms * downtime))
+    return continued(so_far, fleet, times, policy)

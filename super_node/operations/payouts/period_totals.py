@@ -12,13 +12,13 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PayoutResult, PlanError
 from super_node.pay.currency_units import display, to_units
-from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 
 
 class PeriodTotal(NamedTuple):
-    """amount: what a payout would pay now. The owners' balances count only for the oldest ended period.
+    """amount: what a payout would pay now, or the running period's forecast.
+    The owners' balances count only for the oldest ended period.
 
     note: what kind of amount it is."""
 
@@ -37,12 +37,6 @@ def earned_in(result: PayoutResult) -> str:
     return sum_of([payment.earned for payment in result.payments])
 
 
-def _expected(plan: Plan) -> str:
-    """A pool is shared in full from the first day. A rate covers only the time that has passed."""
-    has_rate = any(budget.rate is not None for budget in plan.by_group().values())
-    return "expected for the time so far" if has_rate else "expected"
-
-
 def read_period_totals(
     cluster: Asker, names: Collection[str], progress: Progress = quiet
 ) -> dict[str, PeriodTotal]:
@@ -54,12 +48,13 @@ def read_period_totals(
         if planned is None or planned.plan is None:
             continue
         with suppress(PlanError, ClusterError):
-            result = Settlement(cluster, period, progress).compute(planned.plan)
+            settlement = Settlement(cluster, period, progress)
             is_running = period.state == PeriodState.RUNNING
+            result = settlement.expected(planned.plan) if is_running else settlement.compute(planned.plan)
             amount = earned_in(result) if is_running or totals else result.totals.total
             note = "to pay, without the balances" if amount != result.totals.total else "to pay"
             if is_running:
-                note = _expected(planned.plan)
+                note = "expected without further downtime"
             totals[period.name] = PeriodTotal(amount, planned.plan.currency, note)
     return totals
 

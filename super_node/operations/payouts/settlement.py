@@ -20,6 +20,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.operations.payouts.plan_advice import plan_advice
+from super_node.operations.rest_of_period import read_rest
 from super_node.pay.back_pay import back_pay_of, fitted_to, funded_from_unspent
 from super_node.pay.compute import BudgetError, Payee, PayoutResult, PlanError, back_pay_by_budget, compute
 from super_node.pay.currency_units import display, to_money, to_units
@@ -71,6 +72,12 @@ class Settlement:
                 self._progress(f"reading payout {payout.name}", number + 1, payout.pages)
             self._results[payout.name] = result
         return self._results[payout.name]
+
+    def expected(self, plan: Plan, so_far: Sequence[Share] | None = None) -> PayoutResult:
+        """Return what the running period pays at its end, without further downtime."""
+        if so_far is None:
+            so_far = self.shares()
+        return self.compute(plan, shares=read_rest(self._client, self.period, so_far).completed(so_far))
 
     def compute(
         self, plan: Plan, *, shares: Sequence[Share] | None = None, back_pay: Sequence[BackPay] | None = None

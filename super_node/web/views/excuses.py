@@ -14,10 +14,12 @@ from wtforms import BooleanField, SelectChoice, SelectField, StringField
 from wtforms.validators import Optional
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.ledger.measurement.windows import MAX_WEEKLY_S
 from super_node.ledger.times import YEAR_S
 from super_node.ledger_client import LedgerClient
 from super_node.operations.corrections import Outlook, preview_excuse
+from super_node.operations.effects import for_people
 from super_node.operations.fleet.forecast import forecast_maintenance
 from super_node.operations.fleet.maintenance import (
     announce_window,
@@ -157,7 +159,7 @@ def _fill_with_outage(form: WindowForm, roster: Roster) -> bool:
 
 def _preview(form: WindowForm, roster: Roster, window: _Window) -> Outlook:
     """Return who gains and loses, and warnings."""
-    cluster, services = visit.cluster, services_of(roster, window.follower, window.group)
+    cluster = visit.cluster
     begin_ms, end_ms = 1000 * window.begin_s, 1000 * window.end_s
     outlook = Outlook([], [])
     if window.has_past:
@@ -178,15 +180,17 @@ def _preview(form: WindowForm, roster: Roster, window: _Window) -> Outlook:
         warnings += window_warnings(
             roster, window.follower, window.group, window.future_s, weekly=form.weekly.data
         )
-        if not previews:  # otherwise the forecast would count the downtime that is being excused
-            previews = forecast_maintenance(
-                cluster,
-                roster,
-                services,
-                (begin_ms, end_ms),
-                weekly=form.weekly.data,
-                progress=visit.progress,
+        if not for_people(previews):  # otherwise the forecast would count the downtime that is being excused
+            planned = ListedWindow(
+                id="",
+                group=window.group,
+                follower=window.follower or "",
+                begins_at=max(begin_ms, 1000 * window.now_s),
+                seconds=window.future_s,
+                weekly=visit.zone.key if form.weekly.data else None,
+                reason="",
             )
+            previews = forecast_maintenance(cluster, roster, planned, visit.progress)
     return Outlook(previews, warnings, outlook.excused_ms)
 
 

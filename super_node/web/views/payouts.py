@@ -19,6 +19,7 @@ from super_node.operations.payouts import approvals, changes, downloads, runs
 from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.back_pay import waiting_back_pay
 from super_node.operations.payouts.concerns import of_undoing
+from super_node.operations.payouts.expected_payout import as_expected
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payout_overview import read_overview
@@ -170,6 +171,8 @@ def _review(period_name: str) -> Response:
                 progress=visit.progress,
             )
             return _acknowledged(form, preview.name, _MADE)
+    if period.state == PeriodState.RUNNING:
+        preview, form.concerns = as_expected(cluster, preview, form.concerns, visit.progress)
     return page(preview)
 
 

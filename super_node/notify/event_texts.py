@@ -69,6 +69,8 @@ from super_node.runtime.formatting import capitalized, counted, short_duration
 from super_node.runtime.titles import period_title
 
 _UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."
+# A notice does not record whether the outage was over, and a service may recover before the mail is written.
+_REST_COUNTS = "If the outage went on after that time, the rest counts as downtime, and can reduce your pay."
 _HOW_TO_MOVE = (
     "Test the new address first. On the service's machine, copy the curl command from `crontab -l`. Replace "
     "the part before /push/ with the new address, keep the token after it, and run the copy. It prints "
@@ -360,7 +362,7 @@ def _corrected(event: Event, notice: CorrectedNotice, network: NetworkFacts) -> 
     if details.change == PayChange.EXCUSE and not details.is_undo:
         subject = f"The outage of {name} is excused"
         opening = f"The downtime of {name} {span} is excused."
-        advice = ["That time no longer counts as downtime. You need not do anything."]
+        advice = [f"That time no longer counts as downtime. {_REST_COUNTS}"]
     elif details.change == PayChange.EXCUSE:
         subject = f"The outage of {name} counts as downtime again"
         opening = f"The downtime of {name} {span} is no longer excused."
@@ -405,7 +407,7 @@ def _request(event: Event, notice: RequestNotice, network: NetworkFacts) -> Lett
         action = f"disputes an outage of {service}"
         matter = f"dispute about {service}"
         detail = f"It covers the time {network.span(request.begins_at, request.until)}."
-        if_accepted = "This time no longer counts as downtime."
+        if_accepted = f"This time no longer counts as downtime. {_REST_COUNTS}"
         if_declined = "This time counts as downtime."
     elif request.kind == RequestKind.ACCOUNT:
         action = "proposes a new payment account"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from contextlib import suppress
 from datetime import UTC, datetime
 
 from super_node.cli.fleet.effects import add_dry_run, print_outcome
@@ -11,11 +12,12 @@ from super_node.cli.options import add_json
 from super_node.cli.output import failed, print_json, step_bar
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
 from super_node.operations.corrections import preview_excuse
-from super_node.operations.fleet.maintenance import excuse_downtime
-from super_node.operations.fleet.roster import RETRY_S, read_roster
+from super_node.operations.fleet.maintenance import excuse_downtime, lasting_outages
+from super_node.operations.fleet.roster import RETRY_S, Roster, read_roster
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
-from super_node.runtime.formatting import counted, duration, utc_minute
+from super_node.runtime.asking import ClusterError
+from super_node.runtime.formatting import counted, duration, printable, utc_minute
 from super_node.settings import ConfigError
 
 
@@ -60,6 +62,10 @@ def run(options: argparse.Namespace) -> int:
             group=options.group,
             progress=bar,
         )
+        still_down = ""
+        if not options.json:
+            with suppress(ClusterError):  # the excuse is made, and needs no permission to list the fleet
+                still_down = _still_down(options, read_roster(cluster), excuse.until)
 
     seconds = excuse.excused_ms / 1000
     incomplete = excuse.incomplete
@@ -74,6 +80,8 @@ def run(options: argparse.Namespace) -> int:
         print(f"There is no downtime {window}, so no uptime has changed.")
     if excuse.repeated and not options.json:
         print(f"The correction {options.excuse} was already complete, so this run changed nothing.")
+    if still_down:
+        print(still_down)
     if incomplete:
         return failed(
             "fleet excuse",
@@ -88,14 +96,21 @@ def _dry_run(options: argparse.Namespace, begin_ms: int, until_ms: int) -> int:
         raise ConfigError("--until", "must be later than --from", "fleet excuse")
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
         end = None if options.until == "now" else until_ms
+        roster = read_roster(cluster)
         outlook = preview_excuse(
             cluster,
-            read_roster(cluster),
+            roster,
             begin_ms,
             end,
             follower=options.follower,
             group=options.group,
             progress=bar,
         )
+    if not options.json and (still_down := _still_down(options, roster, until_ms)):
+        print(still_down, end="\n\n")
     print_outcome(options, options.excuse, outlook)
     return 0
+
+
+def _still_down(options: argparse.Namespace, roster: Roster, until_ms: int) -> str:
+    return printable(lasting_outages(roster, options.follower, options.group, until_ms))

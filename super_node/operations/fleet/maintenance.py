@@ -97,6 +97,26 @@ def outage_end(rows: Sequence[BoardRow], began_at: int) -> int | None:
     return until
 
 
+def lasting_outages(roster: Roster, follower: str | None, group: str | None, until_ms: int) -> str:
+    """Say which services of an excuse were down at its end and still are; "" if there are none."""
+    names = []
+    for service_id in services_of(roster, follower, group):
+        service = roster.followers[service_id]
+        is_down = service.health == ServiceHealth.DOWN and not service.retired
+        if is_down and (service.health_since or 0) <= until_ms:
+            names.append(service.name)
+    return still_down(names) if names else ""
+
+
+def still_down(names: Sequence[str]) -> str:
+    """Say that an excuse does not cover the rest of these services' outages."""
+    verb = "is" if len(names) == 1 else "are"
+    return (
+        f"{abridged(names)} {verb} still down. The rest of the outage counts as downtime, and can reduce "
+        "pay: excuse it when it is over."
+    )
+
+
 def window_warnings(
     roster: Roster, follower: str | None, group: str | None, seconds: int, *, weekly: bool = False
 ) -> list[str]:

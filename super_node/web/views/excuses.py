@@ -25,6 +25,7 @@ from super_node.operations.fleet.maintenance import (
     announce_window,
     excuse_downtime,
     has_window,
+    lasting_outages,
     outage_end,
     services_of,
     window_warnings,
@@ -115,9 +116,9 @@ def _page(*, plans_at_once: bool) -> Response:
             form.depends_on(roster.followers[it] for it in services_of(roster, window.follower, window.group))
         with refusals(form):
             if plans_at_once and window.future_s and window.begin_s >= window.now_s - _SLACK_S:
-                return _apply(form, window._replace(begin_s=max(window.begin_s, window.now_s)))
+                return _apply(form, roster, window._replace(begin_s=max(window.begin_s, window.now_s)))
             if form.is_confirmed:
-                return _apply(form, window)
+                return _apply(form, roster, window)
             outlook = _preview(form, roster, window)
             form.previews = outlook.previews
 
@@ -128,6 +129,7 @@ def _page(*, plans_at_once: bool) -> Response:
         names=names,
         window=window,
         outlook=outlook,
+        still_down=_still_down(roster, window) if window else "",
         longest=Counter(outlook.excused_ms).most_common(_LISTED),
         own_group=roster.followers[window.follower].group if window and window.follower else "",
         name_of=service_label,
@@ -194,12 +196,19 @@ def _preview(form: WindowForm, roster: Roster, window: _Window) -> Outlook:
     return Outlook(previews, warnings, outlook.excused_ms)
 
 
-def _apply(form: WindowForm, window: _Window) -> Response:
+def _apply(form: WindowForm, roster: Roster, window: _Window) -> Response:
     # In this order, no downtime remains between the two parts.
     planned = _announce(form, window) if window.future_s else ""
     if not window.has_past:
         return done(planned, url_for("excuses.maintenance"))
-    return done(f"{_excuse(form, window)} {planned}", url_for("corrections.index"))
+    rest = planned or _still_down(roster, window)
+    return done(f"{_excuse(form, window)} {rest}", url_for("corrections.index"))
+
+
+def _still_down(roster: Roster, window: _Window) -> str:
+    if window.future_s:  # maintenance follows the excuse
+        return ""
+    return lasting_outages(roster, window.follower, window.group, 1000 * (window.end_s + 1))
 
 
 def _pays_points() -> bool:

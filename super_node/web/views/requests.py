@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 import flask
@@ -17,8 +18,10 @@ from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
+from super_node.operations.fleet.maintenance import still_down
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.operations.request_costs import account_effect, dispute_costs
+from super_node.runtime.asking import ClusterError
 from super_node.web.evidence import evidence
 from super_node.web.forms import Form, done, one_line, refusals, refuse, show
 from super_node.web.pages import PageError, number, refusal
@@ -67,7 +70,9 @@ def decide(request_id: str) -> Response:
             reason = form.reason.data or ""
             if accept:
                 LedgerClient(visit.cluster).request.accept(request_id, reason)
-                return done("The request is accepted.", url_for("requests.index"))
+                accepted = requests.find_request(visit.cluster, request_id)
+                rest = _still_down(accepted) if accepted else ""
+                return done(f"The request is accepted. {rest}".strip(), url_for("requests.index"))
             LedgerClient(visit.cluster).request.reject(request_id, reason)
             return done("The request is rejected.", url_for("requests.index"))
     return _page(request_id, form)
@@ -97,6 +102,7 @@ def _page(request_id: str, form: Decision) -> Response:
         warnings = address_warnings({request.name: Check(request.value)}, visit.settings.checks.networks)
     return show(
         "requests/one.html",
+        still_down=_still_down(request) if request.state == RequestState.OPEN else "",
         asked=request,
         form=form,
         probes=probes,
@@ -104,6 +110,17 @@ def _page(request_id: str, form: Decision) -> Response:
         effects=_effects([request]),
         excuse_id=excuse_id(request),
     )
+
+
+def _still_down(request: ListedRequest) -> str:
+    """Tell the staff if a disputed outage goes on, because a dispute ends when it is sent."""
+    if request.kind != RequestKind.DISPUTE or visit.user.owner:
+        return ""
+    with suppress(ClusterError):  # the user may not read the service's outages
+        latest = LedgerClient(visit.cluster).follower.outages(request.follower)[:1]
+        if any(outage.ongoing and outage.begins_at <= request.until for outage in latest):
+            return still_down([request.name])
+    return ""
 
 
 def _effects(shown: Sequence[ListedRequest]) -> dict[str, Any]:

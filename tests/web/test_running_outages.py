@@ -1,0 +1,61 @@
+"""An excuse of an outage that goes on says that the rest counts."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.local_network import LocalNetwork
+
+STILL_DOWN = "roof is still down"
+REST_COUNTS = "the rest counts as downtime"
+
+
+@pytest.fixture
+def began_at(local: LocalNetwork) -> int:
+    cluster = local.cluster
+    cluster.add_fleet()
+    cluster.ok("FOLLOWER", "SET", "roof", "GROUP", "hill")
+    cluster.run_interval()
+    began_at = cluster.now_ms
+    cluster.run_interval(down=["roof"])
+    return began_at
+
+
+@pytest.mark.parametrize("scope", ["service=roof", "group=hill", ""])
+def test_the_form_its_confirmation_and_the_mail_say_so(
+    local: LocalNetwork, began_at: int, scope: str
+) -> None:
+    local.start_notifier()
+    operator = local.visitor("operator")
+    url = f"/excuses/new?from={began_at}&{scope}"
+    assert STILL_DOWN in operator.get(url).text
+    assert STILL_DOWN in operator.send(url, "Apply", reason="storm").text
+
+    (mail,) = (mail for mail in local.mails() if "is excused" in mail.body)
+    assert REST_COUNTS in " ".join(mail.body.split()) and "need not" not in mail.body
+
+
+def test_an_outage_that_is_over_needs_no_warning(local: LocalNetwork, began_at: int) -> None:
+    local.cluster.run_interval()
+    local.cluster.run_interval(down=["roof"])
+    assert STILL_DOWN not in local.visitor("operator").get(f"/excuses/new?from={began_at}&service=roof").text
+
+
+@pytest.mark.usefixtures("began_at")
+@pytest.mark.parametrize("flags", [["--dry-run"], []])
+def test_the_command_says_so(local: LocalNetwork, flags: list[str]) -> None:
+    window = ["--from", "9h ago", "--until", "now"]
+    result = local.cluster.command("fleet", "excuse", "x", "--all", *window, "--reason", "storm", *flags)
+    assert result.code == 0 and STILL_DOWN in result.out
+
+
+def test_an_accepted_dispute_says_so(local: LocalNetwork, began_at: int) -> None:
+    ann = local.visitor(owner="ann")
+    url = ann.send(ann.get("/o/ann").links["Dispute"], "Send", note="A power cut").url
+    local.cluster.run_interval(down=["roof"])
+    local.start_notifier()
+
+    operator = local.visitor("operator")
+    assert STILL_DOWN in operator.get(url).text
+    assert STILL_DOWN in operator.send(url, "Accept").text
+    assert any(REST_COUNTS in " ".join(mail.body.split()) for mail in local.mails())

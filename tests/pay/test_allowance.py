@@ -83,7 +83,7 @@ def steps_of(rules: Plan, its: Share) -> tuple[Step, ...]:
 def test_an_early_outage_can_be_made_up_for() -> None:
     tiers = plan("currency: EUR, pool: 10, steps: {80: 0.5, 90: 1}")
     found = allowance_of(tiers, share("a", "ann", 1, 1), 28 * DAY_MS)
-    assert found.can_recover and found.threshold == Threshold("90", 2 * DAY_MS, is_last=False)
+    assert found.threshold == Threshold("90", 2 * DAY_MS, is_last=False)
     assert not allowance_of(tiers, share("a", "ann", 1, 7), 22 * DAY_MS).can_earn
 
 

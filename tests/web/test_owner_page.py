@@ -37,7 +37,7 @@ def test_an_owner_lands_on_its_page_and_opens_a_statement(office: Office, serve:
     page.set_viewport_size({"width": 360, "height": 640})
     visit(page, port)
     expect(page.locator("#place")).to_have_text(EVIL)
-    expect(page.locator("#amount .lead")).to_have_text(re.compile("^Expected for .*3,750.00 USDm"))
+    expect(page.locator("#amount .lead")).to_have_text(re.compile("^Expected for .*3,000.00 USDm"))
     expect(page.locator(".service h2 a")).to_have_text([LONG])
     page.get_by_text("The exact calculation").press("Enter")
     expect(page.locator("#lines tbody th")).to_have_text([LONG, "sold"], use_inner_text=True)
@@ -69,7 +69,7 @@ def test_without_a_plan_the_page_has_points_page_by_page(
     expect(page.locator(".service")).to_have_text([re.compile(r"^\s*c\s.*100.00% up.*30 points", re.DOTALL)])
 
 
-def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
+def test_a_phone_shows_at_once_why_a_service_that_is_up_earns_nothing(
     office: Office, serve: Serve, page: Page
 ) -> None:
     office.plan(POOL.replace("90:", "85:"))
@@ -81,17 +81,16 @@ def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
         turns(office, 1, *silent)
     page.set_viewport_size({"width": 375, "height": 667})
     visit(page, Port(office, serve))
-    expect(page.locator("#amount .lead")).to_contain_text("100.00 EUR")
+    expect(page.locator("#amount .lead")).to_contain_text("150.00 EUR")
     expect(page.locator("#health")).to_have_text("All 3 services are up")
-    expect(page.locator("#unpaid")).to_have_text("No pay is expected for 2 services.")
+    expect(page.locator("#unpaid")).to_have_text("No pay is expected for 1 service.")
     expect(page.locator(".service h2")).to_have_text(["d", "c", "a"])
     expect(page.locator(".outlook")).to_contain_text(
         [
-            "No pay so far: it was down for 4 h 48 min, so its uptime was 33.33%, below the 85% "
-            "required for any pay. It can no longer qualify",
-            "It can still reach 85%, which allows 1 h 12 min more downtime.",
-            "Full pay so far: it had no downtime in this period. "
-            "It can be down for 3 h 36 min more before it loses all",
+            "No pay is expected: it was down for 4 h 48 min, so its uptime can reach only 80.00%, below the "
+            "85% required for any pay. It can no longer qualify",
+            "Full pay is expected: its uptime can still reach 90.00%, which is high enough. "
+            "It can be down for 1 h 12 min more before it loses all",
         ]
     )
     expect(page.locator(".outlook").first).to_be_in_viewport(ratio=1)
@@ -101,7 +100,7 @@ def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
     assert_accessible(page)
 
     page.locator(".service h2 a").first.click()
-    expect(page.locator("#pay")).to_contain_text("No pay so far")
+    expect(page.locator("#pay")).to_contain_text("No pay is expected")
 
 
 def test_a_statement_lists_an_interrupted_outage_once(office: Office, serve: Serve, page: Page) -> None:

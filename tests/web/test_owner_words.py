@@ -42,7 +42,7 @@ def test_pay_is_expected_then_earned_or_paid_and_nothing_needs_the_manual(local:
     ann = local.visitor(owner="ann")
     page = ann.get("/o/ann")
     assert re.search(
-        r"Expected for \w+ 60.00 EUR .* Earned for \w+ 100.00 EUR .* Paid .* 125.00 EUR", page.text
+        r"Expected for \w+ 99.23 EUR .* Earned for \w+ 100.00 EUR .* Paid .* 125.00 EUR", page.text
     )
     statement = ann.get(f"/o/ann/{first}").text
     assert "Bonus: spare disk" in statement and "Owed from earlier" not in statement

@@ -75,8 +75,8 @@ def test_a_dispute_shows_its_evidence_and_cost_and_the_first_decision_wins(on_a_
     assert (again.url, len(requests.all_open_requests(net.cluster))) == (sent.url, 1)
     assert net.visitor(owner="bob").get(sent.url).code == 404
     listed = treasurer.get("/requests").text
-    assert all(each in listed for each in ("<b>not us</b>", "Ann <Müller>", "by the figures so far"))
-    assert "by the figures so far" not in ann.get("/requests").text
+    assert all(each in listed for each in ("<b>not us</b>", "Ann <Müller>", "without further downtime"))
+    assert "without further downtime" not in ann.get("/requests").text
     stale = operator.get(sent.url)
     assert operator.send(stale, "Reject").invalid == ["reason"]
     operator.send(sent.url, "Accept", reason="Our firewall")

@@ -16,6 +16,7 @@ from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, Jo
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import year_start
 from super_node.operations.payouts.movements import adjustment_text
+from super_node.operations.repayments import repayment_dates
 from super_node.runtime.asking import Asker
 from super_node.runtime.titles import payout_title, short_account
 
@@ -56,7 +57,9 @@ def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Yearl
     """Return the year in each currency, with the totals of `money balances --year`. Raises ClusterError."""
     begin = year_start(year, zone)
     end = year_start(year + 1, zone)
-    entries = sorted(LedgerClient(cluster).money.all_entries(owner), key=lambda pair: pair[0].date)
+    entries = list(LedgerClient(cluster).money.all_entries(owner))
+    repaid = repayment_dates(entries)
+    entries.sort(key=lambda pair: pair[0].date)
     mistakes = _undone([pair for pair in entries if begin <= pair[0].date < end])
 
     by_currency: dict[str, YearlyStatement] = {}
@@ -71,7 +74,8 @@ def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Yearl
         if transaction.date < begin:
             statement.opening += change.credited - change.paid
         elif transaction.date < end and (change.credited or change.paid):
-            line = YearlyLine(transaction.date, _text(transaction, entry), change.credited, change.paid)
+            text = _text(transaction, entry, is_repaid=entry.payment in repaid)
+            line = YearlyLine(transaction.date, text, change.credited, change.paid)
             statement.lines.append(line)
             statement.credited += change.credited
             statement.paid += change.paid
@@ -113,12 +117,13 @@ def _cancel_out(entries: Sequence[_Posted]) -> bool:
     return not change.credited
 
 
-def _text(transaction: ListedTransaction, entry: JournalEntry) -> str:
+def _text(transaction: ListedTransaction, entry: JournalEntry, *, is_repaid: bool) -> str:
     """Describe an entry that changes what the owner was credited or paid."""
     payout = payout_title(transaction.payout)
     reason = transaction.reason
     is_credit = entry.credit == BookAccount.OWED
     carried = f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}"
+    since = ", and paid again since" if is_repaid else ""
     texts = {
         JournalEntryKind.EARNED: f"Earned for {payout}",
         JournalEntryKind.BACK_PAY: f"Back pay with {payout}",
@@ -126,7 +131,7 @@ def _text(transaction: ListedTransaction, entry: JournalEntry) -> str:
         JournalEntryKind.ADJUSTMENT: adjustment_text(transaction, entry),
         JournalEntryKind.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
         JournalEntryKind.PAID: f"Paid to {short_account(entry.account)} for {payout}",
-        JournalEntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
+        JournalEntryKind.RETURNED: f"Returned from payout {payout}{since}: {reason}",
         JournalEntryKind.OVERPAID: f"Paid once more to {short_account(entry.account)} for {payout}",
         JournalEntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
         JournalEntryKind.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",

@@ -67,6 +67,7 @@ class Statement(NamedTuple):
     movements: Sequence[Movement] = ()
     returned_at: int | None = None  # when its payment came back
     interruptions: Mapping[str, Sequence[tuple[int, int]]] = {}  # of the outages, by follower
+    paid_again_at: int | None = None  # when a later payment has made up for that return
 
     def unlisted_ms(self, line: Line) -> int:
         """Return how much of a line's downtime is not among the outages."""

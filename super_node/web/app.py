@@ -21,6 +21,7 @@ from werkzeug.exceptions import HTTPException, MethodNotAllowed
 from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
 from super_node.operations import effects
+from super_node.operations.repayments import PAID_AGAIN
 from super_node.pay.currency_units import display
 from super_node.pay.explanation import rough_duration
 from super_node.runtime.asking import ClusterError, OldRulesError
@@ -125,6 +126,7 @@ def flask_app() -> Flask:
     jinja.globals["DAY_KINDS"] = day_bars.KINDS
     jinja.globals.update(may=may, navigation=navigation)
     jinja.filters["roughly"] = rough_duration
+    jinja.globals["PAID_AGAIN"] = PAID_AGAIN
     jinja.globals.update(MAX_EFFECTS=effects.MAX_EFFECTS, for_people=effects.for_people)
     jinja.globals.update(program=PROGRAM, visit=visit, page_url=_page_url, csrf_token=sessions.csrf_token)
     return app

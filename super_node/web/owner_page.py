@@ -65,14 +65,14 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
     money: dict[str, Any] = {"is_unavailable": True}
     if name is not None and board is not _NO_BOARD:
         with suppress(RefusedError, PageError):
-            books = visit.site.owners.books(owner)
+            balances, payments = visit.site.owners.books(owner)
             earnings = visit.site.owners.recent_earnings(PATIENCE_S)
             money = {"is_pending": True}
             if earnings:
-                figures = earnings.summary(owner, *books)
+                figures = earnings.summary(owner, balances, payments)
                 money = {
                     "figures": figures,
-                    "ended": ended_periods(figures),
+                    "ended": ended_periods(figures, visit.site.owners.repaid(payments)),
                     "forecast": earnings.forecast(owner),
                 }
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from fractions import Fraction
 from typing import Any, NamedTuple
 
@@ -21,17 +22,23 @@ class PeriodPay(NamedTuple):
     statement_url: str = ""
 
 
-def ended_periods(figures: dict[str, Any]) -> list[PeriodPay]:
-    """Return the periods in the figures of /api/v1/owners/OWNER, newest first."""
+def ended_periods(figures: dict[str, Any], repaid: Mapping[str, int]) -> list[PeriodPay]:
+    """Return the periods in the figures of /api/v1/owners/OWNER, newest first.
+
+    repaid: when a returned payment was paid again, by payout."""
     expected = {ended["period"]: display(ended["earned"], ended["currency"]) for ended in figures["ended"]}
     without_payout = [
         PeriodPay(name, "Expected", expected.get(name, "–"), "The payout has not been made yet.")
         for name in figures["unpaid_periods"]
     ]
-    return without_payout + [_after_payout(statement) for statement in figures["statements"]]
+    with_payout = [
+        _after_payout(statement, repaid.get(statement["payout"])) for statement in figures["statements"]
+    ]
+    return without_payout + with_payout
 
 
-def _after_payout(statement: dict[str, Any]) -> PeriodPay:
+def _after_payout(statement: dict[str, Any], paid_again_at: int | None) -> PeriodPay:
+    day = current_app.jinja_env.filters["day"]
     currency = statement["currency"]
     earned = display(statement["earned"], currency)
     payment = display(statement["amount"], currency)
@@ -41,7 +48,10 @@ def _after_payout(statement: dict[str, Any]) -> PeriodPay:
     elif not Fraction(statement["amount"]):
         note = "There was nothing to pay."
     elif statement["paid_at"]:
-        note = f"Paid on {current_app.jinja_env.filters['day'](statement['paid_at'])}."
+        note = f"Paid on {day(statement['paid_at'])}."
+        return PeriodPay(statement["period"], "Paid", payment, note, statement["url"])
+    elif paid_again_at:
+        note = f"The payment was returned, and paid again on {day(paid_again_at)}."
         return PeriodPay(statement["period"], "Paid", payment, note, statement["url"])
     elif statement["state"] == PaymentState.RETURNED:
         note = f"The payment of {payment} was returned, and added to your balance."

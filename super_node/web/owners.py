@@ -7,7 +7,7 @@ part a user gets: an owner's login gets only its own, and learns nothing about w
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 
 from super_node.commands import RefusedError
@@ -17,6 +17,7 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.state import OWNER
 from super_node.ledger_client import LedgerClient
+from super_node.operations.repayments import Repayments
 from super_node.runtime.asking import OldRulesError
 from super_node.settings import Settings
 from super_node.web.boards import Boards
@@ -91,6 +92,11 @@ class OwnerPages:
         except OldRulesError:  # until all nodes are upgraded, the cluster has no books
             return [], []
         return balances, payments
+
+    def repaid(self, payments: Iterable[ListedPayment]) -> dict[str, int]:
+        """Return when each of an owner's returned payments was paid again, by payout."""
+        repayments = Repayments(self._cluster)
+        return {payment.payout: at for payment in payments if (at := repayments.paid_again_at(payment))}
 
     def figures(self, page: int, owner: ListedOwner) -> Page:
         """Return /api/v1/owners/OWNER."""

@@ -22,6 +22,7 @@ from super_node.operations.payouts.downloads import PlannedFile, plan_sending
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.period_totals import earned_in, left_by_rounding
 from super_node.operations.payouts.review import PayoutStep
+from super_node.operations.repayments import Repayments
 from super_node.pay.plan import in_words
 from super_node.runtime.wording import owner_label
 from super_node.web.acknowledgements import unacknowledged
@@ -165,6 +166,7 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         difference=reviews.difference,
         name_of=owner_label,
         state_labels=STAFF_LABELS,
+        repayments=Repayments(visit.cluster),
         count_by_label=count_by_label,
         **more,
     )

@@ -11,9 +11,11 @@ from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.documents import to_date
 from super_node.database.report import to_csv
+from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.operations import book_tables, books
 from super_node.operations.payouts.money_list import as_csv_text
+from super_node.operations.repayments import PAID_AGAIN, Repayments
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import utc_minute
@@ -75,6 +77,7 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
     if options.json:
         print_json({"payments": [*map(payment_as_json, found)]})
         return
+    repayments = Repayments(cluster)
     head = ("payment", "payout", "owner", "account", "amount", "state", "since", "file", "reason")
     rows = [
         (
@@ -83,7 +86,7 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
             it.owner,
             it.account,
             display(it.amount, it.currency),
-            f"paid {1 + len(it.overpaid)} times" if it.overpaid else it.state,
+            _state(it, repayments),
             utc_minute(it.at),
             it.file or "",
             it.reason,
@@ -91,6 +94,12 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
         for it in found
     ]
     print_table(head, rows, right={"amount"}, title="payments" if rows else "no payments")
+
+
+def _state(payment: ListedPayment, repayments: Repayments) -> str:
+    if payment.overpaid:
+        return f"paid {1 + len(payment.overpaid)} times"
+    return PAID_AGAIN.lower() if repayments.paid_again_at(payment) else payment.state
 
 
 def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:

@@ -43,6 +43,7 @@ from super_node.operations.payouts.payment_files import Export, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
 from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
+from super_node.operations.repayments import PAID_AGAIN, Repayments
 from super_node.operations.settings import DECIMAL_COMMA, Shared, read_if_possible
 from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
@@ -106,7 +107,7 @@ def run(
     variables = read_variables(options.config, settings.payouts, is_upgraded=shared.upgraded)
     settings, request = _with_shared(shared, settings, request)
     payout = _pay(cluster, settings, options, existing, variables)
-    _print(options, kind, payout)
+    _print(cluster, options, kind, payout)
     review = _review(cluster, options, payout)
     found = review.concerns
     if options.approve:
@@ -247,12 +248,12 @@ def _pay(
         )
 
 
-def _print(options: argparse.Namespace, kind: str, payout: PeriodPayout) -> None:
+def _print(cluster: Asker, options: argparse.Namespace, kind: str, payout: PeriodPayout) -> None:
     if options.dry_run and payout.unit:
         _print_lines(options, [f"plan: {in_words(payout.plan, payout.unit)}"])
     print_state(payout.name, payout.run)
     if not (options.json or options.csv):
-        _print_list(f"{kind} {payout.name}", payout)
+        _print_list(f"{kind} {payout.name}", payout, Repayments(cluster))
         print(printable(payout.run.note))
 
 
@@ -311,10 +312,13 @@ def _write_lists(
     return shown
 
 
-def _print_list(title: str, payout: PeriodPayout) -> None:
+def _print_list(title: str, payout: PeriodPayout, repayments: Repayments) -> None:
     """Print each owner's amount, and how the sums add up."""
     period, plan, result = payout.period, payout.plan, payout.listed
-    states = payout.states
+    states: dict[str, str] = dict(payout.states)
+    for booked in payout.payments:
+        if repayments.paid_again_at(booked):
+            states[booked.owner] = PAID_AGAIN.lower()
     holders = payout.holders
     totals, services = result.totals, dict[str, list[Line]]()
     for line in result.lines:

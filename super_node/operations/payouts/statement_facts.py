@@ -18,6 +18,7 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import read_names
 from super_node.operations.payouts.movements import read_movements
+from super_node.operations.repayments import Repayments
 from super_node.pay import record, statement_history
 from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan
@@ -80,8 +81,9 @@ class Facts:
 
         self.payments = {payment.owner: payment for payment in result.payments}
         self._returned_at: dict[str, int] = {}
+        self._paid_again_at: dict[str, int | None] = {}
         if complete_at and client.money.payout(name):
-            self._follow_books(client, name)
+            self._follow_books(cluster, name)
         self._movements = read_movements(cluster, period.name, plan.currency)
 
         self.anonymous = record.anonymous(name, period, plan, result)
@@ -100,11 +102,13 @@ class Facts:
         )
         self.renderer = Renderer(shared_facts)
 
-    def _follow_books(self, client: LedgerClient, payout: str) -> None:
+    def _follow_books(self, cluster: Asker, payout: str) -> None:
         """Note the returned payments, and the accounts that were replaced before the export."""
-        for booked in client.money.all_payments(payout=payout):
+        repayments = Repayments(cluster)
+        for booked in LedgerClient(cluster).money.all_payments(payout=payout):
             if booked.state == PaymentState.RETURNED:
                 self._returned_at[booked.owner] = booked.at
+                self._paid_again_at[booked.owner] = repayments.paid_again_at(booked)
             recorded = self.payments[booked.owner]
             if booked.account != recorded.account:
                 self.payments[booked.owner] = msgspec.structs.replace(
@@ -145,6 +149,7 @@ class Facts:
             self._movements.get(owner, ()),
             self._returned_at.get(owner),
             interruptions=self._interruptions,
+            paid_again_at=self._paid_again_at.get(owner),
         )
 
 

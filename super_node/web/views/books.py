@@ -26,6 +26,7 @@ from super_node.operations import books
 from super_node.operations.payouts import downloads
 from super_node.operations.payouts.movements import adjustment_title
 from super_node.operations.reconcile import PaymentChange, Reconciliation, reconcile
+from super_node.operations.repayments import Repayments
 from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry, undo_warnings
 from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
@@ -219,6 +220,7 @@ def payment() -> Response:
         payment=payment,
         name=owner_label(payment.owner),
         state_labels=STAFF_LABELS,
+        paid_again_at=Repayments(visit.cluster).paid_again_at(payment),
     )
 
 

@@ -17,6 +17,7 @@ from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
 from super_node.ledger.enrollment.requests import RequestKind
 from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
+from super_node.operations.repayments import Repayments
 from super_node.operations.yearly_statement import read_year
 from super_node.pay import safe
 from super_node.web.earnings import has_statements
@@ -63,6 +64,7 @@ def payments(owner: str) -> Response:
             payout.name: payout.period for payout in client.reward.all_payouts() if has_statements(payout)
         },
         state_labels=OWNER_LABELS,
+        repayments=Repayments(visit.site.reader),
     )
 
 

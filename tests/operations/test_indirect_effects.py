@@ -7,11 +7,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
+from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.maintenance import announce_window, excuse_downtime
 from super_node.operations.fleet.roster import read_roster
+from super_node.operations.payouts.settlement import Settlement
+from super_node.operations.plans import find_plan
 from super_node.pay.explanation import Calculation
 from tests.operations.test_corrections import TURN_MS, Fleet
 
@@ -89,10 +93,15 @@ def test_the_forecast_of_maintenance_comes_true(plan: dict[str, Any]) -> None:
     for each in (without, fleet):
         each.live(1, "a")
     span = fleet.now_ms + TURN_MS, fleet.now_ms + 9 * TURN_MS
-    assert forecast.forecast_maintenance(fleet, read_roster(fleet), ["b"], span) == []
-    (preview,) = forecast.forecast_maintenance(fleet, read_roster(fleet), ["a"], span)
+    window = ListedWindow(
+        id="", group=None, begins_at=span[0], seconds=8 * TURN_MS // 1000, weekly=None, reason=""
+    )
+    assert forecast.forecast_maintenance(fleet, read_roster(fleet), replace(window, follower="b")) == []
+    (preview,) = forecast.forecast_maintenance(fleet, read_roster(fleet), replace(window, follower="a"))
     announce_window(fleet, "mast", str(span[0]), str(8 * TURN_MS // 1000), "a new mast", follower="a")
     loser = preview.owners[0]
+    expected = Settlement(fleet, fleet.period(1)).expected(find_plan(fleet, None).plan)
+    assert expected.payments[0].earned == loser.after
     for each, shown in ((without, loser.before), (fleet, loser.after)):
         each.live(3)
         assert float(each.earned(1).get("ann", 0)) == pytest.approx(float(shown), abs=0.011)

@@ -212,7 +212,7 @@ def test_a_month_needs_no_terminal(club: Club) -> None:
         follow(tina, "Money", "Confirm", "Mark the payout as paid")
         send(tina, "Mark as paid", "are marked as paid")
         follow(dilek, "Payments")
-        expect(dilek.get_by_role("row", name="Paid")).to_contain_text("100.00 EUR")
+        expect(dilek.get_by_role("row", name="Paid")).to_contain_text(["100.00 EUR", "and paid again"])
         send(dilek, "Log out", "You are logged out")
     assert club.problems == []
     club.cluster.agree()

@@ -155,7 +155,7 @@ class Earnings:
         """Compute what a dry run of the period's payout does, and the forecast. Raises PlanError."""
         settlement = Settlement(cluster, period)
         shares = settlement.shares()
-        so_far = _Priced(plan, period, settlement.compute(plan, shares), is_forecast=False)
+        so_far = _Priced(plan, period, settlement.compute(plan, shares=shares), is_forecast=False)
         self._expected = _Priced(plan, period, settlement.expected(plan, shares), is_forecast=True)
         self._so_far = so_far
         self._shares = {**so_far.lines}

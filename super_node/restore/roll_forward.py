@@ -49,6 +49,7 @@ _RULES_OF_ACTION = {
     AuditAction.SETTINGS: Rules.SHARED_SETTINGS,
     AuditAction.SITE: Rules.SITE_NAMES,
     AuditAction.OWNER_ERASE: Rules.ERASURE,
+    AuditAction.POLICY: Rules.AUDITED_POLICY,
 }
 
 

@@ -150,6 +150,7 @@ class Rules(IntEnum):
     PAYMENT_DATES = 13  # MONEY SENT and REWARD SENT
     EXPORTED_IDS = 13  # a payment with an own id also has the plain id with which it was exported
     UNDONE_CHANGES = 13  # FLEET CORRECT with UNDO covers the time between two changes
+    AUDITED_POLICY = 13  # the audit trail records a change of the reward policy
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

@@ -45,6 +45,7 @@ SENTENCES = {
         AuditAction.PAYOUT_POOL: "set another pool for {payout}",
         AuditAction.PAYOUT_PLAN: "set another plan for {payout}",
         AuditAction.PLAN: "set the pay plan from {period} on",
+        AuditAction.POLICY: "applied another reward policy from config.yaml",
         AuditAction.MONEY_ADJUST: "entered a bonus for {owner}: {money}",
         AuditAction.MONEY_MOVE: "moved money, which changed the balance of {owner} by {money}",
         AuditAction.MONEY_REOPEN: "undid the confirmation of {money} for {owner} in {payout}",

@@ -10,9 +10,11 @@ from msgspec.structs import replace
 
 from super_node.operations.effects import earned
 from super_node.pay.what_if import WhatIf
+from super_node.runtime.rules import Rules
 from tests.operations.histories import PLANS, History
 from tests.operations.test_corrections import Fleet
 from tests.support.examples import sample
+from tests.support.local_cluster import LocalCluster
 
 
 def paid_fleet(**plan: Any) -> Fleet:
@@ -116,16 +118,121 @@ def test_two_gains_do_not_hide_each_other_under_a_cap() -> None:
     assert [amount for _, _, amount in rows(review(fleet, 2))] == [300, 0]
 
 
-def test_a_changed_uptime_is_a_row_only_after_a_change_of_the_measurement() -> None:
-    fleet = paid_fleet(rate="30")
-    for service in "ab":
-        fleet.ask("FOLLOWER", "CHECK", service, "https://example.org/")
-    fleet.live(2)
-    fleet.live(4, "b", "c")
-    assert [rows(review(fleet, number)) for number in (1, 2)] == [
-        [("b", ["bob"], -10)],
-        [("b", ["bob"], -20)],
-    ]
+UP = "https://up.example/"
+PUSH = f"PUSH d TOKEN {'ab' * 32}"
+
+
+def checked_fleet() -> Fleet:
+    """Return a fleet in which Cy's d is probed. It earns 300 a period, and period 1 has ended."""
+    fleet = Fleet(rate="300")
+    fleet.ask("FOLLOWER", "SET", "d", "ENROLL", "OWNER", "cy", "CHECK", "https://d.example/")
+    fleet.close_period()
+    return fleet
+
+
+@pytest.mark.parametrize("is_first_payout", [True, False])
+@pytest.mark.parametrize(
+    ("commands", "words"),
+    [
+        ([f"CHECK d {UP}"], f"from https://d.example/ to {UP}"),
+        ([f"CHECK d {UP}", "CHECK d https://d.example/"], f"to {UP}, then to https://d.example/"),
+        (["CHECK d https://d.example/ STATUS 404"], "to https://d.example/ (status 404)"),
+        (["CHECK d https://me:hush@d.example/?key=hush BODY hush HEADER X-Key hush"], "d.example/?…"),
+        (["SET d CHECK OFF"], "from https://d.example/ to none"),
+        (["SET d CHECK OFF", PUSH], "push reports changed from none to every"),
+    ],
+)
+def test_a_changed_check_is_a_row_with_the_pay(
+    commands: list[str], words: str, is_first_payout: bool
+) -> None:
+    fleet = checked_fleet()
+    if not is_first_payout:
+        fleet.pay(1)
+    for command in commands:
+        fleet.ask("FOLLOWER", *command.split())
+    fleet.close_period()
+
+    payout = review(fleet, 2)
+    (row,) = [row for row in payout["changes"] if words in row["text"]]
+    assert (row["service"], row["amount"]) == ("d", "300.00")
+    assert "hush" not in str(payout)
+
+
+@pytest.mark.parametrize(("turns_before", "is_listed_again"), [(0, False), (2, True)])
+def test_a_check_that_was_changed_late_is_listed_again(turns_before: int, is_listed_again: bool) -> None:
+    fleet = checked_fleet()
+    fleet.pay(1)
+    fleet.live(turns_before)
+    fleet.ask("FOLLOWER", "CHECK", "d", UP)
+    fleet.live(9 - turns_before)
+    row = ("d", ["cy"], 300)
+    assert [rows(review(fleet, number)) for number in (2, 3, 4)] == [[row], [row] * is_listed_again, []]
+
+
+@pytest.mark.parametrize(("turns_before", "count"), [(0, 0), (1, 1)])
+def test_a_first_check_is_no_change_if_it_comes_with_the_enrollment(turns_before: int, count: int) -> None:
+    fleet = paid_fleet(rate="300")
+    fleet.ask("FOLLOWER", "SET", "d", "ENROLL", "OWNER", "cy")
+    fleet.live(turns_before)
+    fleet.ask("FOLLOWER", "CHECK", "d", UP)
+    fleet.close_period()
+    assert sum(UP in row["text"] for row in review(fleet, 1)["changes"]) == count
+
+
+@pytest.mark.parametrize(
+    ("before", "command", "words"),
+    [
+        ("LEAVE d", "PARDON d sorry", "pardoned"),
+        ("LEAVE d", "SET d ENROLL", "readmitted"),
+        (PUSH, f"PUSH d TOKEN {'cd' * 32}", "new push token"),
+    ],
+)
+def test_a_pardon_or_a_new_token_is_a_row(before: str, command: str, words: str) -> None:
+    fleet = Fleet(rate="300")
+    fleet.ask("FOLLOWER", "SET", "d", "ENROLL", "OWNER", "cy")
+    fleet.ask("FOLLOWER", *before.split())
+    fleet.live(6)
+    fleet.pay(2)
+    fleet.ask("FOLLOWER", *command.split())
+    fleet.close_period()
+    assert [words in row["text"] for row in review(fleet, 3)["changes"]] == [True]
+
+
+@pytest.mark.parametrize(
+    ("basis", "key", "values", "amounts"),
+    [
+        ("points", "reward", [100, 100, 100], [630, 900, None]),
+        ("points", "reward", [10, 10, 100], [90, 900, None]),
+        ("points", "reward", [10, 100, 10], [360, None, None]),
+        ("time", "reward", [100, 100, 100], [None, None, None]),
+        ("time", "ban_threshold", [1, 1, 1], [3, None, None]),
+    ],
+)
+def test_a_changed_policy_is_a_row(
+    basis: str, key: str, values: list[int], amounts: list[int | None]
+) -> None:
+    fleet = Fleet(rate="1", basis=basis)
+    fleet.close_period()
+    fleet.pay(1)
+    old = fleet.policy[key]
+    for value in values:
+        fleet.policy[key] = value
+        fleet.live(1)
+    fleet.live(6)
+
+    for number, amount in enumerate(amounts, start=2):
+        payout = review(fleet, number)
+        assert rows(payout) == ([(None, ["ann", "bob", "cy"], amount)] if amount else [])
+        assert all(f"rewards.{key} from {old} to " in row["text"] for row in payout["changes"])
+
+
+@pytest.mark.parametrize(("rules", "count"), [(Rules.AUDITED_POLICY - 1, 0), (Rules.AUDITED_POLICY, 1)])
+def test_only_newer_rules_record_a_changed_policy(rules: int, count: int) -> None:
+    cluster = LocalCluster(rules)
+    for change in ({"outcomes": "exceptions"}, {"reward": 11}, {}):
+        cluster.policy |= change
+        cluster.run_interval()
+    assert [entry.action for entry in cluster.machine.ledger.audit_trail.entries].count("policy") == count
 
 
 def test_the_approver_sees_another_name_for_the_payment_file() -> None:

@@ -15,6 +15,7 @@ class AuditAction(OpenEnum):
     PAYOUT_POOL = "payout.pool"
     PAYOUT_PLAN = "payout.plan"
     PLAN = "plan"
+    POLICY = "policy"  # the reward policy
     MONEY_ADJUST = "money.adjust"
     MONEY_MOVE = "money.move"
     MONEY_REOPEN = "money.reopen"

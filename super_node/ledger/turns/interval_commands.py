@@ -11,6 +11,7 @@ from super_node.commands import OK, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.arguments import integer_named
 from super_node.ledger.enrollment import admission
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import counting, health
 from super_node.ledger.measurement.findings import Findings
@@ -66,6 +67,23 @@ def _policy(data: bytes) -> Policy:
         raise RefusedError(f"ERR invalid policy: {arguments.shown(str(error).encode())}") from None
 
 
+def _set_policy(ledger: Ledger, context: Context, policy: Policy) -> None:
+    """The policy decides on pay, so the audit trail records each key of `rewards` that changes."""
+    before = ledger.policy
+    ledger.policy = policy
+    if context.rules < Rules.AUDITED_POLICY or before is None or before == policy:
+        return
+
+    old = {}
+    new = {}
+    for key in Policy.__struct_fields__:
+        if key != "outcomes" and getattr(before, key) != getattr(policy, key):
+            old[f"rewards.{key}"] = getattr(before, key)
+            new[f"rewards.{key}"] = getattr(policy, key)
+    if new:
+        ledger.audit(context.by("(cluster)"), AuditAction.POLICY, old, new)
+
+
 def _findings(data: bytes) -> Findings:
     try:
         return Findings.decode(data)
@@ -90,7 +108,7 @@ def begin_term(
     if ledger.intervals.open is not None:
         ledger.intervals.open.excuse = LEADER_CHANGED
     ledger.pushes.begin_term(context.at_ms)
-    ledger.policy = policy
+    _set_policy(ledger, context, policy)
     admission.set_members(ledger, context, members)
     return OK
 
@@ -112,7 +130,7 @@ def open_interval(
     if number != intervals.last + 1:
         raise RefusedError(f"ERR interval {number} cannot follow interval {intervals.last}")
 
-    ledger.policy = policy
+    _set_policy(ledger, context, policy)
     counting.note_gap(ledger, context)
     if context.rules < Rules.UPTIME:
         admission.readmit_before_rules_9(ledger, context)

@@ -4,11 +4,13 @@
     services.py               each service's inputs (inputs.py) on both sides
     service_differences.py    weight, group, owner, enrollment, excused time, maintenance and points
     pricing.py                the effect of such a difference
+    measurement.py            health checks, push reports, pardons and the reward policy
     plan.py, accounts.py      the plan, and where the money goes
     balances.py               every movement of a balance
     trail.py                  who has caused a difference, when and why
 
-The rows follow from the figures and the books, so they cover any command that has changed those.
+The rows follow from the figures and the books, so they cover any command that has changed those. Only the
+rows of measurement.py require the audit trail.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ from super_node.operations.payouts.changes.accounts import of_accounts
 from super_node.operations.payouts.changes.balances import of_balances
 from super_node.operations.payouts.changes.baseline import Baseline
 from super_node.operations.payouts.changes.change import Change
+from super_node.operations.payouts.changes.measurement import of_measurement
 from super_node.operations.payouts.changes.plan import of_plan
 from super_node.operations.payouts.changes.services import of_services
 from super_node.operations.payouts.concern import Concern, ConcernCode
@@ -78,7 +81,7 @@ def review(
     is_complete = True
 
     has_inputs = not (payout.recorded and payout.recorded.is_from_list)
-    comparisons = [of_services, of_plan, of_accounts, of_balances] if has_inputs else []
+    comparisons = [of_services, of_measurement, of_plan, of_accounts, of_balances] if has_inputs else []
     for done, compare in enumerate(comparisons):
         progress("comparing with the previous payout", done, len(comparisons))
         try:
@@ -111,6 +114,8 @@ def _missing_concerns(concerns: Sequence[Concern], rows: Sequence[Change]) -> li
         is_covered = (row.code, row.service) in covered or (ConcernCode.CORRECTION, row.service) in covered
         if row.service and row.code in _OF_SERVICES and not (is_covered or row.is_rest):
             missing.append(Concern(row.code, row.text, row.owners, services=[row.service]))
+        elif row.code == ConcernCode.MEASUREMENT and not (row.service or row.is_rest):  # the reward policy
+            missing.append(Concern(row.code, row.text))
         elif row.code == ConcernCode.MOVE and tuple(row.owners) not in moves:
             missing.append(Concern(row.code, f"{display(row.amount)} of {row.text}", row.owners))
     return missing

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from fractions import Fraction
-from typing import Any
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
 from super_node.ledger.money.journal import is_zero
-from super_node.ledger.money.payments import Line, Share
+from super_node.ledger.money.payments import BackPay, Line, Share
 
 _FIGURES = ("weight_ms", "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "excused_ms", "points")
 NO_FIGURES = Share(
@@ -26,6 +27,7 @@ NO_FIGURES = Share(
 
 
 Ratio = Fraction | int
+_Share = TypeVar("_Share", bound=Share)
 
 
 def ratio(part: Ratio, whole: Ratio) -> Ratio:
@@ -61,6 +63,19 @@ class Inputs:
     def uptime(self) -> Ratio:
         """The part of the measured time in which it was up; 0 without any."""
         return ratio(self.total.up_ms, self.total.up_ms + self.total.down_ms)
+
+
+def by_service(shares: Iterable[_Share]) -> dict[str, list[_Share]]:
+    """Return each service's shares; an empty list for any other service."""
+    grouped: dict[str, list[_Share]] = defaultdict(list)
+    for share in shares:
+        grouped[share.follower].append(share)
+    return grouped
+
+
+def owners_of(rows: Iterable[Share | BackPay]) -> list[str]:
+    """Return the owners' ids in order."""
+    return sorted({row.owner for row in rows if row.owner})
 
 
 def earns_nothing(shares: Sequence[Share]) -> bool:

@@ -37,12 +37,6 @@ from super_node.runtime.wording import owner_label
 
 _LONG_MAINTENANCE = Fraction(1, 10)  # of the time enrolled; it is listed even if it is as before
 _MORE_MAINTENANCE = Fraction(3, 2)  # a month can have five weekly windows instead of four
-_CAUSES = {
-    AuditAction.REMOVE: "removed",
-    AuditAction.CHECK: "health check changed",
-    AuditAction.PUSH: "push reports changed",
-    AuditAction.PARDON: "pardoned",
-}
 
 
 def is_mostly(part: Ratio, whole: Ratio) -> bool:
@@ -57,7 +51,6 @@ class Difference(msgspec.Struct, frozen=True):
     summary: str
     instead: Sequence[Share]
     authors: Sequence[Author]
-    needs_effect: bool = False  # it is a row only if it changes an amount
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -88,7 +81,7 @@ class Comparison(msgspec.Struct, frozen=True):
             if now.owners != before.owners or len(now.owners) > 1:
                 differences += self._owner()
             if ConcernCode.MEASUREMENT in self.entries or ConcernCode.MEASUREMENT in self.earlier:
-                differences += self._measurement()
+                differences += self._removal()
 
         if now.total.excused_ms:
             differences.append(self._excused())
@@ -129,13 +122,13 @@ class Comparison(msgspec.Struct, frozen=True):
         entries = self.entries[code] or self.earlier[code]
         if self.added and not entries:
             entries = [self.added]
-        summary = f"enrolled for {_percent(now)} of the period, was {_percent(before)}"
+        summary = f"enrolled for {percent(now)} of the period, was {percent(before)}"
         if not before:
-            summary = f"enrolled with weight {_weight(self.now.weight)}, for {_percent(now)} of the period"
+            summary = f"enrolled with weight {_weight(self.now.weight)}, for {percent(now)} of the period"
             weights = self.earlier[ConcernCode.WEIGHT] + self.entries[ConcernCode.WEIGHT]
             entries = sorted(weights + entries, key=attrgetter("serial"))
         elif not now:
-            summary = f"not enrolled, was enrolled for {_percent(before)} of the period"
+            summary = f"not enrolled, was enrolled for {percent(before)} of the period"
 
         if now:
             instead = [self._with_time(share, ratio(before, now)) for share in self.now.shares]
@@ -218,8 +211,8 @@ class Comparison(msgspec.Struct, frozen=True):
         instead = [replace(scaled(whole, part), owner=owner) for owner, part in before.items()]
         yield self._difference(code, f"owned by {_owners(now)}, was {_owners(before)}", instead)
 
-    def _measurement(self) -> Iterator[Difference]:
-        """An uptime may differ by itself, so it is a difference only if somebody has had a hand in it."""
+    def _removal(self) -> Iterator[Difference]:
+        """An uptime may differ by itself, so it is a difference only if somebody has removed the service."""
         code = ConcernCode.MEASUREMENT
         entries = self.entries[code]
         now = self.now.uptime
@@ -230,13 +223,9 @@ class Comparison(msgspec.Struct, frozen=True):
             return
 
         instead = [measured_like(share, self.before.total, self._bonus(share)) for share in self.now.shares]
-        causes = ", ".join(dict.fromkeys(_CAUSES[entry.action] for entry in entries))
-        summary = f"{causes}; uptime {_percent(now)}, was {_percent(before)}"
-        is_removed = any(entry.action == AuditAction.REMOVE for entry in self.entries[code])
-        if is_removed and now < 1:  # its time since then counts as down, whatever its uptime was before
-            yield Difference(code, summary, [always_up(share) for share in instead], authors_of(entries))
-        else:
-            yield Difference(code, summary, instead, authors_of(entries), needs_effect=True)
+        if self.entries[code] and now < 1:  # its time since then counts as down, whatever its uptime was
+            instead = [always_up(share) for share in instead]
+        yield self._difference(code, f"removed; uptime {percent(now)}, was {percent(before)}", instead)
 
     def _excused(self) -> Difference:
         summary = f"{_duration(self.now.total.excused_ms)} of downtime excused"
@@ -261,7 +250,7 @@ class Comparison(msgspec.Struct, frozen=True):
         if self.plan.basis == "points" and factor:  # that time has earned no points
             factor = 1 / factor
         instead = [self._with_time(share, factor) for share in self.now.shares]
-        summary = f"{_duration(announced_ms)} of maintenance, which is {_percent(part)} of its time"
+        summary = f"{_duration(announced_ms)} of maintenance, which is {percent(part)} of its time"
         yield Difference(
             code, summary, instead, authors_of(self.entries[code] or self.entries[ConcernCode.ENROLLMENT])
         )
@@ -302,7 +291,8 @@ def _weight(weight: Ratio) -> str:
     return _number(weight) if weight.denominator == 1 else f"{_number(weight)} on average"
 
 
-def _percent(part: Ratio) -> str:
+def percent(part: Ratio) -> str:
+    """Return a part in whole percent, rounded down."""
     if 0 < 100 * part < 1:
         return "less than 1%"
     return f"{int(100 * part)}%"
@@ -320,5 +310,5 @@ def _owners(parts: Mapping[str, Ratio]) -> str:
     names = []
     for owner, part in parts.items():
         name = owner_label(owner) if owner else "nobody"
-        names.append(name if part == 1 else f"{name} for {_percent(part)}")
+        names.append(name if part == 1 else f"{name} for {percent(part)}")
     return " and ".join(names)

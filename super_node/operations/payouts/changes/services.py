@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import chain
 from operator import attrgetter
@@ -14,8 +14,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.money.correction_replies import EditedFollower
-from super_node.ledger.money.journal import is_zero
-from super_node.ledger.money.payments import BackPay, Share
+from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts.changes.baseline import Baseline
@@ -24,8 +23,10 @@ from super_node.operations.payouts.changes.inputs import (
     NO_FIGURES,
     Inputs,
     always_up,
+    by_service,
     earns_nothing,
     joined,
+    owners_of,
     with_weight,
 )
 from super_node.operations.payouts.changes.pricing import Pricing
@@ -61,13 +62,11 @@ def of_services(baseline: Baseline) -> Changes:
         unexplained = dict(comparison.entries)
         for difference in comparison.differences():
             amount, addition = pricing.effect(lines, difference)
-            if difference.needs_effect and is_zero(amount) and not addition:
-                continue
             row = Change(
                 code=difference.code,
                 summary=difference.summary + addition,
                 amount=amount,
-                owners=_owners([*lines, *difference.instead]),
+                owners=owners_of([*lines, *difference.instead]),
                 service=service,
                 authors=difference.authors,
                 is_rest=comparison.is_rest(difference.code),
@@ -89,7 +88,7 @@ def _cancelled(service: str, lines: Sequence[Share], entries: EntriesByCode) -> 
     if codes:
         in_order = sorted(chain.from_iterable(entries[code] for code in codes), key=attrgetter("serial"))
         summary = f"{', '.join(_NOUNS[code] for code in codes)} changed"
-        yield Change(codes[0], summary, "0", _owners(lines), service, authors_of(in_order))
+        yield Change(codes[0], summary, "0", owners_of(lines), service, authors_of(in_order))
 
 
 def _back_pay(baseline: Baseline) -> Iterator[Change]:
@@ -98,24 +97,13 @@ def _back_pay(baseline: Baseline) -> Iterator[Change]:
         entries = baseline.trail.of_period(row.follower, period, 0)[ConcernCode.EXCUSE] if period else []
         summary = f"back pay for {period_label(row.period)}"
         yield Change(
-            ConcernCode.BACK_PAY, summary, row.amount, _owners([row]), row.follower, authors_of(entries)
+            ConcernCode.BACK_PAY, summary, row.amount, owners_of([row]), row.follower, authors_of(entries)
         )
 
 
-def _owners(rows: Iterable[Share | BackPay]) -> list[str]:
-    return sorted({row.owner for row in rows if row.owner})
-
-
-def _by_service(shares: Iterable[Share]) -> dict[str, list[Share]]:
-    by_service: dict[str, list[Share]] = defaultdict(list)
-    for share in shares:
-        by_service[share.follower].append(share)
-    return by_service
-
-
-def _longest_ms(by_service: Mapping[str, list[Share]]) -> int:
+def _longest_ms(fleet: Mapping[str, Sequence[Share]]) -> int:
     enrolled_ms = attrgetter("enrolled_ms")
-    return max((sum(map(enrolled_ms, shares)) for shares in by_service.values()), default=0)
+    return max((sum(map(enrolled_ms, shares)) for shares in fleet.values()), default=0)
 
 
 class _Fleet:
@@ -126,8 +114,8 @@ class _Fleet:
         self._trail = baseline.trail
         self._plan = baseline.payout.plan
         self._period = period = baseline.payout.period
-        self._now = _by_service(baseline.payout.result.lines)
-        self._before = _by_service(baseline.previous_shares or ())
+        self._now: Mapping[str, Sequence[Share]] = by_service(baseline.payout.result.lines)
+        self._before = by_service(baseline.previous_shares or ())
         self._previous = None if baseline.previous_shares is None else baseline.previous_period
 
         self._edits = self._edits_in(period)
@@ -233,9 +221,6 @@ class _Fleet:
         """Return a service's inputs in its time since it was added, and the inputs that it was added with."""
         if self._is_new(service):
             return now, Inputs([], 0)
-
-        # Its first health check or push token is part of its enrollment.
-        entries[ConcernCode.MEASUREMENT] = [entry for entry in entries[ConcernCode.MEASUREMENT] if entry.old]
 
         edited = self._edits.get(service)
         measured = edited.measured[::-1] if edited and edited.measured else now.shares

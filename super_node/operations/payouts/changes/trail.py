@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.measurement.pushes import TokenChange
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.concern import ConcernCode
@@ -20,9 +21,6 @@ _CODE_OF_ACTION = {
     AuditAction.RETIRE: ConcernCode.ENROLLMENT,
     AuditAction.ENROLL: ConcernCode.ENROLLMENT,
     AuditAction.REMOVE: ConcernCode.MEASUREMENT,
-    AuditAction.CHECK: ConcernCode.MEASUREMENT,
-    AuditAction.PUSH: ConcernCode.MEASUREMENT,
-    AuditAction.PARDON: ConcernCode.MEASUREMENT,
     AuditAction.POINTS_ADJUST: ConcernCode.POINTS,
     AuditAction.EXCUSE: ConcernCode.EXCUSE,
     AuditAction.MAINTENANCE: ConcernCode.MAINTENANCE,
@@ -40,10 +38,9 @@ _FROM_THEN_ON = {
     AuditAction.RETIRE,
     AuditAction.ENROLL,
     AuditAction.REMOVE,
-    AuditAction.CHECK,
-    AuditAction.PUSH,
-    AuditAction.PARDON,
 }
+_OF_MEASUREMENT = {AuditAction.CHECK, AuditAction.PUSH, AuditAction.PARDON}
+_END_TOKENS = (AuditAction.RETIRE, AuditAction.OWNER)
 _OF_OWNERS = {AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER, AuditAction.OWNER_NAME}
 _CAN_BE_WITHDRAWN = (AuditAction.CORRECT, AuditAction.EXCUSE, AuditAction.POINTS_ADJUST)
 
@@ -57,6 +54,8 @@ class Trail:
         self.by_service: dict[str, list[ListedAuditEntry]] = defaultdict(list)
         self.by_owner: dict[str, list[ListedAuditEntry]] = defaultdict(list)
         self.added: dict[str, ListedAuditEntry] = {}
+        self.measurements: dict[str, list[ListedAuditEntry]] = defaultdict(list)  # by service
+        self.policies: list[ListedAuditEntry] = []
         self.plans: list[ListedAuditEntry] = []
         self.windows: list[ListedAuditEntry] = []
         self._excuses: dict[str, ListedAuditEntry] = {}
@@ -69,9 +68,18 @@ class Trail:
             elif entry.at <= made_at:
                 self._add(entry)
 
+        for service, measurements in self.measurements.items():
+            others = self.by_service.get(service, ())
+            moments = {entry.at for entry in others if entry.action in _END_TOKENS}
+            measurements[:] = [entry for entry in measurements if not _has_ended_token(entry, moments)]
+
     def _add(self, entry: ListedAuditEntry) -> None:
         if entry.action == AuditAction.ADD:
             self.added[entry.follower or ""] = entry
+        elif entry.action in _OF_MEASUREMENT or (entry.action, entry.old) == (AuditAction.ENROLL, "removed"):
+            self.measurements[entry.follower or ""].append(entry)
+        elif entry.action == AuditAction.POLICY:
+            self.policies.append(entry)
         elif entry.action in _OF_SERVICES:
             self.by_service[entry.follower or ""].append(entry)
         elif entry.action == AuditAction.EXCUSE_BEGIN:
@@ -115,6 +123,13 @@ class Trail:
                 return period.begins_at <= entry.at < period.until
         is_first_owner = not entry.old  # who also gets the time before
         return since <= entry.at and (is_first_owner or entry.at < period.until)
+
+
+def _has_ended_token(entry: ListedAuditEntry, moments: set[int]) -> bool:
+    """A retirement or a transfer ends a push token by itself. That is no change of its own."""
+    if entry.action != AuditAction.PUSH or entry.at not in moments:
+        return False
+    return entry.new is None or entry.new["token"] == TokenChange.ENDED
 
 
 def authors_of(entries: Sequence[ListedAuditEntry]) -> list[Author]:

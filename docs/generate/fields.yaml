@@ -157,8 +157,9 @@ outputs:
       since: (string or null) When the payout entered that state
       note: (string) The state as a sentence
       claimed_before: (integer) How many of the claims an earlier run has made
-      changes: (array) [What differs from the previous payout](../guides/payouts.md#review-a-payout), largest effect first. Each has `service` (null for a balance, an account or the plan), `owners`, `text` and `amount`
-      cancelled: (array) The changes that cancelled out or made no difference, with the same fields
+      changes: (array) [What differs from the previous payout](../guides/payouts.md#review-a-payout), largest effect first. Each has `service` (null for a balance, an account, the plan or the reward policy), `owners`, `text` and `amount`
+      cancelled: (array) The changes that were undone or made no difference, with the same fields
+      outages: (array) The shared outages that nobody has excused. Each has `services`, `owners`, `text`, and a negative `amount`, which it has cost them
       concerns: (array) The `code`, `owners` and `text` of [all that the payer must know](../guides/payouts.md#review-a-payout)
       period: (string or null) The period's name; null with `--owed`. `from`, `until` and `timezone` describe it
       serial: (integer) The Unix time at which the payout began, by which `restore` orders lists; 0 in a dry run

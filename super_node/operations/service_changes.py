@@ -119,7 +119,7 @@ def uncorrected_batches(
     def changes_a_service(batch: ChangeBatch) -> bool:
         return any(can_be_corrected(entry) and entry.action != AuditAction.ADD for entry in batch.entries)
 
-    return list(filter(changes_a_service, _batches(filter(is_in_force, entries))))
+    return list(filter(changes_a_service, batches_of(filter(is_in_force, entries))))
 
 
 def find_change(cluster: Asker, serial: int) -> ListedAuditEntry | None:
@@ -130,13 +130,13 @@ def find_change(cluster: Asker, serial: int) -> ListedAuditEntry | None:
 
 def find_batch(cluster: Asker, serial: int) -> ChangeBatch | None:
     """Return the batch of an audit entry, from that entry back to the batch's beginning."""
-    batch = next(_batches(_entries_from(cluster, serial)), None)
+    batch = next(batches_of(_entries_from(cluster, serial)), None)
     return batch if batch and batch.entries[0].serial == serial else None
 
 
 def first_batch(oldest_first: Sequence[ListedAuditEntry]) -> list[ListedAuditEntry]:
     """Return the entries of the oldest batch."""
-    batches = list(_batches(reversed(oldest_first)))
+    batches = list(batches_of(reversed(oldest_first)))
     return batches[-1].entries if batches else []
 
 
@@ -145,7 +145,8 @@ def _entries_from(cluster: Asker, serial: int) -> Iterator[ListedAuditEntry]:
         yield from page.entries
 
 
-def _batches(newest_first: Iterable[ListedAuditEntry]) -> Iterator[ChangeBatch]:
+def batches_of(newest_first: Iterable[ListedAuditEntry]) -> Iterator[ChangeBatch]:
+    """Yield the batches of these entries, newest first."""
     batch: list[ListedAuditEntry] = []
     for entry in newest_first:
         if entry.action not in _OF_SHEETS:

@@ -1,22 +1,25 @@
 """Decides which services are down together, as in a power cut, and what that costs their owners.
 
 The start page, `status` and the operator's mails render it. Finding an outage is cheap. Pricing it reads all
-shares of the running period, so `priced` is a separate step.
+shares of the running period, so `priced` is a separate step. `past_outages` applies the same rule to a
+period's record, for the review of its payout.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from heapq import heappop, heappush
 from operator import attrgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 from urllib.parse import urlencode
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.notification.overview_replies import DownService, FleetHealth
 from super_node.ledger_client import LedgerClient
 from super_node.pay.currency_units import display, to_money
@@ -27,6 +30,7 @@ from super_node.runtime.wording import moment_label
 
 if TYPE_CHECKING:  # `status` must start quickly, so only pricing imports the modules about money
     from super_node.ledger.money.payments import Share
+    from super_node.ledger.money.period_replies import ShareOutage
     from super_node.ledger.views.board import Board
 
 EXCUSE_LINK = "Excuse this outage"
@@ -36,6 +40,7 @@ _SMALLEST_FLEET = 10
 _SMALLEST_GROUP = 2
 _MAX_GROUPS = 5  # more are one outage of the fleet
 TOGETHER_MS = 3_600_000  # outages that begin within this time probably have one cause
+_Down = TypeVar("_Down", DownService, "_Downtime")
 
 
 class OutageCost(Struct, frozen=True):
@@ -69,8 +74,7 @@ class WideOutage(Struct, frozen=True):
         """Such as "4 services of the group Valley"."""
         if not self.services:
             return "Many services"
-        count = f"{len(self.services):,} services"
-        return f"{count} of the group {self.group}" if self.group else count
+        return _subject(len(self.services), self.group)
 
     @property
     def headline(self) -> str:
@@ -115,6 +119,33 @@ class WideOutage(Struct, frozen=True):
         return excuse_path(self.group, self.since)
 
 
+class PastOutage(Struct, frozen=True):
+    """Services that were down together. down_ms: between `since` and `until`, by service and owner."""
+
+    group: str
+    since: int
+    until: int
+    down_ms: Mapping[str, Mapping[str, int]]
+
+    @property
+    def subject(self) -> str:
+        """Such as "4 services of the group Valley"."""
+        return _subject(len(self.down_ms), self.group)
+
+    @property
+    def path(self) -> str:
+        """The filled form that excuses the outage, below web.url."""
+        return excuse_path(self.group, self.since, self.until)
+
+
+def _subject(count: int, group: str) -> str:
+    return f"{count:,} services of the group {group}" if group else f"{count:,} services"
+
+
+def _is_much_of_fleet(count: int, fleet_size: int) -> bool:
+    return fleet_size >= _SMALLEST_FLEET and 100 * count > _FLEET_PERCENT * fleet_size
+
+
 def excuse_path(group: str, since: int, until: int = 0) -> str:
     """Return the path of the filled form. Without `until`, the services are still down."""
     query = {"group": group, "from": since, "until": until}
@@ -133,8 +164,7 @@ def wide_outages(health: FleetHealth) -> list[WideOutage]:
             by_group[group] = _outage_of(services)
 
     together = _began_together(health.down)
-    fleet_size = sum(health.groups.values())
-    is_large = fleet_size >= _SMALLEST_FLEET and 100 * len(together) > _FLEET_PERCENT * fleet_size
+    is_large = _is_much_of_fleet(len(together), sum(health.groups.values()))
     if is_large or (health.many_fail and len(together) > 1):
         largest = _outage_of(together)
         if not largest.group:
@@ -162,7 +192,7 @@ def outages_on(board: Board) -> list[WideOutage]:
     return wide_outages(FleetHealth(at=board.at, groups=groups, down=down))
 
 
-def _began_together(services: Sequence[DownService]) -> list[DownService]:
+def _began_together(services: Sequence[_Down]) -> list[_Down]:
     """Return the most services that went down at about the same time; the latest, if there is a tie."""
     in_order = sorted(services, key=attrgetter("since"))
     starts = [service.since for service in in_order]
@@ -182,6 +212,118 @@ def _outage_of(services: Sequence[DownService]) -> WideOutage:
         since=_began_together(services)[0].since,
         services=sorted(services, key=attrgetter("name")),
     )
+
+
+class _Downtime(Struct, eq=False):
+    """One service's outage. A transfer or unmeasured time divides it into parts."""
+
+    service: str
+    since: int
+    until: int
+    parts: list[ShareOutage]
+
+
+def past_outages(
+    parts: Sequence[ShareOutage],
+    interruptions: Mapping[str, Sequence[tuple[int, int]]],
+    groups: Mapping[str, str],
+) -> list[PastOutage]:
+    """Return the shared outages among the parts that PERIOD SHARES lists. groups: of all services."""
+    downtimes = _downtimes([part for part in parts if part.follower in groups], interruptions)
+    of_fleet = list(_at_once(downtimes, lambda count: _is_much_of_fleet(count, len(groups))))
+    covered = {downtime for together in of_fleet for downtime in together}
+
+    by_group = defaultdict(list)
+    for downtime in downtimes:
+        if groups[downtime.service]:
+            by_group[groups[downtime.service]].append(downtime)
+
+    sizes = Counter(groups.values())
+    of_groups = []
+    for group, in_group in by_group.items():
+        for together in _whole_group(in_group, sizes[group]):
+            others = [downtime for downtime in together if downtime not in covered]
+            if len({downtime.service for downtime in others}) >= _SMALLEST_GROUP:
+                of_groups.append(others)
+    return [_past_outage(together, groups) for together in [*of_fleet, *_merged(of_groups)]]
+
+
+def _downtimes(
+    parts: Sequence[ShareOutage], interruptions: Mapping[str, Sequence[tuple[int, int]]]
+) -> list[_Downtime]:
+    """Join the parts of each outage, and return the outages in the order of their starts."""
+    gaps = {(service, *gap) for service, of_service in interruptions.items() for gap in of_service}
+    downtimes = []
+    latest: dict[str, _Downtime] = {}
+    for part in sorted(parts, key=attrgetter("begins_at")):
+        last = latest.get(part.follower)
+        if last and (last.until == part.begins_at or (part.follower, last.until, part.begins_at) in gaps):
+            last.until = part.until
+            last.parts.append(part)
+        else:
+            latest[part.follower] = _Downtime(part.follower, part.begins_at, part.until, [part])
+            downtimes.append(latest[part.follower])
+    return downtimes
+
+
+def _at_once(
+    downtimes: Sequence[_Downtime], is_enough: Callable[[int], bool], recent_ms: int = TOGETHER_MS
+) -> Iterator[list[_Downtime]]:
+    """Yield the downtimes that ran at a moment at which enough were running, each in order and only once.
+
+    recent_ms: a downtime counts only for so long."""
+    ends: list[tuple[int, int]] = []  # a heap of the running downtimes, with their positions
+    waiting: dict[int, _Downtime] = {}  # the running downtimes that are in no outage
+    together: list[_Downtime] = []
+    for position, downtime in enumerate(downtimes):
+        while ends and ends[0][0] <= downtime.since:
+            waiting.pop(heappop(ends)[1], None)
+        if together and (not ends or downtime.since > together[-1].since + TOGETHER_MS):
+            yield together
+            together = []
+
+        heappush(ends, (min(downtime.until, downtime.since + recent_ms + 1), position))
+        waiting[position] = downtime
+        if is_enough(len(ends)):
+            together += waiting.values()
+            waiting.clear()
+    if together:
+        yield together
+
+
+def _whole_group(downtimes: Sequence[_Downtime], size: int) -> Iterator[list[_Downtime]]:
+    """A service that has been down for weeks completes its group, but is no part of the outage."""
+    for together in _at_once(downtimes, lambda count: count == size, LAST_MS):
+        yield _began_together(together)
+
+
+def _merged(of_groups: Sequence[list[_Downtime]]) -> Iterator[list[_Downtime]]:
+    """Yield the outages of the groups. Many at about the same time are one outage."""
+    in_order = sorted(of_groups, key=lambda together: together[0].since)
+    starts = [together[0].since for together in in_order]
+    first = 0
+    while first < len(in_order):
+        end = bisect_right(starts, starts[first] + TOGETHER_MS)
+        if end - first > _MAX_GROUPS:
+            yield [downtime for together in in_order[first:end] for downtime in together]
+        else:
+            yield from in_order[first:end]
+        first = end
+
+
+def _past_outage(together: Sequence[_Downtime], groups: Mapping[str, str]) -> PastOutage:
+    """A service that stays down long after all others must not move the end of the excuse."""
+    *_, next_to_last, last = sorted(downtime.until for downtime in together)
+    until = last if last - next_to_last <= TOGETHER_MS else next_to_last
+
+    down_ms: dict[str, Counter[str]] = defaultdict(Counter)
+    for downtime in together:
+        for part in downtime.parts:
+            down_ms[part.follower][part.owner] += max(0, min(part.until, until) - part.begins_at)
+
+    names = {groups[service] for service in down_ms}
+    since = min(downtime.since for downtime in together)
+    return PastOutage(names.pop() if len(names) == 1 else "", since, until, down_ms)
 
 
 def priced(cluster: Asker, outages: Sequence[WideOutage]) -> list[WideOutage]:
@@ -247,10 +389,11 @@ def _excused(shares: Sequence[Share], outage: WideOutage) -> list[Share]:
         (service.id, service.owner): service.until - max(service.since, outage.since)
         for service in outage.services
     }
-    return [_without_downtime(share, lengths.get((share.follower, share.owner), 0)) for share in shares]
+    return [without_downtime(share, lengths.get((share.follower, share.owner), 0)) for share in shares]
 
 
-def _without_downtime(share: Share, length_ms: int) -> Share:
+def without_downtime(share: Share, length_ms: int) -> Share:
+    """Return a share after an excuse of so much downtime."""
     moved_ms = min(share.down_ms, length_ms)
     if moved_ms <= 0:
         return share

@@ -19,7 +19,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.corrections import unpaid_periods
 from super_node.operations.payouts.changes import Review
-from super_node.operations.payouts.changes.change import Change
+from super_node.operations.payouts.changes.change import Change, Row
 from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
@@ -70,9 +70,9 @@ class Reviewed(Form):
     review: Review | None = None
 
     @property
-    def changes(self) -> Paged[Change]:
+    def changes(self) -> Paged[Row]:
         """A page of the review's rows."""
-        return Paged(self.review.changes if self.review else [], _CHANGES_A_PAGE, "changes")
+        return Paged(self.review.rows if self.review else [], _CHANGES_A_PAGE, "changes")
 
     @property
     def cancelled(self) -> Paged[Change]:

@@ -533,7 +533,7 @@ def test_many_concerns_of_one_kind_have_a_page_of_their_own(desk: Desk, tess: Vi
 def test_one_click_undoes_a_bonus(desk: Desk, tess: Visitor) -> None:
     desk.do(day(), BONUS)
     page = tess.send(desk.review(), "Undo")
-    assert changes(page) == [] and "1 other change cancelled out" in page.text
+    assert changes(page) == [] and "1 other change was undone" in page.text
     assert desk.club.owed() == {} and "Undo" not in tess.get("/payouts/entries?owner=o-2").text
     desk.make("--statements", "statements")
     assert not any("travel" in path.read_text() for path in Path("statements").iterdir())

@@ -24,7 +24,7 @@ from super_node.cli.payouts.common import (
     warn,
 )
 from super_node.cli.payouts.plan_variables import read_variables
-from super_node.cli.payouts.review import changes_as_json, print_changes, summarize_actions
+from super_node.cli.payouts.review import changes_as_json, outages_as_json, print_changes, summarize_actions
 from super_node.cli.payouts.rewards import open_records
 from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
@@ -130,6 +130,7 @@ def run(
             "concerns": concerns_as_json(found),
             "changes": changes_as_json(review.changes),
             "cancelled": changes_as_json(review.cancelled),
+            "outages": outages_as_json(review),
             **written,
         }
         shown |= {

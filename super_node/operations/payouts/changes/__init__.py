@@ -7,6 +7,7 @@
     measurement.py            health checks, push reports, pardons and the reward policy
     plan.py, accounts.py      the plan, and where the money goes
     balances.py               every movement of a balance
+    acts.py, outages.py       the rows for people: one for each act, and for each shared outage
     trail.py                  who has caused a difference, when and why
 
 The rows follow from the figures and the books, so they cover any command that has changed those. Only the
@@ -16,14 +17,16 @@ rows of measurement.py require the audit trail.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from decimal import Decimal
+from contextlib import suppress
 from typing import NamedTuple
 
 from super_node.operations.payouts.changes.accounts import of_accounts
+from super_node.operations.payouts.changes.acts import rows_by_act
 from super_node.operations.payouts.changes.balances import of_balances
 from super_node.operations.payouts.changes.baseline import Baseline
-from super_node.operations.payouts.changes.change import Change
+from super_node.operations.payouts.changes.change import Change, Row
 from super_node.operations.payouts.changes.measurement import of_measurement
+from super_node.operations.payouts.changes.outages import of_outages
 from super_node.operations.payouts.changes.plan import of_plan
 from super_node.operations.payouts.changes.services import of_services
 from super_node.operations.payouts.concern import Concern, ConcernCode
@@ -52,13 +55,15 @@ _OF_SERVICES = {
 class Review(NamedTuple):
     """All that a maker or an approver is shown. previous: None if it is compared with the enrollment.
 
-    is_complete: the user may read all that the comparison needs."""
+    is_complete: the user may read all that the comparison needs. rows: the changes by act, and the shared
+    outages that nobody has excused."""
 
     concerns: list[Concern]
     changes: list[Change]
     cancelled: list[Change]
     previous: EarlierEarnings | None
     is_complete: bool
+    rows: list[Row]
 
     @property
     def title(self) -> str:
@@ -75,7 +80,7 @@ def review(
     with_actions: add the concerns that the changes stand for. An incomplete comparison has them anyway."""
     scope = Scope(cluster, payout)
     baseline = Baseline(scope)
-    rows: list[Change] = []
+    changes: list[Change] = []
     cancelled: list[Change] = []
     previous = None
     is_complete = True
@@ -85,24 +90,35 @@ def review(
     for done, compare in enumerate(comparisons):
         progress("comparing with the previous payout", done, len(comparisons))
         try:
-            changes = compare(baseline)
+            compared = compare(baseline)
             previous = baseline.previous_earnings
         except (NoPermissionError, OldRulesError, PlanError):
             is_complete = False
         else:
-            rows += changes.rows
-            cancelled += changes.cancelled
-    rows.sort(key=lambda row: Decimal(row.amount).copy_abs(), reverse=True)
+            changes += compared.rows
+            cancelled += compared.cancelled
+    changes.sort(key=lambda change: change.size, reverse=True)
+    rows = _rows(baseline, changes) if has_inputs else []
 
     concerns = concerns_in(scope, progress, with_actions=with_actions or not (is_complete and has_inputs))
     if scope.is_open:
         if with_actions:
-            concerns += _missing_concerns(concerns, rows)
+            concerns += _missing_concerns(concerns, changes)
         if not is_complete and not any(concern.code == ConcernCode.UNKNOWN for concern in concerns):
             text = "some changes are not compared: that requires +period|page, and 0.12.0 on this node"
             concerns.append(Concern(ConcernCode.UNKNOWN, text))
     scope.close()
-    return Review(concerns, rows, cancelled, previous, is_complete and has_inputs)
+    return Review(concerns, changes, cancelled, previous, is_complete and has_inputs, rows)
+
+
+def _rows(baseline: Baseline, changes: Sequence[Change]) -> list[Row]:
+    try:
+        rows = rows_by_act(baseline, changes)
+    except (NoPermissionError, OldRulesError):
+        rows = [Row(change) for change in changes]
+    with suppress(NoPermissionError, OldRulesError):
+        rows += of_outages(baseline)
+    return sorted(rows, key=lambda row: row.change.size, reverse=True)
 
 
 def _missing_concerns(concerns: Sequence[Concern], rows: Sequence[Change]) -> list[Concern]:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import JournalEntry, as_decimal, undo_key
+from super_node.ledger.money.journal import UNDO_OF, JournalEntry, as_decimal, undo_key
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.operations.payouts.changes.baseline import Baseline
 from super_node.operations.payouts.changes.change import Author, Change, Changes
@@ -113,6 +113,8 @@ def _row(movement: _Movement) -> Change:
     if entry.kind == JournalEntryKind.ADJUSTMENT:
         code = ConcernCode.ADJUSTMENT
         summary = f"{'deduction' if entry.lowers_owed else 'bonus'} for {owner}"
+        if transaction.key.startswith(UNDO_OF):
+            summary = f"{'bonus' if entry.lowers_owed else 'deduction'} for {owner} undone"
     elif entry.kind == JournalEntryKind.MOVED:
         code = ConcernCode.MOVE
         source = owner_label(movement.entries[0].owner)

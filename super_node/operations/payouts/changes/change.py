@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import NamedTuple
 
 import msgspec
@@ -11,18 +12,20 @@ from super_node.operations.payouts.concern import ConcernCode
 from super_node.runtime.wording import moment_label, service_label
 
 _MAX_AUTHORS = 3
+_REDIRECTING = (ConcernCode.PAYEE, ConcernCode.TRANSFER, ConcernCode.MOVE)
 
 
 class Author(msgspec.Struct, frozen=True, gc=False):
     """Who has caused a change, when and why. record_id: of a correction or an excuse that can undo it.
 
-    serial: of its audit entry, if a correction can undo that."""
+    entry: the serial number of its audit entry. serial: the same, if a correction can undo that entry."""
 
     user: str
     at: int
     reason: str = ""
     record_id: str = ""
     serial: int = 0
+    entry: int = 0
 
     @property
     def text(self) -> str:
@@ -34,7 +37,7 @@ class Author(msgspec.Struct, frozen=True, gc=False):
 
 
 class Change(msgspec.Struct, frozen=True, gc=False):
-    """One row of the review.
+    """One difference: an element of `changes` in JSON.
 
     amount: what its owners get more by this difference alone; for a transfer or an account, what goes
     elsewhere. serial: of a bonus, a deduction or a move that can be undone."""
@@ -55,21 +58,38 @@ class Change(msgspec.Struct, frozen=True, gc=False):
         return f"{service_label(self.service)}: {self.summary}" if self.service else self.summary
 
     @property
-    def latest_authors(self) -> Sequence[Author]:
-        """The authors that a row has room for."""
-        return self.authors[-_MAX_AUTHORS:]
+    def size(self) -> Decimal:
+        """The amount without its sign."""
+        return Decimal(self.amount).copy_abs()
 
     @property
-    def has_several_causes(self) -> bool:
-        """Whether several edits can be undone. The latest edit may be a repair, and not the mistake."""
-        return sum(1 for author in self.authors if author.serial or author.record_id) > 1
+    def is_effect(self) -> bool:
+        """Whether the amount is a gain or a loss."""
+        return not self.is_whole_pay and self.code not in _REDIRECTING
+
+    @property
+    def undoable_authors(self) -> list[Author]:
+        """The causes that can be undone. The latest may be a repair, and not the mistake."""
+        return [author for author in self.authors if author.serial or author.record_id]
 
     @property
     def text(self) -> str:
         """The subject and the authors."""
         if not self.authors:
             return self.subject
-        return f"{self.subject} ({'; '.join(author.text for author in self.latest_authors)})"
+        return f"{self.subject} ({'; '.join(author.text for author in self.authors[-_MAX_AUTHORS:])})"
+
+
+class Row(msgspec.Struct, frozen=True, gc=False):
+    """What people read as one row: a change, an act with several changes, or a shared outage.
+
+    change: all of it, with its total. parts: its services, largest amount first. sheet: the serial number
+    that undoes a sheet. excuse_path: the filled form for an outage."""
+
+    change: Change
+    parts: Sequence[Change] = ()
+    sheet: int = 0
+    excuse_path: str = ""
 
 
 class Changes(NamedTuple):

@@ -111,15 +111,21 @@ def with_weight(share: Share, weight: Ratio, bonus: int = 0) -> Share:
     return replace(share, weight_ms=weight_ms, payable_points=max(0, points), corrected_points=0)
 
 
-def without_excuses(share: Share) -> Share:
-    """Return a share whose excused time is downtime."""
-    excused_ms = share.excused_ms
-    return replace(
-        share,
-        down_ms=share.down_ms + excused_ms,
-        maintenance_ms=share.maintenance_ms - excused_ms,
-        excused_ms=0,
-    )
+def without_excused_time(shares: Sequence[Share], length_ms: int) -> list[Share]:
+    """Return a service's shares with so much of their excused time as downtime."""
+    unexcused = []
+    for share in shares:
+        moved_ms = min(share.excused_ms, length_ms)
+        length_ms -= moved_ms
+        unexcused.append(
+            replace(
+                share,
+                down_ms=share.down_ms + moved_ms,
+                maintenance_ms=share.maintenance_ms - moved_ms,
+                excused_ms=share.excused_ms - moved_ms,
+            )
+        )
+    return unexcused
 
 
 def measured_like(share: Share, other: Share, bonus: int) -> Share:

@@ -12,6 +12,7 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.money.plans import Plan, read_plan
 from super_node.operations.payouts.changes.baseline import Baseline
 from super_node.operations.payouts.changes.change import Author, Change, Changes
+from super_node.operations.payouts.changes.pricing import larger_side
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.concerns.actions import plan_difference
 from super_node.operations.payouts.lookups import frozen_plan
@@ -43,12 +44,10 @@ def of_plan(baseline: Baseline) -> Changes:
         authors.append(Author(payout.books.opened.user, payout.books.opened.at, "for this payout only"))
 
     gains = _gains(baseline, before)
-    won = sum(units for units in gains.values() if units > 0)
-    lost = sum(gains.values()) - won
     row = Change(
         code=ConcernCode.CHANGED_PLAN,
         summary=f"plan: {plan_difference(before, payout.plan, period.kind)}",
-        amount=as_decimal(max(won, lost, key=abs), payout.plan.decimals),
+        amount=as_decimal(larger_side(gains), payout.plan.decimals),
         owners=sorted(owner for owner, units in gains.items() if units),
         authors=authors,
     )

@@ -6,7 +6,7 @@ previous payout had nine tenths of the change already.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from operator import attrgetter
 
@@ -28,7 +28,7 @@ from super_node.operations.payouts.changes.inputs import (
     scaled,
     with_points,
     with_weight,
-    without_excuses,
+    without_excused_time,
 )
 from super_node.operations.payouts.changes.trail import EntriesByCode, authors_of
 from super_node.operations.payouts.concern import ConcernCode
@@ -90,6 +90,15 @@ class Comparison(msgspec.Struct, frozen=True):
         if self.plan.basis == "points":
             differences += self._points()
         return differences
+
+    def without(self, codes: Iterable[ConcernCode]) -> Sequence[Share]:
+        """Return the service's shares without several differences."""
+        comparison = self
+        for code in codes:
+            for difference in comparison.differences():
+                if difference.code == code:
+                    comparison = replace(self, now=Inputs(difference.instead, self.now.whole_ms))
+        return comparison.now.shares
 
     def is_rest(self, code: ConcernCode) -> bool:
         """Whether an input was changed within the previous period, or corrected for it, and not since."""
@@ -228,8 +237,8 @@ class Comparison(msgspec.Struct, frozen=True):
         yield self._difference(code, f"removed; uptime {percent(now)}, was {percent(before)}", instead)
 
     def _excused(self) -> Difference:
-        summary = f"{_duration(self.now.total.excused_ms)} of downtime excused"
-        instead = [without_excuses(share) for share in self.now.shares]
+        summary = excused_in_words(self.now.total.excused_ms)
+        instead = without_excused_time(self.now.shares, self.now.total.excused_ms)
         return Difference(ConcernCode.EXCUSE, summary, instead, authors_of(self.entries[ConcernCode.EXCUSE]))
 
     def _maintenance(self) -> Iterator[Difference]:
@@ -277,6 +286,11 @@ class Comparison(msgspec.Struct, frozen=True):
             yield Difference(
                 ConcernCode.CLAIMED_POINTS, f"{claimed:,} points were claimed before", instead, ()
             )
+
+
+def excused_in_words(length_ms: int) -> str:
+    """Return the summary of excused time."""
+    return f"{_duration(length_ms)} of downtime excused"
 
 
 def _distance(first: Ratio, second: Ratio) -> Ratio:

@@ -54,7 +54,7 @@ def of_services(baseline: Baseline) -> Changes:
     if not payout.period.until:  # it pays only what is owed
         return changes
 
-    fleet = _Fleet(baseline)
+    fleet = Fleet(baseline)
     pricing = Pricing(payout)
     for service in fleet.candidates():
         comparison = fleet.comparison(service)
@@ -106,7 +106,7 @@ def _longest_ms(fleet: Mapping[str, Sequence[Share]]) -> int:
     return max((sum(map(enrolled_ms, shares)) for shares in fleet.values()), default=0)
 
 
-class _Fleet:
+class Fleet:
     """All services of the payout and of its baseline."""
 
     def __init__(self, baseline: Baseline) -> None:

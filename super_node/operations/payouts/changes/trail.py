@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
+from functools import cached_property
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
@@ -11,7 +12,7 @@ from super_node.ledger.measurement.pushes import TokenChange
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.concern import ConcernCode
-from super_node.operations.service_changes import can_be_corrected
+from super_node.operations.service_changes import batches_of, can_be_corrected
 
 # The input of a service that an action changes, and that a value of a correction changes.
 _CODE_OF_ACTION = {
@@ -50,7 +51,8 @@ EntriesByCode = dict[ConcernCode, list[ListedAuditEntry]]
 class Trail:
     """The audit entries since a moment. Only an account can change after the payout was made."""
 
-    def __init__(self, entries: Iterable[ListedAuditEntry], since: int, made_at: int) -> None:
+    def __init__(self, entries: Sequence[ListedAuditEntry], since: int, made_at: int) -> None:
+        self._entries = entries
         self.by_service: dict[str, list[ListedAuditEntry]] = defaultdict(list)
         self.by_owner: dict[str, list[ListedAuditEntry]] = defaultdict(list)
         self.added: dict[str, ListedAuditEntry] = {}
@@ -88,6 +90,47 @@ class Trail:
             self.plans.append(entry)
         elif entry.action == AuditAction.WINDOW and entry.new:
             self.windows.append(entry)
+
+    @cached_property
+    def sheets(self) -> dict[int, int]:
+        """For the serial number of each entry that a sheet has caused, that of the sheet's newest entry."""
+        corrected = set()
+        for entry in self._entries:
+            if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW):
+                corrected.add((entry.follower, entry.at))
+
+        sheets: dict[int, int] = {}
+        newest_first = (
+            entry for entry in reversed(self._entries) if (entry.follower, entry.at) not in corrected
+        )
+        for batch in batches_of(newest_first):
+            if batch.is_sheet:
+                sheets |= {entry.serial: batch.entries[0].serial for entry in batch.entries}
+        return sheets
+
+    def excused_ms(
+        self, service: str, ids: Collection[str], period: ListedPeriod, total_ms: int
+    ) -> dict[str, int]:
+        """Divide a service's excused time in a period among these excuses.
+
+        An entry has the time in all periods. So an excuse across a period's edge gets what is left."""
+        lengths = dict.fromkeys(ids, 0)
+        for entry in self.by_service[service]:
+            if entry.action == AuditAction.EXCUSE and entry.new["id"] in ids:
+                lengths[entry.new["id"]] += round(1000 * (entry.old["down_s"] - entry.new["down_s"]))
+
+        def crosses_edge(record_id: str) -> tuple[bool, int]:
+            excuse = self._excuses[record_id]
+            return excuse.new["from"] < period.begins_at or period.until < excuse.new["until"], excuse.serial
+
+        *others, last = sorted(ids, key=crosses_edge)
+        for record_id in others:
+            window = self._excuses[record_id].new
+            within_ms = min(window["until"], period.until) - max(window["from"], period.begins_at)
+            lengths[record_id] = min(lengths[record_id], within_ms, total_ms)
+            total_ms -= lengths[record_id]
+        lengths[last] = total_ms
+        return lengths
 
     def of_period(self, service: str, period: ListedPeriod, since: int) -> EntriesByCode:
         """Return the entries that have changed a service's inputs in a period, oldest first.
@@ -134,18 +177,23 @@ def _has_ended_token(entry: ListedAuditEntry, moments: set[int]) -> bool:
 
 def authors_of(entries: Sequence[ListedAuditEntry]) -> list[Author]:
     """Return the authors of some entries. A correction's own changes of the terms are left out."""
-    authors: dict[tuple[str, int], Author] = {}
+    explained = {(entry.user, entry.at) for entry in entries if _reason(entry)}
+    authors: dict[tuple[str, int, str], Author] = {}
     withdrawn = set()
     for entry in reversed(entries):
-        reason = ""
         record_id = ""
-        if isinstance(entry.new, dict):
-            reason = entry.new.get("reason", "")
-            if entry.action == AuditAction.WITHDRAW:
-                withdrawn.add(entry.new["id"])
-            elif entry.action in _CAN_BE_WITHDRAWN and entry.new["id"] not in withdrawn:
-                record_id = entry.new["id"]
-        if reason or (entry.user, entry.at) not in authors:
+        if entry.action == AuditAction.WITHDRAW:
+            withdrawn.add(entry.new["id"])
+        elif entry.action in _CAN_BE_WITHDRAWN and entry.new["id"] not in withdrawn:
+            record_id = entry.new["id"]
+
+        reason = _reason(entry)
+        if reason or (entry.user, entry.at) not in explained:
             serial = entry.serial if can_be_corrected(entry) else 0
-            authors[entry.user, entry.at] = Author(entry.user, entry.at, reason, record_id, serial)
+            author = Author(entry.user, entry.at, reason, record_id, serial, entry.serial)
+            authors.setdefault((entry.user, entry.at, record_id), author)
     return list(reversed(authors.values()))
+
+
+def _reason(entry: ListedAuditEntry) -> str:
+    return entry.new.get("reason", "") if isinstance(entry.new, dict) else ""

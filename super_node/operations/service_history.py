@@ -71,10 +71,9 @@ class ServiceHistory:
         """Return the value that would hold without a change. The change before it may have been undone."""
         for record in reversed(self.records):
             value = self._corrected_value(record, change.term)
-            if value is None or (change.term == "weight" and not value):
-                continue
             # A wrongly enrolled service is retired a moment after its correction.
-            if record.is_undo and any(0 <= change.at - end <= SAME_ACT_MS for _, end in record.in_force):
+            precedes = any(begin < change.at <= end + SAME_ACT_MS for begin, end in record.in_force)
+            if record.is_undo and precedes and value is not None:
                 return value
         return self._without_reversed(change.term, change.old, change.at - 1)
 
@@ -112,12 +111,12 @@ class ServiceHistory:
     def _corrected_value(self, record: Correction, term: PayTerm) -> Value | None:
         """Return the value that a correction sets, if any. The weight 0 is like time not enrolled."""
         values = values_at(record, self.records, _UNPAID)
-        if term != "enrolled":
-            value: Value | None = getattr(values, term)
-            return value
-        if values.weight == 0:
-            return False
-        return True if values.enrolled else None
+        if term == "enrolled":
+            return False if values.weight == 0 else values.enrolled or None
+        if term == "weight" and record.is_undo:
+            return values.weight or None
+        value: Value | None = getattr(values, term)
+        return value
 
 
 def histories_of(

@@ -7,7 +7,7 @@ planning again after an interruption gives the rest. All functions that take a c
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import chain, count
 from typing import Any, NamedTuple
 
@@ -104,7 +104,7 @@ class UndoPlan:
         commands: dict[str, list[CommandWords]] = defaultdict(list)
         for service, all_restored in by_service.items():
             ids = _unused_ids(record_id, self._histories[service])
-            for span, values in _by_span(all_restored).items():
+            for span, values in _corrections(all_restored):
                 period = self._period_at(span[0])
                 commands[service].append(undo_command(next(ids), service, period.name, reason, values, span))
             if any(restored.values.weight == 0 and restored.until is None for restored in all_restored):
@@ -166,14 +166,18 @@ def _former_names(changes: Sequence[ListedAuditEntry], trail: Sequence[ListedAud
     return names
 
 
-def _by_span(all_restored: Sequence[RestoredValue]) -> Mapping[Span, CorrectedValues]:
-    """Return one service's corrections. The weight 0 takes precedence over a restored weight."""
+def _corrections(all_restored: Sequence[RestoredValue]) -> Iterator[tuple[Span, CorrectedValues]]:
+    """Yield one service's corrections: one for each span, and one for the weight 0, which sets no weight."""
     fields_by_span: dict[Span, dict[str, Any]] = defaultdict(dict)
-    for restored in sorted(all_restored, key=lambda restored: restored.values.weight == 0):
-        term = "weight" if restored.values.weight == 0 else restored.change.term
+    for restored in all_restored:
         for span in restored.spans:
-            fields_by_span[span][term] = getattr(restored.values, term)
-    return {span: CorrectedValues(**fields) for span, fields in fields_by_span.items()}
+            if restored.values.weight == 0:
+                yield span, restored.values
+            else:
+                fields_by_span[span][restored.change.term] = restored.value
+
+    for span, fields in fields_by_span.items():
+        yield span, CorrectedValues(**fields)
 
 
 def _unused_ids(record_id: str, history: ServiceHistory) -> Iterator[str]:

@@ -21,6 +21,11 @@ class PeriodPay(NamedTuple):
     note: str
     statement_url: str = ""
 
+    @property
+    def noun(self) -> str:
+        """What a heading calls the amount. Beside the running period, only the forecast is "expected"."""
+        return "Pay" if self.stage == "Expected" else self.stage
+
 
 def ended_periods(figures: dict[str, Any], repaid: Mapping[str, int]) -> list[PeriodPay]:
     """Return the periods in the figures of /api/v1/owners/OWNER, newest first.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from msgspec.structs import replace
 from super_node.operations.effects import earned
 from super_node.pay.what_if import WhatIf
 from super_node.runtime.rules import Rules
+from tests.operations.acts import wander
 from tests.operations.histories import PLANS, History
 from tests.operations.test_corrections import Fleet
 from tests.support.examples import sample
@@ -310,9 +312,9 @@ def test_a_balance_that_passes_to_a_new_owner_is_a_row_and_a_concern() -> None:
 
 
 @pytest.mark.parametrize("seed", sample(range(2 * len(PLANS))))
-def test_the_effect_of_one_service_is_that_of_computing_everything_again(seed: int) -> None:
-    history = History(seed)
-    history.wander(12)
+def test_the_effect_of_one_service_is_that_of_computing_everything_again(seed: int, tmp_path: Path) -> None:
+    history = History(seed, tmp_path)
+    wander(history, 12)
     payout = history.payout(history.close_period(), dry_run=True)
     lines = payout.result.lines
     length_ms = payout.period.length_ms

@@ -1,146 +1,162 @@
-"""Previews equal the payouts, a review misses no money, and undoing leads back. See histories.py."""
+"""Previews equal the payouts, and a review misses no money. acts.py has the steps."""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
 from decimal import Decimal
+from itertools import chain, count, takewhile
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.pay.compute import payee_of
-from tests.operations.histories import OWNERS, SEEDS, SERVICES, Amounts, History, nonzero
-from tests.support.local_cluster import TURNS
+from super_node.operations.effects import for_programs
+from super_node.operations.fleet.roster import read_roster
+from super_node.operations.payouts.owed_payout import pay_owed
+from super_node.operations.service_changes import can_be_corrected
+from super_node.operations.undo_changes import UndoPlan
+from super_node.pay.compute import PlanError, payee_of
+from super_node.runtime.asking import ClusterError
+from tests.operations import acts
+from tests.operations.acts import Act, Draw, any_steps, new_draw, wander
+from tests.operations.histories import SEEDS, Amounts, History, earned, nonzero
+from tests.support.local_cluster import DAILY, TURNS
 
 # --- Previews
 
-
-def earned(payout: PeriodPayout) -> Amounts:
-    return nonzero({payment.owner: payment.earned for payment in payout.result.payments})
+Table = tuple[str, str]  # a preview's basis and period
 
 
-def real_amounts(history: History) -> dict[tuple[str, str], Amounts]:
-    """Make all payouts on a copy, and return the amounts by a preview's basis and period."""
+def real_amounts(history: History) -> dict[Table, Amounts]:
+    """Make all payouts on a copy, and return the amounts of each table. Raises PlanError."""
     history = history.fork()
-    amounts: dict[tuple[str, str], Any] = defaultdict(Counter, {("balance", ""): history.balances()})
+    amounts: dict[Table, Any] = defaultdict(Counter, {("balance", ""): history.balances()})
     running = history.periods()[-1].name
+    back_pay = []
     for payout in [*history.pay_all(), history.payout(running, dry_run=True)]:
         period = payout.period.name
         amounts["so_far" if period == running else "closed", period] = earned(payout)
-        for row in payout.result.back_pay:
-            amounts["back_pay", row.period][payee_of(row)] += Decimal(row.amount)
+        back_pay += payout.result.back_pay
 
     for basis in ("forecast", "next"):
         period = history.close_period()
         amounts[basis, period] = earned(history.payout(period))
+
+    for currency in ("EUR", "CHF"):  # back pay waits if the plan's currency has changed
+        with suppress(ClusterError):
+            back_pay += pay_owed(
+                history, DAILY, history.new_id(), currency=currency, back_pay=True
+            ).result.back_pay
+    for row in back_pay:
+        amounts["back_pay", row.period][payee_of(row)] += Decimal(row.amount)
     return amounts
 
 
-def any_sheet(history: History, path: Path) -> list[str]:
-    choice = history.random.choice
-    column, values = choice(
-        [("weight", ["1", "3"]), ("group", ["hill", "dale"]), ("owner", [*OWNERS, "eva"])]
-    )
-    services = history.random.sample([*SERVICES, "new"], choice([1, 2, 5]))
-    path.write_text(f"id,{column}\n" + "".join(f"{service},{choice(values)}\n" for service in services))
-    print(path.read_text())
-    unpaid = [period.name for period in history.periods() if not period.payout]
-    return [
-        "fleet",
-        "apply",
-        str(path),
-        *choice([[], [], ["--prune"], ["--from-period", choice(unpaid), "wrong"]]),
+def is_foreseeable(history: History) -> bool:
+    """Whether all services have been up in the running period, and stay up in the next."""
+    history = history.fork()
+    period_client = LedgerClient(history).period
+    shares = [
+        *period_client.all_shares(history.close_period()),
+        *period_client.all_shares(history.close_period()),
     ]
+    return all(share.up_ms == share.enrolled_ms for share in shares)
+
+
+def assert_effects(
+    effects: Any, before: dict[Table, Amounts], after: dict[Table, Amounts], skipped: set[str]
+) -> None:
+    tables = {(effect["basis"], effect["period"]): effect["owners"] for effect in effects}
+    for table in before.keys() | after.keys() | tables.keys():
+        if table[0] in skipped:
+            continue
+        real = {
+            owner: (before[table].get(owner, 0), after[table].get(owner, 0))
+            for owner in {*before[table], *after[table]}
+        }
+        shown = {
+            row["owner"]: (Decimal(row["before"]), Decimal(row["after"])) for row in tables.get(table, [])
+        }
+        assert shown == {owner: (old, new) for owner, (old, new) in real.items() if old != new}, table
+
+
+def assert_plan_effects(
+    preview: Any, period: str, before: dict[Table, Amounts], after: dict[Table, Amounts]
+) -> None:
+    (table,) = {("closed", period), ("so_far", period)} & after.keys()
+    assert nonzero({row["owner"]: row["before"] or 0 for row in preview["owners"]}) == before[table]
+    assert nonzero({row["owner"]: row["after"] for row in preview["owners"]}) == after[table]
+    for effect in preview["later"]:
+        later = effect["basis"], effect["period"]
+        assert_effects([effect], {later: before[later]}, {later: after[later]}, set())
+
+
+def check_preview(history: History, words: list[str]) -> None:
+    """Run a command line without and with effect. Raises PlanError if back pay exceeds a pool."""
+    fleet = LedgerClient(history).fleet
+    before = real_amounts(history)
+    corrections = len(list(fleet.all_corrections()))
+    was_foreseeable = is_foreseeable(history)
+
+    preview = history.cli(*words, "--dry-run")
+    if preview is None:
+        return
+    assert history.cli(*words) is not None
+    after = real_amounts(history)
+    if words[0] == "plan":
+        assert_plan_effects(preview, words[-1], before, after)
+        return
+
+    # The running period has either the figures so far, or a forecast. The points of a part of a period come
+    # true only to within a turn.
+    is_corrected = words[1] != "apply" or len(list(fleet.all_corrections())) > corrections
+    skipped = {"if_enrolled", "unowned", "forecast" if is_corrected else "so_far"}
+    if not (was_foreseeable and is_foreseeable(history)):
+        skipped |= {"forecast", "next"}
+    if history.pays_points():
+        skipped.add("forecast")
+    assert_effects(preview["effects"], before, after, skipped)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_every_preview_equals_the_change_in_the_real_payouts(seed: int, tmp_path: Path) -> None:
-    history = History(seed)
-    history.wander(6)
-    fleet = LedgerClient(history).fleet
-    for _ in range(5):
-        history.wander(history.random.randrange(3))
-        record_id = history.new_id()
-        sheet = any_sheet(history, tmp_path / "fleet.csv")
-        words = history.random.choice(
-            [
-                history.any_correction(record_id),
-                history.any_excuse(record_id),
-                history.any_withdrawal(),
-                sheet,
-            ]
-        )
-        before = real_amounts(history)
-        corrections = len(list(fleet.all_corrections()))
-        shares = LedgerClient(history).period.all_shares(history.periods()[-1].name)
+    history = History(seed, tmp_path)
+    wander(history, 8)
+    for command_line, draw in any_steps(history, acts.PREVIEWED, 5):
+        wander(history, history.random.randrange(3))
+        try:
+            check_preview(history, command_line(history, draw))
+        except PlanError as error:
+            print("no payout:", error)
 
-        preview = history.cli(*words, "--dry-run")
-        if preview is None:
-            continue
-        assert history.cli(*words) is not None
-        after = real_amounts(history)
 
-        # The running period has either the figures so far, or a forecast. The copy has no further
-        # downtime, and the points of a part of a period come true only to within a turn.
-        effects = {(effect["basis"], effect["period"]): effect["owners"] for effect in preview["effects"]}
-        is_corrected = words is not sheet or len(list(fleet.all_corrections())) > corrections
-        skipped = {"forecast"} if is_corrected else {"so_far"}
-        if any(share.down_ms for share in shares):
-            skipped |= {"forecast", "next"}
-        if "basis" in history.plan:
-            skipped.add("forecast")
-        for key in before.keys() | after.keys() | effects.keys():
-            if key[0] not in {*skipped, "if_enrolled", "unowned"}:
-                real = {
-                    owner: (before[key].get(owner, 0), after[key].get(owner, 0))
-                    for owner in {*before[key], *after[key]}
-                }
-                shown = {
-                    row["owner"]: (Decimal(row["before"]), Decimal(row["after"]))
-                    for row in effects.get(key, [])
-                }
-                assert shown == {owner: (old, new) for owner, (old, new) in real.items() if old != new}, key
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_preview_of_an_undo_equals_the_change_in_the_real_payouts(seed: int, tmp_path: Path) -> None:
+    history = History(seed, tmp_path)
+    wander(history, 12)
+    entries = list(filter(can_be_corrected, LedgerClient(history).fleet.audit().entries))
+    recent = [entry for entry in entries if entry.at >= history.now_ms - 2 * DAY_MS]
+    for entry in history.random.sample(recent, min(2, len(recent))):
+        plan = UndoPlan(history, [entry])
+        with suppress(PlanError):
+            before = real_amounts(history)
+            previews = plan.preview(history, read_roster(history)).previews
+            plan.apply(history, history.new_id(), "wrong")
+            effects = msgspec.to_builtins(for_programs(previews))
+            assert_effects(
+                effects, before, real_amounts(history), {"if_enrolled", "unowned", "forecast", "next"}
+            )
+        history.pass_turn(history.outage())
 
 
 # --- The review
 
-
-def meddle(history: History) -> None:
-    """Do one of the things by which a person can move money."""
-    choice = history.random.choice
-    record_id = history.new_id()
-    owner = choice(OWNERS)
-    payments = [payment.id for payment in LedgerClient(history).money.all_payments()]
-    match history.random.randrange(15):
-        case 0:
-            history.cli(*history.any_correction(record_id))
-        case 1:
-            history.cli(*history.any_excuse(record_id))
-        case 2:
-            history.attempt("MONEY", "ADJUST", owner, choice([25, -7]), "EUR", "why", record_id)
-        case 3:
-            history.attempt("MONEY", "MOVE", "service:spare", owner, "ALL", "EUR", "why", record_id)
-        case 4:
-            history.attempt("MONEY", "RETURN", choice(payments or ["none"]), "closed")
-        case 5:
-            history.attempt("OWNER", "SET", owner, "ACCOUNT", choice(["mallory@example.org", ""]))
-        case 6:
-            history.attempt("REWARD", "ADJUST", history.any_service(), choice([40, -15]), "why", record_id)
-        case 7:
-            history.attempt(
-                "FLEET", "ANNOUNCE", record_id, "now", 3600, "works", "FOLLOWER", history.any_service()
-            )
-        case 8:
-            history.set_plan(**history.plan | choice([{"cap": "20"}, {"minimum": "500"}, {"pool": "800"}]))
-        case 9:
-            history.attempt("FOLLOWER", "SET", choice(["old", "new"]), "ENROLL")
-        case 10:
-            history.attempt("FOLLOWER", "LEAVE", history.any_service())
-        case _:
-            history.attempt(*history.any_setting())
+Step = tuple[Act, Draw]
 
 
 def payments_of(payout: dict[str, Any]) -> set[tuple[str, str, str]]:
@@ -149,99 +165,55 @@ def payments_of(payout: dict[str, Any]) -> set[tuple[str, str, str]]:
     }
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_the_review_has_a_row_for_whatever_moves_money(seed: int) -> None:
-    history = History(seed)
-    history.wander(8)
-    history.close_period()
-    history.close_period({"a": 1})
-    for payout in history.pay_all():
-        history.ok("REWARD", "PAID", payout.name)
-    period = history.periods()[-1].name
-    outages = [history.outage() for _ in range(TURNS)]
+def two_payouts(history: History, outages: Sequence[list[str]], steps: dict[int, list[Step]]) -> list[Any]:
+    """On a copy, pay the next two periods, and return the JSON of each payout that is not refused.
 
-    def review(meddles_at: list[int]) -> Any:
-        other = history.fork()
-        for turn, down in enumerate(outages):
-            for _ in range(meddles_at.count(turn)):
-                meddle(other)
-            other.run_interval(down)
-        if TURNS in meddles_at:
-            meddle(other)
-        return other.cli("payout", "reviewed", "--period", period)
+    steps: by the number of turns before them. Those after the last turn come just before the second payout."""
+    history = history.fork()
+    payouts = []
+    for turn in count():
+        for act, draw in steps.get(turn, ()):
+            act(history, draw)
+        for period in history.payable():
+            payouts.append(history.cli("payout", period, "--period", period))
+            history.attempt("REWARD", "PAID", period)
+        if len(payouts) >= 2:
+            return list(takewhile(bool, payouts[:2]))
+        history.pass_turn(outages[turn] if turn < len(outages) else [])
 
-    ordinary = review([])
-    assert ordinary["changes"] == []
-    for _ in range(8):
-        payout = review(history.random.choices(range(TURNS + 1), k=history.random.choice([1, 1, 3])))
-        moved = {owner for owner, _, _ in payments_of(payout) ^ payments_of(ordinary)}
-        assert payout["changes"] or not moved
-        if not history.plan["pool"]:  # without a pool, nobody's change affects another owner
-            assert moved <= {owner for change in payout["changes"] for owner in change["owners"]}
+
+def assert_reviewed(payouts: Sequence[Any], ordinary: Sequence[Any], *, has_pool: bool) -> None:
+    """Whatever has changed a payout is a row in its review, or was one in the review before."""
+    rows = []
+    for payout, without_steps in zip(payouts, ordinary, strict=False):
+        rows += [row for row in payout["changes"] if row not in without_steps["changes"]]
+        moved = {owner for owner, _, _ in payments_of(payout) ^ payments_of(without_steps)}
+        assert rows or not moved
+        if not has_pool:  # nobody's change affects another owner
+            assert moved <= {owner for row in rows for owner in row["owners"]}
 
         effects = [abs(Decimal(change["amount"])) for change in payout["changes"]]
         assert effects == sorted(effects, reverse=True)
 
 
-# --- Undoing
-
-
-def make_mistake(history: History) -> list[str]:
-    """Make a mistake, and return the command that undoes it; nothing if it is refused."""
-    record_id = history.new_id()
-    withdrawal = ["fleet", "withdraw", record_id, "--onward", "--reason", "wrong"]
-    match history.random.randrange(7):
-        case 0:
-            is_made = history.attempt(
-                "MONEY", "ADJUST", history.random.choice(OWNERS), 2500, "EUR", "typo", record_id
-            )
-            return ["money", "undo", record_id] if is_made else []
-        case 1:
-            is_made = history.attempt("REWARD", "ADJUST", history.any_service(), 500, "typo", record_id)
-        case 2 | 3:
-            is_made = history.cli(*history.any_excuse(record_id))
-        case _:
-            is_made = history.cli(*history.any_correction(record_id))
-    return withdrawal if is_made else []
-
-
 @pytest.mark.parametrize("seed", SEEDS)
-def test_undoing_everything_in_any_order_gives_the_amounts_without_it(seed: int) -> None:
-    right = History(seed)
-    right.wander(5)
-    wrong = right.fork()
-    random = right.random
+def test_the_review_has_a_row_for_whatever_moves_money(seed: int, tmp_path: Path) -> None:
+    history = History(seed, tmp_path)
+    wander(history, 8)
+    history.begin_afresh()
+    outages = [history.outage() for _ in range(2 * TURNS)]
 
-    def next_turn() -> None:
-        down = right.outage()
-        weight = random.choice([None, None, 1, 3])
-        service = right.any_service()
-        for history in (right, wrong):
-            history.run_interval(down)
-            if weight:
-                history.attempt("FOLLOWER", "WEIGHT", service, weight)
+    ordinary = two_payouts(history, outages, {})
+    assert [payout["changes"] for payout in ordinary] == [[], []]
+    for _ in range(10):
+        print("--- a new fork")
+        steps = defaultdict(list)
+        for step in any_steps(history, acts.CHANGES, history.random.choice([1, 2, 3])):
+            steps[history.random.randrange(2 * TURNS + 1)].append(step)
+        has_pool = history.plan["pool"] or any(act in acts.OF_PLANS for act, _ in chain(*steps.values()))
+        assert_reviewed(two_payouts(history, outages, steps), ordinary, has_pool=bool(has_pool))
 
-    undos = []
-    for _ in range(7):
-        if random.random() < 0.5:
-            wrong.pay_something()
-        if undo := make_mistake(wrong):
-            undos.append(undo)
-        next_turn()
-
-    # A withdrawal leaves what a payout includes, so it is repeated once that payout is undone.
-    for payout in [name for name in wrong.standing() if name not in right.standing()]:
-        for undo in random.sample(undos, min(2, len(undos))):
-            wrong.cli(*undo)
-        wrong.undo_payout(payout)
-        next_turn()
-    refused = [undo for undo in random.sample(undos, len(undos)) if wrong.cli(*undo) is None]
-    for undo in reversed(undos):  # a later correction may build on an earlier one
-        if undo in refused:
-            wrong.cli(*undo)
-
-    for history in (right, wrong):
-        history.close_period()
-        history.close_period()
-    assert [earned(payout) for payout in wrong.pay_all()] == [earned(payout) for payout in right.pay_all()]
-    assert wrong.credited() == right.credited()
+    history.close_period()
+    usual = history.fork().cli("payout", "usual", "--period", history.payable()[0])
+    if other := acts.pay_under_other_plan(history, new_draw(history)):
+        assert_reviewed([other], [usual], has_pool=True)

@@ -29,6 +29,7 @@ from super_node.cli.main import build_parser
 from super_node.commands import READ, Command, Error, Reply, Words, lookup
 from super_node.fleet.calendar import due_plan, period_at
 from super_node.fleet.shared_settings import calendar_of
+from super_node.ledger.enrollment.followers import BANNED
 from super_node.ledger.enrollment.services import to_test
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
@@ -234,7 +235,7 @@ class LocalCluster(ClusterClient):
 
         probed = to_test(ledger, ledger.intervals.open)
         for service in list(ledger.intervals.open.turns):
-            if service not in (MEMBER, *probed, *down):
+            if service not in (MEMBER, *probed, *down) and ledger.known(service).state != BANNED:
                 self.ok("FOLLOWER", "REPORT", service, number, "")
         results = {service: _FAILED if service in down else _PASSED for service in probed}
         findings = Findings.of([MEMBER, *probed], {1: results})

@@ -125,6 +125,8 @@ def corrected(measured: PeriodFigures, period: Period, records: Sequence[Correct
             if values.enrolled and retired_ms:
                 _enroll_without_past_weights(part, retired_ms, correction.usual_weight)
             _set_values(part, values)
+            if correction.is_undo and values.weight == 0:
+                _remove_time(part)
     return figures
 
 
@@ -162,6 +164,15 @@ def _set_values(part: Part, values: CorrectedValues) -> None:
         part.group = values.group
     if values.owner is not None:
         part.owner = values.owner
+
+
+def _remove_time(part: Part) -> None:
+    """The time of an undone enrollment must not count for the uptime of the rest of the period."""
+    part.up_ms = 0
+    part.down_ms = 0
+    part.maintenance_ms = 0
+    part.unmeasured_ms = 0
+    part.excused_ms = 0
 
 
 # --- Points

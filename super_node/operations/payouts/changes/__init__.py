@@ -4,7 +4,7 @@
     services.py               each service's inputs (inputs.py) on both sides
     service_differences.py    weight, group, owner, enrollment, excused time, maintenance and points
     pricing.py                the effect of such a difference
-    measurement.py            health checks, push reports, pardons and the reward policy
+    measurement.py            health checks, push reports, pardons, the reward policy and the calendar
     plan.py, accounts.py      the plan, and where the money goes
     balances.py               every movement of a balance
     acts.py, outages.py       the rows for people: one for each act, and for each shared outage
@@ -130,7 +130,7 @@ def _missing_concerns(concerns: Sequence[Concern], rows: Sequence[Change]) -> li
         is_covered = (row.code, row.service) in covered or (ConcernCode.CORRECTION, row.service) in covered
         if row.service and row.code in _OF_SERVICES and not (is_covered or row.is_rest):
             missing.append(Concern(row.code, row.text, row.owners, services=[row.service]))
-        elif row.code == ConcernCode.MEASUREMENT and not (row.service or row.is_rest):  # the reward policy
+        elif row.code == ConcernCode.MEASUREMENT and not (row.service or row.is_rest):  # a setting
             missing.append(Concern(row.code, row.text))
         elif row.code == ConcernCode.MOVE and tuple(row.owners) not in moves:
             missing.append(Concern(row.code, f"{display(row.amount)} of {row.text}", row.owners))

@@ -1,4 +1,5 @@
-"""Finds the changes in how the services are measured and scored: checks, push reports, pardons, the policy.
+"""Finds the changes in how the services are measured and scored: checks, push reports, pardons, the reward
+policy and the calendar.
 
 Nobody knows what would have been measured without such a change. So it is always a row, and its amount is all
 the pay that depends on it. The audit trail has no secrets, so the rows have none.
@@ -31,10 +32,10 @@ _Entries = Sequence[ListedAuditEntry]
 
 
 def of_measurement(baseline: Baseline) -> Changes:
-    """Return a row for each service whose measurement was changed, and one for the reward policy."""
+    """Return a row for each service whose measurement was changed, and one for each setting."""
     if not baseline.payout.period.until:  # it pays only what is owed
         return Changes([], [])
-    return Changes([*_of_services(baseline), *_of_policy(baseline)], [])
+    return Changes([*_of_services(baseline), *_of_policy(baseline), *_of_calendar(baseline)], [])
 
 
 def _by_period(baseline: Baseline, entries: _Entries) -> tuple[_Entries, _Entries]:
@@ -71,7 +72,7 @@ def _row(baseline: Baseline, summary: str, lines: Sequence[Line], entries: _Entr
         owners=owners_of(lines),
         service=service or None,
         authors=authors_of(entries),
-        is_rest=previous is not None and entries[-1].at < previous.until,
+        is_rest=bool(previous and entries and entries[-1].at < previous.until),
         is_whole_pay=True,
     )
 
@@ -197,7 +198,7 @@ def _schedule(job: Mapping[str, Any] | None) -> str:
     return f"every {short_duration(job['every_s'])} with {short_duration(job['grace_s'])} of grace"
 
 
-# --- The reward policy
+# --- Settings
 
 
 def _of_policy(baseline: Baseline) -> Iterator[Change]:
@@ -230,3 +231,20 @@ def _values_by_key(entries: _Entries, ignored: set[str]) -> dict[str, list[str]]
             if key not in ignored:
                 by_key.setdefault(key, []).extend([_value(entry.old[key]), _value(value)])
     return {key: [value for value, _ in groupby(values)] for key, values in by_key.items()}
+
+
+def _of_calendar(baseline: Baseline) -> Iterator[Change]:
+    """A plan's amounts are for one period of any length, and a new time zone moves a period's end."""
+    previous = baseline.previous_period
+    period = baseline.payout.period
+    if previous is None:
+        return
+
+    changed = []
+    if previous.kind != period.kind:
+        changed.append(f"pay period changed {_from_to([previous.kind, period.kind])}")
+    if previous.zone != period.zone:
+        changed.append(f"time zone changed {_from_to([previous.zone, period.zone])}")
+    if changed:
+        entries = [entry for entry in baseline.trail.calendars if entry.at < period.until]
+        yield _row(baseline, "; ".join(changed), baseline.payout.result.lines, entries, "")

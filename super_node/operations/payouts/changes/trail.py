@@ -10,6 +10,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.measurement.pushes import TokenChange
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.settings import PERIOD, TIMEZONE
 from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.service_changes import batches_of, can_be_corrected
@@ -58,6 +59,7 @@ class Trail:
         self.added: dict[str, ListedAuditEntry] = {}
         self.measurements: dict[str, list[ListedAuditEntry]] = defaultdict(list)  # by service
         self.policies: list[ListedAuditEntry] = []
+        self.calendars: list[ListedAuditEntry] = []
         self.plans: list[ListedAuditEntry] = []
         self.windows: list[ListedAuditEntry] = []
         self._excuses: dict[str, ListedAuditEntry] = {}
@@ -82,6 +84,8 @@ class Trail:
             self.measurements[entry.follower or ""].append(entry)
         elif entry.action == AuditAction.POLICY:
             self.policies.append(entry)
+        elif entry.action == AuditAction.SETTINGS and (PERIOD in entry.new or TIMEZONE in entry.new):
+            self.calendars.append(entry)
         elif entry.action in _OF_SERVICES:
             self.by_service[entry.follower or ""].append(entry)
         elif entry.action == AuditAction.EXCUSE_BEGIN:

@@ -1946,6 +1946,9 @@ commands:
       WEIGHT n: 0 takes away the pay for that time, and leaves the current weight.
       ENROLLED: The time in which the follower was retired counts as maintenance, at the weight that it had when it was retired.
       ONWARD: Also corrects the later periods, and sets the values from now on. The running period implies it.
+      UNDO span: >-
+        In place of `FROM`: the times of a wrong change and of the next change of the same values, as `begin-end` in Unix milliseconds from the
+        audit trail. The correction covers exactly what the wrong change has counted for. With only `begin`, it also holds from now on. Since 0.13.0.
     reply: OK
     errors:
       NOFOLLOWER: *unknown

@@ -412,7 +412,7 @@ def any_steps(history: History, acts: Sequence[Act], number: int) -> list[tuple[
 
 
 def wander(history: History, turns: int) -> None:
-    """Let turns pass, each after a random step. Payouts and corrections are frequent, as all else builds on them."""
+    """Let turns pass, each after a random step. The steps that the others build on are more frequent."""
     frequent = (*OF_TERMS, typed(correction), typed(excuse), *[pay_period] * 5)
     for act, draw in any_steps(history, (*ACTS, *frequent, *frequent), turns):
         act(history, draw)

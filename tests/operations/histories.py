@@ -31,7 +31,7 @@ from tests.machine.machine_support import as_bytes
 from tests.support.examples import examples
 from tests.support.local_cluster import DAILY, SLOW_POLICY, TURNS, LocalCluster
 
-SEEDS = range(int(os.environ.get("SUPER_NODE_HISTORIES", examples(48))))
+SEEDS = range(int(os.environ.get("SUPER_NODE_HISTORIES", examples(96))))
 TURN_MS = DAY_MS // TURNS
 OWNERS = ("ann", "bob", "cy")
 SERVICES = {"a": "ann", "a2": "ann", "b": "bob", "c": "cy", "spare": "", "old": "bob"}
@@ -183,10 +183,9 @@ class History(LocalCluster):
     def pass_turn(self, failing: Collection[str]) -> None:
         """Let the time of one usual turn pass. A check of another URL does not see what the service does."""
         print("turn, failing:", *failing)
-        down = []
-        for service in LedgerClient(self).fleet.list_all():
-            if service.url == ALWAYS_DOWN or (service.id in failing and service.url != ALWAYS_UP):
-                down.append(service.id)
+        urls = {service.id: service.url for service in LedgerClient(self).fleet.list_all()}
+        down = {service for service in failing if urls[service] != ALWAYS_UP}
+        down |= {service for service, url in urls.items() if url == ALWAYS_DOWN}
 
         until = self.now_ms + TURN_MS
         while self.now_ms < until or self._is_closing():

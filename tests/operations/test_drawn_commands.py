@@ -15,13 +15,16 @@ from tests.operations.histories import History
 HARMLESS_COMMANDS = {
     "they concern nodes": "NODE INVITE, NODE OVERRULE, NODE SITE",
     "they concern logins": (
-        "LOGIN ADD, LOGIN DECIDE, LOGIN INVITE, LOGIN LINK, LOGIN RESTORE, LOGIN REVOKE, NOTICE INVITE, NOTICE LINK"
+        "LOGIN ADD, LOGIN DECIDE, LOGIN INVITE, LOGIN LINK, LOGIN RESTORE, LOGIN REVOKE, "
+        "NOTICE INVITE, NOTICE LINK"
     ),
     "they concern messages": (
         "FLEET POST, FLEET UNPOST, FOLLOWER NOTIFY, NOTICE LEASE, NOTICE MARK, NOTICE OFFER, NOTICE WARN"
     ),
     "they end a request without its change": "REQUEST REJECT, REQUEST WITHDRAW",
-    "they allow or record what is decided": "MONEY APPROVE, MONEY TOKEN, MONEY REPEAT, MONEY BOOK, REWARD SETTLE",
+    "they allow or record what is decided": (
+        "MONEY APPROVE, MONEY TOKEN, MONEY REPEAT, MONEY BOOK, REWARD SETTLE"
+    ),
 }
 HARMLESS_SETTINGS = {
     "they concern the nodes": "cluster, raft, storage, database, security, limits, logging, backup",

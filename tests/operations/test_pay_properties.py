@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
 from decimal import Decimal
-from itertools import chain, count, takewhile
+from itertools import chain, takewhile
 from pathlib import Path
 from typing import Any
 
@@ -168,18 +168,19 @@ def payments_of(payout: dict[str, Any]) -> set[tuple[str, str, str]]:
 def two_payouts(history: History, outages: Sequence[list[str]], steps: dict[int, list[Step]]) -> list[Any]:
     """On a copy, pay the next two periods, and return the JSON of each payout that is not refused.
 
-    steps: by the number of turns before them. Those after the last turn come just before the second payout."""
+    steps: by the number of turns before them. The last ones come just before the second payout."""
     history = history.fork()
     payouts = []
-    for turn in count():
+    turn = 0
+    while len(payouts) < 2:
         for act, draw in steps.get(turn, ()):
             act(history, draw)
         for period in history.payable():
             payouts.append(history.cli("payout", period, "--period", period))
             history.attempt("REWARD", "PAID", period)
-        if len(payouts) >= 2:
-            return list(takewhile(bool, payouts[:2]))
         history.pass_turn(outages[turn] if turn < len(outages) else [])
+        turn += 1
+    return list(takewhile(bool, payouts[:2]))
 
 
 def assert_reviewed(payouts: Sequence[Any], ordinary: Sequence[Any], *, has_pool: bool) -> None:

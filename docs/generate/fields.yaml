@@ -1991,7 +1991,7 @@ commands:
       change: >-
         (string) JSON with the time `at`, the reward `policy`, and only what would change. `periods` has the shares `before` and `after`.
         `terms` has each follower's `weight`, `group`, `owner` and `enrolled`. `heirs` has who gets a follower's pay from the time without
-        an owner, before and after. `balances` has `owner`, `currency` and `amount`
+        an owner, before and after. `balances` has `owner`, `currency` and `amount`. Without followers, `windows` is as in `FLEET WINDOWS`
     errors: *invalid
   PERIOD EDITS:
     sent by: program

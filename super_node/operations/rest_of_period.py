@@ -114,14 +114,12 @@ def read_rest(
     """Read what the forecast needs besides the shares. Raises ClusterError."""
     at_ms = round(1000 * time.time())
     policy = _UNKNOWN_POLICY
+    windows: Sequence[ListedWindow] = ()
     with suppress(NoPermissionError, OldRulesError):
         now = client.period.preview([], [], [])
         at_ms = now.at
         policy = now.policy
-
-    windows: Sequence[ListedWindow] = ()
-    with suppress(NoPermissionError, OldRulesError):
-        windows = client.fleet.windows()
+        windows = now.windows
 
     if fleet is None:
         try:

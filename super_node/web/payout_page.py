@@ -17,7 +17,7 @@ from super_node.ledger.money.payment_states import OPEN_STATES
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts import review as reviews
-from super_node.operations.payouts.concern import Concern, by_code, by_summary
+from super_node.operations.payouts.concern import Concern, by_code, by_summary, summary_of
 from super_node.operations.payouts.downloads import PlannedFile, plan_sending
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.period_totals import earned_in, left_by_rounding
@@ -67,7 +67,7 @@ def warning_rows(concerns: Sequence[Concern], payout: PeriodPayout | None) -> li
         if len(group) == 1:
             return WarningRow(group[0], total)
 
-        summary = Concern(group[0].code, group[0].summary)
+        summary = summary_of(group)
         details = [concern for concern in group if concern.text != summary.text]
         details.sort(key=lambda concern: size([concern]), reverse=True)
         return WarningRow(summary, total, details[:_FOLDED_WARNINGS], len(details[_FOLDED_WARNINGS:]))

@@ -11,6 +11,7 @@ import msgspec
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.field_types import Spans
+from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.ledger.money.corrections import Correction, PayTerms, Withdrawal
 from super_node.ledger.money.payments import Share
 from super_node.ledger.points.policy import Policy
@@ -71,7 +72,9 @@ class BalanceChange(msgspec.Struct, frozen=True):
 
 
 class PreviewedChange(msgspec.Struct, frozen=True, kw_only=True):
-    """The reply to PERIOD PREVIEW. It has only what the commands would change."""
+    """The reply to PERIOD PREVIEW. It has only what the commands would change.
+
+    windows: the operator's maintenance, for a forecast. Only a preview without followers has them."""
 
     at: int
     policy: Policy
@@ -79,6 +82,7 @@ class PreviewedChange(msgspec.Struct, frozen=True, kw_only=True):
     terms: dict[str, PayTerms]  # by follower
     heirs: dict[str, tuple[str, str]]  # by follower: who gets its pay without an owner, before and after
     balances: list[BalanceChange]
+    windows: list[ListedWindow] = []
 
 
 class AdjustedPoints(msgspec.Struct, frozen=True):

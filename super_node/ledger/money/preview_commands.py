@@ -12,6 +12,7 @@ from super_node.commands import READ, Error, Reach, RefusedError, Words, lookup
 from super_node.ledger import arguments, timekeeping
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import counting
+from super_node.ledger.measurement.windows import list_windows
 from super_node.ledger.money.booking import heir_of, require_books
 from super_node.ledger.money.correction_commands import pay_terms
 from super_node.ledger.money.correction_replies import (
@@ -116,7 +117,13 @@ def preview_change(
     comparison = _Comparison(ledger, context, names, [_encoded(command) for command in commands])
     after = comparison.after.ledger
     change = PreviewedChange(
-        at=context.at_ms, policy=ledger.policy_in_force(), periods={}, terms={}, heirs={}, balances=[]
+        at=context.at_ms,
+        policy=ledger.policy_in_force(),
+        periods={},
+        terms={},
+        heirs={},
+        balances=[],
+        windows=[] if names else list_windows(ledger, context),
     )
 
     for period in periods:

@@ -175,3 +175,8 @@ def by_summary(concerns: Iterable[Concern]) -> list[list[Concern]]:
     for position, concern in enumerate(concerns):
         groups.setdefault((concern.code, concern.summary or position), []).append(concern)
     return list(groups.values())
+
+
+def summary_of(group: Sequence[Concern]) -> Concern:
+    """Return the concern that stands for one group of `by_summary`."""
+    return Concern(group[0].code, group[0].summary)

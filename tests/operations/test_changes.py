@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from super_node.fleet.calendar import due_plan
+from super_node.fleet.shared_settings import calendar_of
 from super_node.operations.effects import earned
 from super_node.pay.what_if import WhatIf
 from super_node.runtime.rules import Rules
@@ -329,3 +331,17 @@ def test_the_effect_of_one_service_is_that_of_computing_everything_again(seed: i
         instead = earned(plan, length_ms, others, payout.result.back_pay)
         expected = {payee: now.get(payee, 0) - instead.get(payee, 0) for payee in (line.payee, "bob")}
         assert WhatIf(plan, length_ms, payout.result).gains([line], [other]) == expected
+
+
+@pytest.mark.parametrize(("key", "value"), [("timezone", "Asia/Tokyo"), ("period", "week")])
+def test_another_calendar_is_a_row(key: str, value: str) -> None:
+    fleet = paid_fleet()
+    fleet.ask("SETTINGS", "SET", f"payouts.{key}", f'"{value}"')
+    ledger = fleet.machine.ledger
+    fleet.ok(*due_plan(ledger.periods, calendar_of(ledger, {}), fleet.now_ms))
+    fleet.set_plan(period=fleet.period(1).name if key == "timezone" else "2023-W46", pool="900")
+    fleet.close_period()
+    fleet.close_period()
+
+    texts = [row["text"] for number in (1, 2) for row in review(fleet, number)["changes"]]
+    assert len(texts) == 1 and f"to {value}" in texts[0] and "olaf" in texts[0]

@@ -1,0 +1,229 @@
+"""An undo ends at the next change of the same value. A correction by hand warns of all that it overrides."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from itertools import permutations
+
+import pytest
+
+from super_node.database.client import new_client
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.corrections import CorrectedValues
+from super_node.ledger_client import LedgerClient
+from super_node.operations import withdrawals
+from super_node.operations.fleet.roster import read_roster
+from super_node.operations.service_changes import find_batch
+from super_node.operations.undo_changes import UndoPlan
+from super_node.runtime.asking import ClusterError
+from tests.operations.test_corrections import Fleet
+
+EVEN = {"ann": "300.00", "bob": "300.00", "cy": "300.00"}
+
+
+@pytest.fixture
+def fleet() -> Fleet:
+    fleet = Fleet(pool="900")
+    fleet.pay(0)
+    return fleet
+
+
+def change(fleet: Fleet, *commands: str, turns: int = 1) -> list[ListedAuditEntry]:
+    """Send commands at one moment, let turns pass, and return the commands' audit entries."""
+    client = LedgerClient(fleet)
+    serial = client.fleet.audit().entries[0].serial
+    for command in commands:
+        fleet.ask(*command.split())
+    entries = [entry for entry in client.fleet.audit().entries if entry.serial > serial]
+    fleet.live(turns)
+    return entries
+
+
+def undo(fleet: Fleet, entries: list[ListedAuditEntry]) -> None:
+    plan = UndoPlan(fleet, entries)
+    previews = plan.preview(fleet, read_roster(fleet)).previews
+    fleet.as_previewed(previews, lambda: plan.apply(fleet, "undo", "a typo"))
+    fleet.now_ms += 5000
+
+
+def service_a(fleet: Fleet) -> tuple[int, str, bool]:
+    service = read_roster(fleet).followers["a"]
+    return service.weight, service.owner, service.retired
+
+
+@pytest.mark.parametrize("order", permutations(range(3)))
+def test_a_correction_and_two_changes_are_undone_in_any_order(fleet: Fleet, order: tuple[int, ...]) -> None:
+    fleet.live(1)
+    fleet.correct(CorrectedValues(weight=7), onward=True)
+    fleet.live(1)
+    first = change(fleet, "FOLLOWER WEIGHT a 11")
+    second = change(fleet, "FOLLOWER WEIGHT a 5")
+
+    steps = (
+        lambda: fleet.withdraw("fix", onward=True),
+        lambda: undo(fleet, first),
+        lambda: undo(fleet, second),
+    )
+    for number in order:
+        steps[number]()
+        fleet.now_ms += 5000
+    fleet.close_period()
+    assert fleet.earned(1) == fleet.earned(2) == EVEN
+    assert service_a(fleet) == (1, "ann", False)
+
+
+def test_a_later_change_back_to_the_same_value_stays(fleet: Fleet) -> None:
+    wrong = change(fleet, "FOLLOWER WEIGHT a 4", turns=2)
+    change(fleet, "FOLLOWER WEIGHT a 1")
+    change(fleet, "FOLLOWER WEIGHT a 4", turns=3)
+    undo(fleet, wrong)
+    assert (fleet.earned(1), fleet.earned(2)["ann"]) == (EVEN, "600.00")
+    assert service_a(fleet) == (4, "ann", False)
+
+
+def test_a_corrected_period_stays_and_the_time_around_it_is_undone(fleet: Fleet) -> None:
+    wrong = change(fleet, "FOLLOWER WEIGHT a 11", turns=9)
+    fleet.correct(CorrectedValues(weight=4), 2)
+    fleet.now_ms += 5000
+    undo(fleet, wrong)
+    assert (fleet.earned(1), fleet.earned(2)["ann"], fleet.earned(3)) == (EVEN, "600.00", EVEN)
+
+
+def test_a_change_after_a_repaired_retirement_can_be_undone(fleet: Fleet) -> None:
+    fleet.now_ms += 5000
+    retirement = change(fleet, "FOLLOWER RETIRE a")
+    change(fleet, "FOLLOWER SET a ENROLL")
+    wrong = change(fleet, "FOLLOWER SET a OWNER cy")
+    undo(fleet, wrong)
+    undo(fleet, retirement)
+    assert fleet.earned(1) == EVEN
+
+
+def test_a_sheet_is_undone_except_what_was_changed_again(fleet: Fleet) -> None:
+    commands = (
+        "FOLLOWER SET a WEIGHT 9 OWNER cy NAME wrong",
+        "FOLLOWER RETIRE b",
+        "FOLLOWER SET d ENROLL OWNER cy",
+    )
+    fleet.now_ms += 5000
+    newest, *_ = change(fleet, *commands)
+    fleet.live(2, "d")
+    change(fleet, "FOLLOWER WEIGHT a 2")
+
+    undo(fleet, find_batch(fleet, newest.serial).entries)
+    services = read_roster(fleet).followers
+    assert fleet.earned(1) == EVEN
+    assert service_a(fleet) == (2, "ann", False)
+    assert (services["a"].name, services["b"].retired, services["d"].retired) == ("a", False, True)
+    assert UndoPlan(fleet, find_batch(fleet, newest.serial).entries).is_empty
+
+
+def test_the_downtime_of_an_undone_enrollment_reduces_no_pay(fleet: Fleet) -> None:
+    fleet.live(1)
+    change(fleet, "FOLLOWER RETIRE a")
+    wrong = change(fleet, "FOLLOWER SET a ENROLL", turns=0)
+    fleet.live(1, "a")
+    undo(fleet, wrong)
+    assert fleet.earned(1)["ann"] == "128.57"  # a third of a period at full uptime
+
+
+def test_an_undo_can_be_undone(fleet: Fleet) -> None:
+    right = change(fleet, "FOLLOWER WEIGHT a 4", turns=3)
+    undo(fleet, right)
+    fleet.withdraw("undo", onward=True)
+    fleet.now_ms += 5000
+    assert (fleet.earned(1)["ann"], service_a(fleet)) == ("600.00", (4, "ann", False))
+
+    undo(fleet, right)
+    assert fleet.earned(1) == EVEN
+
+
+def test_an_undo_is_refused_once_the_weights_of_its_period_are_joined(fleet: Fleet) -> None:
+    fleet.live(1)
+    wrong = change(fleet, "FOLLOWER WEIGHT a 3", turns=12)
+    with pytest.raises(ClusterError, match="not on record"):
+        undo(fleet, wrong)
+
+
+@pytest.mark.parametrize(
+    "options", ["UNDO soon", "UNDO {0}-{0}", "UNDO {0}-{1}", "UNDO {0} ONWARD", "UNDO {0} FROM {0}"]
+)
+def test_an_invalid_span_is_refused(fleet: Fleet, options: str) -> None:
+    fleet.live(1)
+    span = options.format(fleet.now_ms - 1000, fleet.now_ms + 1).split()
+    with pytest.raises(ClusterError, match=r"UNDO takes|the end must be"):
+        fleet.ask("FLEET", "CORRECT", "id", "a", fleet.period(1).name, "why", "WEIGHT", "2", *span)
+
+
+@pytest.mark.parametrize("is_in_backup", [True, False])
+def test_a_restore_recovers_an_undo(server: EmbeddedServer, is_in_backup: bool) -> None:
+    with new_client(server.uri) as client:
+        fleet = Fleet(server.uri, client, pool="900")
+        fleet.live(1)
+        wrong = change(fleet, "FOLLOWER RETIRE a")
+        change(fleet, "FOLLOWER SET a ENROLL")
+        fleet.back_up()
+        undo(fleet, wrong)
+        if is_in_backup:
+            fleet.back_up()
+        before = fleet.figures(), withdrawals.list_corrections(fleet)
+        fleet.project()
+        fleet.restore()
+    assert (fleet.figures(), withdrawals.list_corrections(fleet)) == before
+    assert fleet.earned(1) == EVEN
+
+
+# --- Corrections by hand
+
+
+def test_a_correction_warns_of_a_later_retirement_only(fleet: Fleet) -> None:
+    change(fleet, "FOLLOWER RETIRE a")
+    change(fleet, "FOLLOWER SET a ENROLL", turns=2)
+    fleet.correct(CorrectedValues(enrolled=True), onward=True)
+    assert fleet.warnings == []
+
+    fleet.live(1)
+    change(fleet, "FOLLOWER RETIRE a")
+    fleet.correct(CorrectedValues(enrolled=True), 1, "again", onward=True)
+    (warning,) = fleet.warnings
+    assert warning.count("retirement of a") == 1
+
+
+def test_a_correction_warns_of_another_that_it_overrides(fleet: Fleet) -> None:
+    fleet.live(6)
+    fleet.correct(CorrectedValues(weight=0), 2, "unpaid")
+    fleet.correct(CorrectedValues(weight=2), onward=True)
+    (warning,) = fleet.warnings
+    assert "correction of a to weight 0" in warning
+
+
+def correct_first_owner(fleet: Fleet, period: int) -> list[str]:
+    words = ["--follower", "spare", "--period", fleet.period(period).name, "--onward", "--owner", "cy"]
+    return fleet.command("fleet", "correct", f"fix-{period}", *words, "--reason", "wrong", "--json").json[
+        "warnings"
+    ]
+
+
+def test_the_command_in_the_warning_moves_a_wrong_first_owners_balance(fleet: Fleet) -> None:
+    change(fleet, "FOLLOWER SET spare ENROLL WEIGHT 3", turns=4)
+    fleet.pay(1)
+    change(fleet, "FOLLOWER SET spare OWNER bob")
+
+    (warning,) = [text for text in correct_first_owner(fleet, 2) if "balance" in text]
+    assert "450.00 EUR" in warning
+    (command,) = re.findall("`(.*)`", warning)
+    for _ in range(2):
+        assert fleet.command(*shlex.split(command)).code == 0
+    owed = {balance.owner: balance.owed for balance in LedgerClient(fleet).money.all_balances(owed=True)}
+    assert owed == {"cy": "450.00"}
+
+
+def test_a_wrong_first_owner_does_not_silently_keep_an_earlier_unpaid_period(fleet: Fleet) -> None:
+    change(fleet, "FOLLOWER SET spare ENROLL WEIGHT 3", turns=4)
+    change(fleet, "FOLLOWER SET spare OWNER bob")
+    assert any(f"correct {fleet.period(1).name}" in text for text in correct_first_owner(fleet, 2))
+
+    assert not any("keeps" in text for text in correct_first_owner(fleet, 1))
+    assert fleet.earned(1) == {"ann": "150.00", "bob": "150.00", "cy": "600.00"}

@@ -65,7 +65,7 @@ class History(LocalCluster):
 
     def __init__(self, seed: int, directory: Path) -> None:
         self.changed: set[str] = set()
-        super().__init__(**SLOW_POLICY, excuse_above_percent=100)
+        super().__init__(**SLOW_POLICY, excuse_above_percent=100, turn_every=1)
         self.random = Random(seed)
         self.directory = directory
         self.plan = PLANS[seed % len(PLANS)]

@@ -68,6 +68,11 @@ def is_foreseeable(history: History) -> bool:
     return all(share.up_ms == share.enrolled_ms for share in shares)
 
 
+def inexact_tables(history: History) -> set[str]:
+    """If services take turns, the running period's figures end at different moments."""
+    return {"so_far", "forecast"} if history.policy["turn_every"] > 1 else set()
+
+
 def assert_effects(
     effects: Any, before: dict[Table, Amounts], after: dict[Table, Amounts], skipped: set[str]
 ) -> None:
@@ -120,7 +125,7 @@ def check_preview(history: History, words: list[str]) -> None:
         skipped |= {"forecast", "next"}
     if history.pays_points():
         skipped.add("forecast")
-    assert_effects(preview["effects"], before, after, skipped)
+    assert_effects(preview["effects"], before, after, skipped | inexact_tables(history))
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -148,9 +153,8 @@ def test_the_preview_of_an_undo_equals_the_change_in_the_real_payouts(seed: int,
             previews = plan.preview(history, read_roster(history)).previews
             plan.apply(history, history.new_id(), "wrong")
             effects = msgspec.to_builtins(for_programs(previews))
-            assert_effects(
-                effects, before, real_amounts(history), {"if_enrolled", "unowned", "forecast", "next"}
-            )
+            skipped = {"if_enrolled", "unowned", "forecast", "next"} | inexact_tables(history)
+            assert_effects(effects, before, real_amounts(history), skipped)
         history.pass_turn(history.outage())
 
 

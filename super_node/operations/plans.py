@@ -13,7 +13,7 @@ from super_node.ledger.money.periods import PeriodState, unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import PlanFile, PlanSource
 from super_node.ledger_client import LedgerClient
-from super_node.operations.effects import Effect, Preview
+from super_node.operations.effects import Basis, Effect, Preview
 from super_node.operations.payouts.lookups import read_groups
 from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.operations.previews import Previewer
@@ -181,7 +181,7 @@ class PlanUpdate(NamedTuple):
     warnings: list[str]
     sample: str = ""
     later: Sequence[Preview] = ()  # for the unpaid periods after `sample` that get the plan too
-    is_forecast: bool = False  # see fleet/forecast.py: `effects` are those at the running period's end
+    is_forecast: bool = False  # `effects` are those at the running period's end, without further downtime
 
     @property
     def is_change(self) -> bool:
@@ -197,12 +197,14 @@ def set_plan(
     typed: str | None = None,
     *,
     dry_run: bool = False,
+    forecast: bool = False,
     changes: int | None = None,
     progress: Progress = quiet,
 ) -> PlanUpdate:
     """Make the section `payouts` of a YAML file the plan from a period on; by default from the running one.
 
     source: the file's name, for errors. changes: refuse unless PeriodPlan.changes is still this number.
+    forecast: a dry run prices the running period's forecast, and not its figures so far.
     Also raises ConfigError and PlanError."""
     section = tree.get("payouts")
     if not isinstance(section, Mapping):
@@ -237,7 +239,10 @@ def set_plan(
 
     if dry_run:
         is_coming = all(period.name != before.period for period in periods)
-        return _with_effects(Previewer(cluster, progress), update, plan, is_coming=is_coming)
+        previewer = Previewer(cluster, progress)
+        if forecast:
+            previewer.use_forecast()
+        return _with_effects(previewer, update, plan, is_coming=is_coming)
     client.plan.set(before.period, file, changes)
     return update
 
@@ -266,7 +271,12 @@ def _with_effects(previewer: Previewer, update: PlanUpdate, plan: Plan, *, is_co
         Effect(payment.owner, payment.name, before.get(payment.owner), payment.earned)
         for payment in previewer.payments_under(sample, plan, is_stand_in=is_coming)
     ]
-    return update._replace(sample=sample.name, effects=effects, later=_later_effects(previewer, update, plan))
+    return update._replace(
+        sample=sample.name,
+        effects=effects,
+        later=_later_effects(previewer, update, plan),
+        is_forecast=previewer.basis_of(sample) == Basis.AT_BEST,
+    )
 
 
 def _later_effects(previewer: Previewer, update: PlanUpdate, plan: Plan) -> list[Preview]:

@@ -29,6 +29,7 @@ from super_node.operations.effects import Basis, Preview, compared, earned
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.settlement import CompletePayouts, Settlement
+from super_node.operations.rest_of_period import read_rest
 from super_node.pay.back_pay import fitted_to
 from super_node.pay.compute import PlanError, payee_of
 from super_node.pay.currency_units import to_units
@@ -55,6 +56,7 @@ class Previewer:
         self._plans: dict[str, Plan | None] = {}
         self._earned_now: dict[str, dict[str, int]] = {}
         self._roster: Roster | None = None
+        self._running_basis = Basis.SO_FAR
 
     # --- The cluster as it is
 
@@ -62,6 +64,10 @@ class Previewer:
         """Take the services and the owners' names from a roster that the caller has just read."""
         self._roster = roster
         self.names = roster.owner_names()
+
+    def use_forecast(self) -> None:
+        """For the preview of a plan: take the running period's shares from its forecast."""
+        self._running_basis = Basis.AT_BEST
 
     @cached_property
     def names(self) -> dict[str, str]:
@@ -92,8 +98,15 @@ class Previewer:
     def shares(self, period: ListedPeriod) -> list[Share]:
         """Return a period's shares."""
         if period.name not in self._shares:
-            self._shares[period.name] = self._settlement.shares(period.name)
+            shares = self._settlement.shares(period.name)
+            if self.basis_of(period) == Basis.AT_BEST:
+                shares = read_rest(self.client, period, shares).completed(shares)
+            self._shares[period.name] = shares
         return self._shares[period.name]
+
+    def basis_of(self, period: ListedPeriod) -> Basis:
+        """Return what the shares of a period without a payout stand for."""
+        return self._running_basis if period.state == PeriodState.RUNNING else Basis.CLOSED
 
     def shares_without(self, period: ListedPeriod, services: AbstractSet[str]) -> list[Share]:
         """Return a period's shares of all other services. Nothing is read if the roster has no others."""
@@ -211,7 +224,7 @@ class Previewer:
         """Return who gains and loses if an unpaid period gets another plan. Also raises PlanError."""
         before = _earned_units(self.payments_under(period, old), old)
         after = _earned_units(self.payments_under(period, new), new)
-        return compared(period.name, _unpaid_basis(period), new, before, after, self.names)
+        return compared(period.name, self.basis_of(period), new, before, after, self.names)
 
     def payments_under(self, period: ListedPeriod, plan: Plan, *, is_stand_in: bool = False) -> list[Payment]:
         """Return the payments of a period under a plan, if the periods are paid in order. Only `earned` and
@@ -235,7 +248,7 @@ class Previewer:
             before = _back_pay_by_owner(period, plan, self.back_pay[plan.currency])
             after = _back_pay_by_owner(period, plan, back_pay[plan.currency])
         else:
-            basis = _unpaid_basis(period)
+            basis = self.basis_of(period)
             shares = self.shares_around(change, period)
             before = self._earned_before(period, plan, shares.before)
             after = earned(plan, period.length_ms, shares.after, self.borne_by(period, plan, back_pay))
@@ -278,10 +291,6 @@ class Previewer:
 
 def _earned_units(payments: Sequence[Payment], plan: Plan) -> dict[str, int]:
     return {payment.owner: to_units(payment.earned, plan.decimals) for payment in payments}
-
-
-def _unpaid_basis(period: ListedPeriod) -> Basis:
-    return Basis.SO_FAR if period.state == PeriodState.RUNNING else Basis.CLOSED
 
 
 def _back_pay_by_owner(period: ListedPeriod, plan: Plan, back_pay: Sequence[BackPay]) -> dict[str, int]:

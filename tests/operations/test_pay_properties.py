@@ -15,7 +15,6 @@ import pytest
 
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger_client import LedgerClient
-from super_node.operations.effects import for_programs
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.service_changes import can_be_corrected
@@ -66,6 +65,19 @@ def is_foreseeable(history: History) -> bool:
         *period_client.all_shares(history.close_period()),
     ]
     return all(share.up_ms == share.enrolled_ms for share in shares)
+
+
+def stays_up(history: History) -> bool:
+    """Whether all services are up for the rest of the running period, whatever they have been so far."""
+    history = history.fork()
+
+    def time_not_up(period: str) -> int:
+        return sum(
+            share.enrolled_ms - share.up_ms for share in LedgerClient(history).period.all_shares(period)
+        )
+
+    so_far = time_not_up(history.periods()[-1].name)
+    return time_not_up(history.close_period()) == so_far
 
 
 def inexact_tables(history: History) -> set[str]:
@@ -150,10 +162,16 @@ def test_the_preview_of_an_undo_equals_the_change_in_the_real_payouts(seed: int,
         plan = UndoPlan(history, [entry])
         with suppress(PlanError):
             before = real_amounts(history)
+            has_stayed_up = stays_up(history)
             previews = plan.preview(history, read_roster(history)).previews
             plan.apply(history, history.new_id(), "wrong")
-            effects = msgspec.to_builtins(for_programs(previews))
-            skipped = {"if_enrolled", "unowned", "forecast", "next"} | inexact_tables(history)
+
+            skipped = {"if_enrolled", "unowned", "next"} | inexact_tables(history)
+            if history.pays_points() or not (has_stayed_up and stays_up(history)):
+                skipped.add("forecast")
+            effects = msgspec.to_builtins(previews)
+            for effect in effects:  # the forecast that people read
+                effect["basis"] = effect["basis"].replace("at_best", "forecast")
             assert_effects(effects, before, real_amounts(history), skipped)
         history.pass_turn(history.outage())
 

@@ -12,7 +12,6 @@ from super_node.cli.payouts.common import RETRY_S, warn, warn_if_empty, with_adv
 from super_node.database.documents import to_date
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import read_plan
-from super_node.operations.fleet.forecast import forecast_plan
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import display
@@ -61,10 +60,14 @@ def run(options: argparse.Namespace) -> int:
             tree, source = read_yaml(options.file), str(options.file)
             with step_bar() as progress:
                 update = set_plan(
-                    cluster, tree, source, options.period, dry_run=options.dry_run, progress=progress
+                    cluster,
+                    tree,
+                    source,
+                    options.period,
+                    dry_run=options.dry_run,
+                    forecast=not options.json,
+                    progress=progress,
                 )
-                if options.dry_run and not options.json:
-                    update = forecast_plan(cluster, update, progress)
     except ClusterError as error:
         return failed("plan", with_advice(error))
     except PlanError as error:

@@ -19,15 +19,13 @@ from super_node.ledger.money.corrections import PayTerms
 from super_node.ledger.money.payments import BackPay, Share
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
-from super_node.ledger.money.plans import Plan, read_plan
+from super_node.ledger.money.plans import Plan
 from super_node.ledger.points.policy import Policy
-from super_node.operations.effects import Basis, Effect, Preview, compared, earned, for_people
+from super_node.operations.effects import Basis, Preview, compared, earned
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.plans import PlanUpdate
 from super_node.operations.previews import STEP, CommandsByService, Previewer
 from super_node.operations.rest_of_period import Fleet, FurtherTime, continued, fleet_of, read_rest
 from super_node.pay.compute import PlanError
-from super_node.pay.currency_units import to_money
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 
@@ -199,51 +197,6 @@ def forecast_maintenance(
         after = rest._replace(windows=[*rest.windows, window]).completed(shares)
         return _by_end_of(previewer, period, Basis.AT_BEST, before, after, previewer.back_pay)
     return []
-
-
-def forecast_plan(cluster: Asker, update: PlanUpdate, progress: Progress = quiet) -> PlanUpdate:
-    """Return the dry run of a plan as people read it: the forecast replaces the running period's figures."""
-    previewer = Previewer(cluster, progress)
-    period = _running_period(previewer)
-    new = read_plan(update.file.plan)
-    if period is None or new is None or not update.sample:
-        return update
-
-    so_far = previewer.shares(period)
-    shares = read_rest(previewer.client, period, so_far).completed(so_far)
-    is_stand_in = update.sample == period.name != update.before.period
-
-    def amounts(plan: Plan) -> dict[str, int]:
-        back_pay = [] if is_stand_in else previewer.borne_by(period, plan, previewer.back_pay)
-        return earned(plan, period.length_ms, shares, back_pay)
-
-    if update.sample == period.name:
-        before = {}
-        if old := update.before.plan:
-            with suppress(PlanError):
-                before = {owner: to_money(units, old.decimals) for owner, units in amounts(old).items()}
-        effects = [
-            Effect(
-                owner, previewer.names.get(owner) or owner, before.get(owner), to_money(units, new.decimals)
-            )
-            for owner, units in sorted(amounts(new).items())
-        ]
-        return update._replace(effects=effects, is_forecast=True)
-
-    later = for_people(update.later)
-    old = previewer.plan_of(period)
-    if old and (old.currency, old.decimals) == (new.currency, new.decimals) and _reaches(previewer, update):
-        with suppress(PlanError):
-            later.append(
-                compared(period.name, Basis.AT_BEST, new, amounts(old), amounts(new), previewer.names)
-            )
-    return update._replace(later=[preview for preview in later if preview.owners])
-
-
-def _reaches(previewer: Previewer, update: PlanUpdate) -> bool:
-    """Whether a plan begins with a past period, and no other plan has begun since."""
-    names = [period.name for period in previewer.periods]
-    return update.before.period in names and update.before.next_period not in names
 
 
 def _downtimes(shares: Iterable[Share]) -> dict[str, Fraction]:

@@ -27,7 +27,6 @@ from super_node.ledger.money.journal import exact, sum_of
 from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import Budget, Plan, PlanKey, Step, read_plan
-from super_node.operations.fleet.forecast import forecast_plan
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.currency_units import as_percent
 from super_node.pay.plan import in_words
@@ -189,13 +188,13 @@ def change() -> Response:
                 f"The plan is set from {period_title(planned.period)} on.",
                 url_for("plan.edit", period=planned.period),
             )
-        update = set_plan(*given, dry_run=True, progress=visit.progress)
+        update = set_plan(*given, dry_run=True, forecast=True, progress=visit.progress)
         if is_stale and update.is_change:
             refuse(form, None, _STALE)
         elif "apply" in request.form and update.is_change:
             refuse(form, None, "You have edited the plan since its preview. Check the new preview first.")
         form.changes.data, form.previewed.data = str(update.before.changes), typed
-        planned, preview = update.before, _preview(forecast_plan(visit.cluster, update, visit.progress))
+        planned, preview = update.before, _preview(update)
     return _show(form, planned, **preview)
 
 

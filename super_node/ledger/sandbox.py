@@ -26,6 +26,11 @@ _WITH_ID = (b"FLEET CORRECT", b"FLEET EXCUSE", b"FLEET WITHDRAW", b"FLEET REVERT
 ALLOWED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET", *_WITH_ID)
 
 
+def is_undo(command: Words) -> bool:
+    """Whether a command is FLEET CORRECT with UNDO, as the client sends it."""
+    return command[1].upper() == b"CORRECT" and command[6:7] == [b"UNDO"]
+
+
 def _payees(ledger: Ledger, names: Sequence[str]) -> set[str]:
     """Return the balances that a command about these followers can take from."""
     payees = {UNOWNED + name for name in names}
@@ -98,8 +103,7 @@ class Sandbox:
         description = lookup(command)
         if isinstance(description, Error) or description.name not in ALLOWED:
             raise RefusedError(f"ERR a preview takes {', '.join(name.decode() for name in ALLOWED)}")
-        is_undo = description.name == b"FLEET CORRECT" and command[6:7] == [b"UNDO"]
-        if (Rules.UNDONE_CHANGES if is_undo else description.rules) > context.rules:
+        if (Rules.UNDONE_CHANGES if is_undo(command) else description.rules) > context.rules:
             raise RefusedError("ERR the cluster does not know a command yet: upgrade all nodes")
 
         record_id = arguments.lookup_key(command[2])

@@ -155,12 +155,23 @@ def replaced_first_owners(
     yield from _kept_balances(cluster, namings, values)
 
     older = [entry.follower or "" for entry in namings if entry.follower not in added]
-    if older and unpaid and unpaid[-1].begins_at < span[0]:
+    first_period = _earliest_correctable(unpaid, span[0])
+    if older and first_period and first_period.begins_at < span[0]:
         yield (
             f"the wrong first owner keeps the pay from before {moment_label(span[0])}, when these services "
             f"had no owner: {abridged(older, service_label)}. To move it too, correct "
-            f"{period_label(unpaid[-1].name)} from its start"
+            f"{period_label(first_period.name)} from its start, and onward"
         )
+
+
+def _earliest_correctable(unpaid: Sequence[ListedPeriod], at_ms: int) -> ListedPeriod | None:
+    """Return the oldest period from which a correction reaches a moment. It cannot pass a payout."""
+    earliest = None
+    for period in unpaid:
+        if period.begins_at <= at_ms <= period.until:
+            earliest = period
+            at_ms = period.begins_at
+    return earliest
 
 
 def _kept_balances(
@@ -179,8 +190,9 @@ def _kept_balances(
                 page=f"deduct it, and add a bonus for {owner_label(right_owner)}",
             )
             yield (
-                f"{owner_label(wrong_owner)} keeps the balance of {display(amount, currency)} that "
-                f"{service_label(service)} earned without an owner. To move it, {fix}"
+                f"the balance of {display(amount, currency)} that {service_label(service)} earned without an "
+                f"owner has passed to {owner_label(wrong_owner)}, and a correction does not move it. "
+                f"If it is still there, {fix}"
             )
 
 

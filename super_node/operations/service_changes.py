@@ -114,7 +114,7 @@ def uncorrected_batches(
         if change is None:
             return True
         history = histories[entry.follower or ""]
-        return not history.is_by_correction(change) and bool(history.in_force(change))
+        return not history.is_by_correction(change) and history.has_effect(change)
 
     def changes_a_service(batch: ChangeBatch) -> bool:
         return any(can_be_corrected(entry) and entry.action != AuditAction.ADD for entry in batch.entries)

@@ -1,7 +1,7 @@
 """Decides for which time a change of a service is still in force, and which value undoes it.
 
-An undo ends at the next change of the same value. It passes a later change that has been undone, and it
-leaves the time alone for which a correction has set another value. So changes can be undone in any order.
+An undo ends at the next change of the same value, unless that change has been undone too. A correction
+overrides an undo, whichever came first. So changes can be undone in any order.
 """
 
 from __future__ import annotations
@@ -69,40 +69,60 @@ class ServiceHistory:
 
     def value_before(self, change: TermChange) -> Value:
         """Return the value that would hold without a change. The change before it may have been undone."""
-        for record in reversed(self.records):
-            value = self._corrected_value(record, change.term)
-            # A wrongly enrolled service is retired a moment after its correction.
-            precedes = any(begin < change.at <= end + SAME_ACT_MS for begin, end in record.in_force)
-            if record.is_undo and precedes and value is not None:
+        for value, spans in reversed(self._values(change.term, of_undos=True)):
+            # A wrongly enrolled service is retired a moment after its undo.
+            if any(begin < change.at <= end + SAME_ACT_MS for begin, end in spans):
                 return value
         return self._without_reversed(change.term, change.old, change.at - 1)
 
-    def in_force(self, change: TermChange) -> Spans:
-        """Return the time in which the service differs because of a change. It may end at LAST_MS."""
-        if self.value_before(change) == change.new:
+    def has_effect(self, change: TermChange) -> bool:
+        """Whether undoing a change would restore another value for some time."""
+        return self.value_before(change) != change.new and bool(self.time_to_undo(change))
+
+    def time_to_undo(self, change: TermChange) -> Spans:
+        """Return the time that an undo of a change must cover. It may end at LAST_MS."""
+        if self.value_before(change) == change.new and self._is_undone(change):
             return ()
 
         changes = [
             other for other in self._changes if other.term == change.term and other.serial >= change.serial
         ]
-        ends = [*(later.at for later in changes[1:]), LAST_MS]
+        repeats = [later for later in changes[1:] if later.new == change.new and not self._is_undone(later)]
+        end = min({later.at for later in repeats} - self._undone_at, default=LAST_MS)
+        whole = tuple(without([(change.at, end)], self._time_with_other_values(changes)))
+
+        uncorrected = whole
+        for _, corrected in self._values(change.term, of_undos=False):
+            uncorrected = tuple(without(uncorrected, corrected))
+        return whole if uncorrected else ()
+
+    def _is_undone(self, change: TermChange) -> bool:
+        undos = self._values(change.term, of_undos=True)
+        return any(begin <= change.at < end for _, spans in undos for begin, end in spans)
+
+    def _time_with_other_values(self, changes: Sequence[TermChange]) -> Spans:
+        """Return when the value of the first change does not hold, after the undos of all these changes."""
+        first, *later = changes
+        ends = [*(change.at for change in later), LAST_MS]
         spans = []
-        for other, end in zip(changes, ends, strict=True):
-            if self._without_reversed(other.term, other.new, other.at) == change.new:
-                spans.append((other.at, end))
+        for change, end in zip(changes, ends, strict=True):
+            if self._without_reversed(change.term, change.new, change.at) == first.new:
+                spans.append((change.at, end))
 
+        for value, undone in self._values(first.term, of_undos=True):
+            spans = list(without(spans, undone))
+            if value == first.new:
+                spans += undone
+        return tuple(without([(0, LAST_MS)], sorted(spans)))
+
+    def _values(self, term: PayTerm, *, of_undos: bool) -> list[tuple[Value, Spans]]:
+        """Return what the undos, or else the other corrections, set for which time."""
+        values = []
         for record in self.records:
-            value = self._corrected_value(record, change.term)
-            if value is not None:
-                spans = list(without(spans, record.in_force))
-            if record.is_undo and value == change.new:
-                spans += record.in_force
-
-        # Whoever sets the same value again means it.
-        repeats = [later.at for later in changes[1:] if later.new == change.new]
-        repeated_at = min(set(repeats) - self._undone_at, default=LAST_MS)
-        gaps = tuple(without([(0, LAST_MS)], sorted(spans)))
-        return tuple(without([(change.at, repeated_at)], gaps))
+            value = self._corrected_value(record, term)
+            if value is not None and record.is_undo == of_undos:
+                values.append((value, record.in_force))
+        return values
 
     def _without_reversed(self, term: PayTerm, value: Value, had_at: int) -> Value:
         unwound_value: Value = unwound(self.records, term, value, had_at, _UNPAID)

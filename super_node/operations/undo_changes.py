@@ -81,7 +81,7 @@ class UndoPlan:
                 self.restored.append(RestoredValue(service, change, history.value_before(change), spans))
 
     def _unpaid_spans(self, history: ServiceHistory, change: TermChange) -> list[Span]:
-        spans = list(history.in_force(change))
+        spans = list(history.time_to_undo(change))
         for period in self._periods:
             if period.payout or period.state == PeriodState.EXPIRED:
                 unpaid = list(without(spans, [(period.begins_at, period.until)]))

@@ -27,6 +27,7 @@ from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
+from super_node.operations.service_history import SAME_ACT_MS
 from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError, OldRulesError
 from super_node.runtime.formatting import short_duration
 from super_node.runtime.progress import Progress, quiet
@@ -220,6 +221,8 @@ def preview_withdrawal(
     warnings += _remaining_settings(roster, listed, onward=onward)
     if onward and listed.keeps_settings:
         warnings += _repeated_settings(cluster, listed)
+    if commands and listed.first.is_undo:
+        warnings += _after_an_undo(cluster, roster, listed)
 
     outlook = preview_commands(cluster, roster, commands, listed.span if listed.is_excuse else None, progress)
     return Outlook(outlook.previews, outlook.warnings + warnings)
@@ -307,3 +310,29 @@ def _repeated_settings(cluster: Asker, listed: ExcuseOrCorrection) -> list[str]:
     if not repeated:
         return []
     return [f"this also undoes later changes to the same values: {abbreviated(repeated)}"]
+
+
+def _after_an_undo(cluster: Asker, roster: Roster, listed: ExcuseOrCorrection) -> list[str]:
+    """Return warnings about what has followed from an undo, and stays without it."""
+    retired = []
+    for service_id, record in listed.records.items():
+        service = roster.followers.get(service_id)
+        if service and service.retired and record.replaced and record.values == CorrectedValues(weight=0):
+            retired.append(service.name)
+
+    continued = {}
+    for row in LedgerClient(cluster).fleet.all_corrections():
+        is_later = (
+            row.follower in listed.records and row.record.at > listed.records[row.follower].at + SAME_ACT_MS
+        )
+        if is_later and row.record.is_undo and not row.record.withdrawal:
+            continued[row.follower] = service_label(row.follower)
+
+    warnings = []
+    if retired:
+        fix = "To pay them again, choose Undo beside each retirement on the page Corrections"
+        warnings.append(f"these services stay retired: {abridged(retired)}. {fix}")
+    if continued:
+        fix = "If it concerns the same value, undo it first, and repeat it afterwards"
+        warnings.append(f"a later Undo may have built on this one: {abridged([*continued.values()])}. {fix}")
+    return warnings

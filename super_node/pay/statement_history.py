@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
-from super_node.ledger.money.corrected_figures import values_at
+from super_node.ledger.money.corrected_figures import by_precedence, values_at
 from super_node.ledger.money.correction_replies import audited_corrections
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.pay.compute import PayoutResult
@@ -119,7 +119,7 @@ class StatementHistory:
                 later = [entry.at for entry in self._transfers.get(follower, []) if entry.at > correction.at]
                 for span in _within(correction.reversal.spans, 0, min([correction.reversal.at, *later])):
                     yield correction.replaced.owner, *span
-        for correction in corrections:
+        for correction in by_precedence(corrections):
             for begin, end in correction.in_force:
                 yield values_at(correction, corrections, self._period.begins_at).owner or "", begin, end
 

@@ -149,7 +149,7 @@ class Rules(IntEnum):
     LATE_STARTS = 13  # intervals that starts have interrupted are by themselves no sign of overload
     PAYMENT_DATES = 13  # MONEY SENT and REWARD SENT
     EXPORTED_IDS = 13  # a payment with an own id also has the plain id with which it was exported
-    UNDONE_CHANGES = 13  # FLEET CORRECT with UNDO covers the time between two changes
+    UNDONE_CHANGES = 13  # FLEET CORRECT has UNDO, and divides retired time among its owners
     AUDITED_POLICY = 13  # the audit trail records a change of the reward policy
 
 

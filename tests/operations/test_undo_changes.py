@@ -90,6 +90,42 @@ def test_a_corrected_period_stays_and_the_time_around_it_is_undone(fleet: Fleet)
     undo(fleet, wrong)
     assert (fleet.earned(1), fleet.earned(2)["ann"], fleet.earned(3)) == (EVEN, "600.00", EVEN)
 
+    fleet.withdraw("fix")
+    assert fleet.earned(2) == EVEN
+
+
+@pytest.mark.parametrize("order", permutations(range(3)))
+def test_changes_back_and_forth_are_undone_in_any_order(fleet: Fleet, order: tuple[int, ...]) -> None:
+    changes = [change(fleet, f"FOLLOWER SET a OWNER {owner}") for owner in ("cy", "ann", "cy")]
+    for number in order:
+        undo(fleet, changes[number])
+    assert (fleet.earned(1), service_a(fleet)) == (EVEN, (1, "ann", False))
+    assert all(UndoPlan(fleet, entries).is_empty for entries in changes)
+
+
+def test_the_latest_entry_of_the_log_can_be_undone(fleet: Fleet) -> None:
+    fleet.live(1)
+    plan = UndoPlan(fleet, change(fleet, "FOLLOWER WEIGHT a 4", turns=0))
+    previews = plan.preview(fleet, read_roster(fleet)).previews
+    assert {effect.owner: effect.after for effect in previews[0].owners} == EVEN
+
+
+@pytest.mark.parametrize("is_enrolled_again", [True, False])
+@pytest.mark.parametrize("is_by_hand", [True, False])
+def test_a_sale_divides_the_time_of_a_wrong_retirement(
+    fleet: Fleet, is_by_hand: bool, is_enrolled_again: bool
+) -> None:
+    fleet.live(1)
+    wrong = change(fleet, "FOLLOWER RETIRE a")
+    change(fleet, "FOLLOWER SET a OWNER cy", turns=3)
+    change(fleet, *["FOLLOWER SET a ENROLL"] if is_enrolled_again else [])
+    if is_by_hand:
+        fleet.correct(CorrectedValues(enrolled=True), onward=True)
+    else:
+        undo(fleet, wrong)
+    assert fleet.earned(1) == {"ann": "200.00", "bob": "300.00", "cy": "400.00"}
+    assert fleet.earned(2) == {"bob": "300.00", "cy": "600.00"}
+
 
 def test_a_change_after_a_repaired_retirement_can_be_undone(fleet: Fleet) -> None:
     fleet.now_ms += 5000
@@ -138,6 +174,18 @@ def test_an_undo_can_be_undone(fleet: Fleet) -> None:
 
     undo(fleet, right)
     assert fleet.earned(1) == EVEN
+
+
+def test_undoing_an_undo_warns_of_what_stays(fleet: Fleet) -> None:
+    sheet = change(fleet, "FOLLOWER WEIGHT a 5", "FOLLOWER SET d ENROLL OWNER cy")
+    later = change(fleet, "FOLLOWER WEIGHT a 2")
+    undo(fleet, sheet)
+    undo(fleet, later)
+    fleet.withdraw("undo", onward=True)
+    assert [text.partition(".")[0] for text in fleet.warnings] == [
+        "these services stay retired: d",
+        "a later Undo may have built on this one: a",
+    ]
 
 
 def test_an_undo_is_refused_once_the_weights_of_its_period_are_joined(fleet: Fleet) -> None:
@@ -211,7 +259,9 @@ def test_the_command_in_the_warning_moves_a_wrong_first_owners_balance(fleet: Fl
     fleet.pay(1)
     change(fleet, "FOLLOWER SET spare OWNER bob")
 
-    (warning,) = [text for text in correct_first_owner(fleet, 2) if "balance" in text]
+    warnings = correct_first_owner(fleet, 2)
+    assert not any("from its start" in text for text in warnings)
+    (warning,) = [text for text in warnings if "balance" in text]
     assert "450.00 EUR" in warning
     (command,) = re.findall("`(.*)`", warning)
     for _ in range(2):
@@ -223,7 +273,7 @@ def test_the_command_in_the_warning_moves_a_wrong_first_owners_balance(fleet: Fl
 def test_a_wrong_first_owner_does_not_silently_keep_an_earlier_unpaid_period(fleet: Fleet) -> None:
     change(fleet, "FOLLOWER SET spare ENROLL WEIGHT 3", turns=4)
     change(fleet, "FOLLOWER SET spare OWNER bob")
-    assert any(f"correct {fleet.period(1).name}" in text for text in correct_first_owner(fleet, 2))
+    assert any(f"correct {fleet.period(1).name} from" in text for text in correct_first_owner(fleet, 2))
 
     assert not any("keeps" in text for text in correct_first_owner(fleet, 1))
     assert fleet.earned(1) == {"ann": "150.00", "bob": "150.00", "cy": "600.00"}

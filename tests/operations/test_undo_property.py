@@ -151,6 +151,8 @@ def make_mistakes(right: History, wrong: History) -> list[Undo]:
 
         print("--- right")
         if mistake is wrong_retirement and undo:
+            do_right(right, wrong, acts.set_owner, new_draw(right, STEADY))
+            pass_turn(right, wrong)
             wrong.attempt("FOLLOWER", "SET", STEADY, "ENROLL")
             pass_turn(right, wrong)
             do_right(right, wrong, right.random.choice(acts.OF_TERMS), new_draw(right, STEADY))
@@ -193,8 +195,7 @@ def test_undoing_everything_in_any_order_gives_the_amounts_without_it(seed: int,
             runs.undo(wrong, payout)
         undo_some(len(undos))
 
-        # A later correction may build on an earlier one. A change back to a wrong value has no effect yet.
-        for undo in [*reversed(undos), *undos]:
+        for undo in reversed(undos):  # a later correction may build on an earlier one
             run(undo)
 
     for history in (right, wrong):

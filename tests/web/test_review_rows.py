@@ -60,12 +60,24 @@ def test_a_sheet_is_one_row_with_its_joint_effect(local: LocalNetwork, tmp_path:
     page = operator.get(f"/payouts/periods/{month}")
     ((amount, (undo,)),) = rows(page)
     assert amount == "+100.00"  # each weight alone gives 83.34
-    assert "50.00 EUR goes to other recipients" in page.text
+    assert "50.00 EUR goes to other owners" in page.text
     assert len(local.run("payout", "p", "--period", month, "--dry-run", "--json").json["changes"]) == 3
     assert local.run("payout", "p", "--period", month, "--dry-run").out.count("a sheet changed") == 1
 
     operator.send(undo, "Apply")
     assert rows(operator.get(f"/payouts/periods/{month}")) == []
+
+
+def test_a_sheet_has_the_amount_that_it_redirects_if_that_is_larger(local: LocalNetwork) -> None:
+    month = begin(local, pool=None, rate="100")
+    local.cluster.ok("FOLLOWER", "SET", "a", "WEIGHT", 2)
+    for service in "bc":
+        local.cluster.ok("FOLLOWER", "SET", service, "OWNER", "od")
+    local.cluster.close_period()
+
+    page = local.visitor("operator").get(f"/payouts/periods/{month}")
+    assert [amount for amount, _ in rows(page)] == ["200.00"]
+    assert "pay changes by 100.00 EUR; 200.00 EUR goes to other owners" in page.text
 
 
 def test_a_correction_of_several_values_and_services_is_one_row(local: LocalNetwork) -> None:

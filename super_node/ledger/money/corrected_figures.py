@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from fractions import Fraction
 from itertools import accumulate, pairwise
 from typing import Any, Literal
@@ -109,7 +109,7 @@ def values_at(correction: Correction, records: Sequence[Correction], paid_at: in
 def corrected(measured: PeriodFigures, period: Period, records: Sequence[Correction]) -> PeriodFigures:
     """Return a follower's figures with its corrections."""
     figures = reverted(measured, records)
-    in_force = [record for record in records if record.corrects(period)]
+    in_force = by_precedence(record for record in records if record.corrects(period))
 
     # Retired time comes first, so that a corrected weight covers it whichever was entered first.
     for correction in in_force:
@@ -128,6 +128,11 @@ def corrected(measured: PeriodFigures, period: Period, records: Sequence[Correct
             if correction.is_undo and values.weight == 0:
                 _remove_time(part)
     return figures
+
+
+def by_precedence(records: Iterable[Correction]) -> list[Correction]:
+    """Return the records in the order in which they apply. A correction overrides any undo."""
+    return sorted(records, key=lambda record: not record.is_undo)
 
 
 def _covered_parts(figures: PeriodFigures, period: Period, correction: Correction) -> list[tuple[Part, int]]:

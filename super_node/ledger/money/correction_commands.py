@@ -142,9 +142,9 @@ def _align_periods(
     terms = ledger.terms.of(follower.id)
     for period in periods:
         figures = _extended(tally.figures(period, terms), terms, min(correction.until, period.until))
-        if correction.is_undo:
+        if correction.values and correction.values.enrolled and context.rules >= Rules.UNDONE_CHANGES:
             _divide_retired_time(ledger, follower, correction, period, figures)
-        else:
+        if not correction.is_undo:
             _divide_at_start(ledger, context, follower, correction, period, figures)
 
         has_later_part = correction.until < min(figures.parts[-1].until, context.at_ms)
@@ -333,12 +333,20 @@ def _extended(figures: PeriodFigures, terms: Terms, end: int) -> PeriodFigures:
 def _divide_retired_time(
     ledger: Ledger, follower: Follower, correction: Correction, period: Period, figures: PeriodFigures
 ) -> None:
-    """Retired time is the start of the part that follows it. An undone retirement covers only that start."""
-    division = _divided_at(ledger, follower, period, figures, correction.until)
-    if division is not None and correction.values and correction.values.enrolled:
-        position, _ = division
-        part = figures.parts[position]
-        figures.parts.insert(position, Part(part.owner, correction.until, group=part.group))
+    """Retired time is the start of the part that follows it. Divide it at each transfer and at the
+    correction's end, so that each owner gets only their own time."""
+    terms = ledger.terms.of(follower.id)
+    transfers = [former.until for former in terms.former_owners if correction.begins_at < former.until]
+    for at_ms in sorted({*transfers, correction.until}):
+        division = _divided_at(ledger, follower, period, figures, at_ms)
+        if division is not None:
+            position, _ = division
+            group = figures.parts[max(0, position - 1)].group
+            figures.parts.insert(position, Part(terms.owner, at_ms, group=group))
+
+    for part in figures.parts:
+        if not (part.enrolled_ms or part.points):
+            part.owner = terms.owner_at(part.until)
 
 
 def _divide_at_start(

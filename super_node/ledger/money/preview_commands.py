@@ -7,6 +7,7 @@ from functools import partial
 from typing import Annotated
 
 from msgspec import Meta
+from msgspec.structs import replace
 
 from super_node.commands import READ, Error, Reach, RefusedError, Words, lookup
 from super_node.ledger import arguments, timekeeping
@@ -25,7 +26,7 @@ from super_node.ledger.money.correction_replies import (
 from super_node.ledger.money.period_commands import ReadablePeriod, readable_period
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.shares import PeriodReader
-from super_node.ledger.sandbox import Sandbox
+from super_node.ledger.sandbox import Sandbox, is_undo
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -44,6 +45,10 @@ class _Comparison:
     def __init__(
         self, ledger: Ledger, context: Context, names: Sequence[str], commands: Sequence[Words]
     ) -> None:
+        # A read has the time of the latest entry, which may be the very change that is to be undone.
+        if any(map(is_undo, commands)):
+            context = replace(context, at_ms=context.at_ms + 1)
+
         self._rules = context.rules
         self.after = Sandbox(ledger, names)
         for command in commands:

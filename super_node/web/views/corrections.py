@@ -146,7 +146,9 @@ def _undo(roster: Roster) -> Response:
         outlook = plan.preview(visit.cluster, roster, visit.progress)
         if is_valid and form.is_confirmed:
             plan.apply(visit.cluster, visit.short_key, form.data["reason"], visit.progress)
-            message = f"The {'sheet' if batch.is_sheet else 'change'} is undone."
+            message = (
+                f"The {'sheet' if batch.is_sheet else 'change'} is undone{' in part' if rest_url else ''}."
+            )
             return done(message, rest_url or url_for("corrections.index"))
         form.previews = outlook.previews
         warnings = outlook.warnings

@@ -4,7 +4,7 @@
     services.py               each service's inputs (inputs.py) on both sides
     service_differences.py    weight, group, owner, enrollment, excused time, maintenance and points
     pricing.py                the effect of such a difference
-    measurement.py            health checks, push reports, pardons, the reward policy and the calendar
+    measurement.py            health checks, push reports, the reward policy and the calendar
     plan.py, accounts.py      the plan, and where the money goes
     balances.py               every movement of a balance
     acts.py, outages.py       the rows for people: one for each act, and for each shared outage

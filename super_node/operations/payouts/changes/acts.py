@@ -33,6 +33,12 @@ _NOUNS = {
     ConcernCode.MEASUREMENT: "health check",
     ConcernCode.PAYEE: "payment detail",
 }
+_EFFECT = "its owners' pay changes by {}"
+_NOT_EFFECTS = {
+    ConcernCode.TRANSFER: "{} goes to other owners",
+    ConcernCode.PAYEE: "{} goes to changed accounts",
+    ConcernCode.MEASUREMENT: "{} depends on the changed checks",
+}
 
 
 class _Act(NamedTuple):
@@ -114,30 +120,30 @@ class _Acts:
                 yield replace(part, summary=excused_in_words(length_ms) + addition, amount=amount)
 
     def row(self, act: _Act, parts: Sequence[Change]) -> Row:
-        """Return the row of an act. What only goes to other recipients is not added to its effect."""
+        """Return the row of an act. Its amount is its effect, or else the larger amount that it redirects."""
         effects = [part for part in parts if part.is_effect]
-        moved = [part for part in parts if not (part.is_effect or part.is_whole_pay)]
-        measured = [part for part in parts if part.is_whole_pay]
-
+        amounts = {}
         summary = _in_words(act, parts)
         if effects:
-            amount, addition = self._effect(effects, act.record_id)
+            amounts[_EFFECT], addition = self._effect(effects, act.record_id)
             summary += addition
-            if moved:
-                summary += f"; {display(self._sum(moved), self._plan.currency)} goes to other recipients"
-        else:
-            amount = self._sum(moved or measured)
-        if measured and (effects or moved):
-            summary += f"; {display(self._sum(measured), self._plan.currency)} depends on the changed checks"
+        for code, meaning in _NOT_EFFECTS.items():
+            if of_kind := [part for part in parts if part.code == code and not part.is_effect]:
+                amounts[meaning] = self._sum(of_kind)
+
+        largest = max(amounts, key=lambda meaning: abs(exact(amounts[meaning])))
+        for meaning, amount in amounts.items():
+            if len(amounts) > 1 and exact(amount) and not meaning == largest == _EFFECT:
+                summary += f"; {meaning.format(display(amount, self._plan.currency))}"
 
         author = next(author for author in parts[0].authors if self._act_of(author) == act)
         whole = Change(
             code=(effects or parts)[0].code,
             summary=summary,
-            amount=amount,
+            amount=amounts[largest],
             owners=sorted({owner for part in parts for owner in part.owners}),
             authors=[replace(author, serial=0)],
-            is_whole_pay=not effects,
+            is_whole_pay=largest != _EFFECT,
         )
         return Row(whole, parts, sheet=act.sheet)
 

@@ -1,5 +1,5 @@
-"""Finds the changes in how the services are measured and scored: checks, push reports, pardons, the reward
-policy and the calendar.
+"""Finds the changes in how the services are measured and scored: checks, push reports, readmissions, the
+reward policy and the calendar.
 
 Nobody knows what would have been measured without such a change. So it is always a row, and its amount is all
 the pay that depends on it. The audit trail has no secrets, so the rows have none.
@@ -143,7 +143,7 @@ def _in_words(entries: _Entries) -> Iterator[str]:
         if entry.action == AuditAction.PUSH:
             others.append(_push_in_words(entry.old, entry.new))
         elif entry.action != AuditAction.CHECK:
-            others.append("pardoned" if entry.action == AuditAction.PARDON else "readmitted")
+            others.append("readmitted")
     yield from list(dict.fromkeys(others))[-_MAX_VERSIONS:]
 
 

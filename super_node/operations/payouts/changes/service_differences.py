@@ -37,6 +37,7 @@ from super_node.runtime.wording import owner_label
 
 _LONG_MAINTENANCE = Fraction(1, 10)  # of the time enrolled; it is listed even if it is as before
 _MORE_MAINTENANCE = Fraction(3, 2)  # a month can have five weekly windows instead of four
+_CAUSES = {AuditAction.REMOVE: "removed", AuditAction.PARDON: "pardoned"}
 
 
 def is_mostly(part: Ratio, whole: Ratio) -> bool:
@@ -81,7 +82,7 @@ class Comparison(msgspec.Struct, frozen=True):
             if now.owners != before.owners or len(now.owners) > 1:
                 differences += self._owner()
             if ConcernCode.MEASUREMENT in self.entries or ConcernCode.MEASUREMENT in self.earlier:
-                differences += self._removal()
+                differences += self._removal_or_pardon()
 
         if now.total.excused_ms:
             differences.append(self._excused())
@@ -220,8 +221,8 @@ class Comparison(msgspec.Struct, frozen=True):
         instead = [replace(scaled(whole, part), owner=owner) for owner, part in before.items()]
         yield self._difference(code, f"owned by {_owners(now)}, was {_owners(before)}", instead)
 
-    def _removal(self) -> Iterator[Difference]:
-        """An uptime may differ by itself, so it is a difference only if somebody has removed the service."""
+    def _removal_or_pardon(self) -> Iterator[Difference]:
+        """An uptime may differ by itself, so it is a difference only after a removal or a pardon."""
         code = ConcernCode.MEASUREMENT
         entries = self.entries[code]
         now = self.now.uptime
@@ -232,9 +233,11 @@ class Comparison(msgspec.Struct, frozen=True):
             return
 
         instead = [measured_like(share, self.before.total, self._bonus(share)) for share in self.now.shares]
-        if self.entries[code] and now < 1:  # its time since then counts as down, whatever its uptime was
+        is_removed = any(entry.action == AuditAction.REMOVE for entry in self.entries[code])
+        if is_removed and now < 1:  # its time since then counts as down, whatever its uptime was before
             instead = [always_up(share) for share in instead]
-        yield self._difference(code, f"removed; uptime {percent(now)}, was {percent(before)}", instead)
+        causes = ", ".join(dict.fromkeys(_CAUSES[entry.action] for entry in entries))
+        yield self._difference(code, f"{causes}; uptime {percent(now)}, was {percent(before)}", instead)
 
     def _excused(self) -> Difference:
         summary = excused_in_words(self.now.total.excused_ms)

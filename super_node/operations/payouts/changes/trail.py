@@ -23,6 +23,7 @@ _CODE_OF_ACTION = {
     AuditAction.RETIRE: ConcernCode.ENROLLMENT,
     AuditAction.ENROLL: ConcernCode.ENROLLMENT,
     AuditAction.REMOVE: ConcernCode.MEASUREMENT,
+    AuditAction.PARDON: ConcernCode.MEASUREMENT,
     AuditAction.POINTS_ADJUST: ConcernCode.POINTS,
     AuditAction.EXCUSE: ConcernCode.EXCUSE,
     AuditAction.MAINTENANCE: ConcernCode.MAINTENANCE,
@@ -40,8 +41,9 @@ _FROM_THEN_ON = {
     AuditAction.RETIRE,
     AuditAction.ENROLL,
     AuditAction.REMOVE,
+    AuditAction.PARDON,
 }
-_OF_MEASUREMENT = {AuditAction.CHECK, AuditAction.PUSH, AuditAction.PARDON}
+_OF_MEASUREMENT = {AuditAction.CHECK, AuditAction.PUSH}
 _END_TOKENS = (AuditAction.RETIRE, AuditAction.OWNER)
 _OF_OWNERS = {AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER, AuditAction.OWNER_NAME}
 _CAN_BE_WITHDRAWN = (AuditAction.CORRECT, AuditAction.EXCUSE, AuditAction.POINTS_ADJUST)

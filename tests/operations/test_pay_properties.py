@@ -23,7 +23,7 @@ from super_node.pay.compute import PlanError, payee_of
 from super_node.runtime.asking import ClusterError
 from tests.operations import acts
 from tests.operations.acts import Act, Draw, any_steps, new_draw, wander
-from tests.operations.histories import SEEDS, Amounts, History, earned, nonzero
+from tests.operations.histories import SEEDS, TURN_MS, Amounts, History, earned, nonzero
 from tests.support.local_cluster import DAILY, TURNS
 
 # --- Previews
@@ -67,17 +67,23 @@ def is_foreseeable(history: History) -> bool:
     return all(share.up_ms == share.enrolled_ms for share in shares)
 
 
-def stays_up(history: History) -> bool:
-    """Whether all services are up for the rest of the running period, whatever they have been so far."""
+def has_exact_forecast(history: History) -> bool:
+    """Whether all services are up for the rest of the running period, whatever they have been so far.
+
+    The forecast takes less than a turn of missing time for a late turn, and has points to within a turn."""
     history = history.fork()
+    period = history.periods()[-1]
+    so_far = LedgerClient(history).period.all_shares(period.name)
+    enrolled_ms = Counter[str]()
+    for share in so_far:
+        enrolled_ms[share.follower] += share.enrolled_ms
+    lags = [max(enrolled_ms.values()) - time_ms for time_ms in enrolled_ms.values()]
+    if history.pays_points() or any(0 < lag_ms < TURN_MS for lag_ms in lags):
+        return False
 
-    def time_not_up(period: str) -> int:
-        return sum(
-            share.enrolled_ms - share.up_ms for share in LedgerClient(history).period.all_shares(period)
-        )
-
-    so_far = time_not_up(history.periods()[-1].name)
-    return time_not_up(history.close_period()) == so_far
+    at_end = LedgerClient(history).period.all_shares(history.close_period())
+    not_up_ms = [sum(share.enrolled_ms - share.up_ms for share in shares) for shares in (so_far, at_end)]
+    return not_up_ms[0] == not_up_ms[1]
 
 
 def inexact_tables(history: History) -> set[str]:
@@ -162,12 +168,12 @@ def test_the_preview_of_an_undo_equals_the_change_in_the_real_payouts(seed: int,
         plan = UndoPlan(history, [entry])
         with suppress(PlanError):
             before = real_amounts(history)
-            has_stayed_up = stays_up(history)
+            was_exact = has_exact_forecast(history)
             previews = plan.preview(history, read_roster(history)).previews
             plan.apply(history, history.new_id(), "wrong")
 
             skipped = {"if_enrolled", "unowned", "next"} | inexact_tables(history)
-            if history.pays_points() or not (has_stayed_up and stays_up(history)):
+            if not (was_exact and has_exact_forecast(history)):
                 skipped.add("forecast")
             effects = msgspec.to_builtins(previews)
             for effect in effects:  # the forecast that people read

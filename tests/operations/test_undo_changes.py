@@ -188,11 +188,15 @@ def test_undoing_an_undo_warns_of_what_stays(fleet: Fleet) -> None:
     ]
 
 
-def test_an_undo_is_refused_once_the_weights_of_its_period_are_joined(fleet: Fleet) -> None:
+def test_an_old_period_with_joined_weights_must_be_corrected_before_an_undo(fleet: Fleet) -> None:
     fleet.live(1)
     wrong = change(fleet, "FOLLOWER WEIGHT a 3", turns=12)
     with pytest.raises(ClusterError, match="not on record"):
         undo(fleet, wrong)
+
+    fleet.correct(CorrectedValues(weight=1))
+    undo(fleet, wrong)
+    assert fleet.earned(1) == fleet.earned(4) == EVEN
 
 
 @pytest.mark.parametrize(

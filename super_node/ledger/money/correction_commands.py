@@ -147,10 +147,9 @@ def _align_periods(
         if not correction.is_undo:
             _divide_at_start(ledger, context, follower, correction, period, figures)
 
+        # Later time must not join a corrected part.
         has_later_part = correction.until < min(figures.parts[-1].until, context.at_ms)
-        if (
-            correction.until < period.until and not has_later_part
-        ):  # later time must not join a corrected part
+        if correction.until < period.until and not has_later_part:
             figures.parts.append(Part(terms.owner, correction.until, group=terms.group))
         tally.keep(period, figures)
 
@@ -309,9 +308,10 @@ def _require_whole_parts(
             continue
 
         position, _ = division
-        part = figures.parts[position]
-        is_enrolled_since_then = part.enrolled_ms in (0, part.until - at_ms)
+        measured = figures.parts[position]
+        is_enrolled_since_then = measured.enrolled_ms in (0, measured.until - at_ms)
         mixes_enrollment = (values.enrolled or values.weight == 0) and not is_enrolled_since_then
+        part = corrected(figures, period, ledger.corrections.of(follower.id)).parts[position]
         mixes_weights = values.weight and part.exact_weight_ms != part.weight * part.enrolled_ms
         if mixes_enrollment or mixes_weights:
             raise RefusedError(

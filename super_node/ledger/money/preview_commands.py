@@ -46,7 +46,7 @@ class _Comparison:
         self, ledger: Ledger, context: Context, names: Sequence[str], commands: Sequence[Words]
     ) -> None:
         # A read has the time of the latest entry, which may be the very change that is to be undone.
-        if any(map(is_undo, commands)):
+        if any(is_undo(command) and command[7:8] == [b"%d" % context.at_ms] for command in commands):
             context = replace(context, at_ms=context.at_ms + 1)
 
         self._rules = context.rules

@@ -185,7 +185,8 @@ def _require_no_dependent(
         start = later.begins_at
         is_inside = any(begin < start < end for begin, end in spans)
         is_in_force = any(begin == start for begin, _ in later.in_force)
-        if not (later.values and is_inside and is_in_force) or start in ledger.periods.ends:
+        has_divided = later.values and not later.is_undo and start not in ledger.periods.ends
+        if not (has_divided and is_inside and is_in_force):
             continue
         if context.rules < Rules.FULL_WITHDRAWALS:
             raise RefusedError(f"ERR the later correction '{later.reason}' builds on it: withdraw that first")

@@ -147,7 +147,9 @@ class _Leader:
         self._settings, self._ledger, self._random = settings, cluster.machine.ledger, random.Random(1)
         nodes, defaults = settings.cluster.nodes, Settings()
         self._policy = msgspec.structs.replace(
-            policy(defaults), follower_version=settings.rewards.follower_version
+            policy(defaults),
+            follower_version=settings.rewards.follower_version,
+            interval_ms=settings.rewards.interval_ms,
         )
         self._members = [member_name(each.id) for each in nodes]
         members = [{"id": member_name(it.id), "address": f"{it.host}:{it.client_port}"} for it in nodes]
@@ -170,8 +172,9 @@ class _Leader:
 
     def run_interval(self, until: int, services: Sequence[DemoService], down: set[DemoService]) -> None:
         cluster = self.cluster
-        self._policy = msgspec.structs.replace(self._policy, interval_ms=until - cluster.at_ms)
-        self._open_or_close()
+        # The interval is longer than the policy says, because a changed policy would be a row of the review.
+        number = self._ledger.intervals.last + 1
+        self._ask_with_pieces("~OPEN", str(number), str(until), str(_LEADER), self._policy.encode())
         for service in services:
             if not service.response_ms and service not in down:
                 cluster.ask(*report_command(service.id, self._ledger.intervals.last, "ok"))
@@ -181,14 +184,14 @@ class _Leader:
             for node in self._settings.cluster.nodes
         }
         cluster.at_ms = until
-        self._open_or_close(FOUND, msgspec.msgpack.encode(Findings.of([*found[_LEADER]], found)))
+        close = next_system_command(self._ledger, until, _LEADER, self._members[:1], False, self._policy)
+        self._ask_with_pieces(*close, FOUND, msgspec.msgpack.encode(Findings.of([*found[_LEADER]], found)))
         while closing := due_closing(self._ledger, until):
             cluster.ask("~FINISH", str(closing.number))
 
-    def _open_or_close(self, *findings: bytes) -> None:
+    def _ask_with_pieces(self, *command: str | bytes) -> None:
         ledger, cluster = self._ledger, self.cluster
-        command = next_system_command(ledger, cluster.at_ms, _LEADER, self._members[:1], False, self._policy)
-        cluster.ask(*command, *findings)
+        cluster.ask(*command)
         while ledger.intervals.unfinished:
             cluster.ask("~PIECE", str(ledger.intervals.last))
 

@@ -53,6 +53,7 @@ def test_a_healthy_fleet_has_a_closed_period_and_a_dispute_that_matters(
     before, period = earned(), ledger.periods.in_order[0]
     assert period.closed_at and period.until - period.begins_at == period.length_ms
     assert all(before[each.id] > 20 for each in OWNERS) and 899 < sum(before.values()) <= 900
+    assert not [entry for entry in LedgerClient(cluster).fleet.audit().entries if entry.action == "policy"]
     (request,) = (
         each for each in all_open_requests(cluster) if period.begins_at <= each.begins_at < period.until
     )

@@ -23,6 +23,7 @@ from super_node.operations.payouts.changes.inputs import Inputs, by_service, ear
 from super_node.operations.payouts.changes.service_differences import is_mostly, percent
 from super_node.operations.payouts.changes.trail import authors_of
 from super_node.operations.payouts.concern import ConcernCode
+from super_node.operations.payouts.period_totals import earned_in
 from super_node.runtime.formatting import short_duration
 
 # Every other key can decide on a ban, or on what is measured. That changes the pay for time too.
@@ -64,11 +65,14 @@ def _has_rest(baseline: Baseline, earlier: _Entries, now: Inputs, before: Inputs
 
 
 def _row(baseline: Baseline, summary: str, lines: Sequence[Line], entries: _Entries, service: str) -> Change:
+    """service: "" for a setting, on which all pay depends."""
+    payout = baseline.payout
+    amounts = [line.amount for line in lines] if service else [earned_in(payout.result)]
     previous = baseline.previous_period
     return Change(
         code=ConcernCode.MEASUREMENT,
         summary=summary,
-        amount=as_decimal(sum(exact(line.amount) for line in lines), baseline.payout.plan.decimals),
+        amount=as_decimal(sum(map(exact, amounts)), payout.plan.decimals),
         owners=owners_of(lines),
         service=service or None,
         authors=authors_of(entries),

@@ -37,6 +37,11 @@ class Repayments:
                 self._by_owner[payment.owner] = repayment_dates(self._money.all_entries(payment.owner))
         return self._by_owner[payment.owner].get(payment.id)
 
+    def count_in(self, payout: str) -> int:
+        """Return how many of a payout's returned payments have been paid again."""
+        returned = self._money.all_payments(payout=payout, only_returned=True)
+        return sum(self.paid_again_at(payment) is not None for payment in returned)
+
     def is_outstanding(self, payment: ListedPayment) -> bool:
         """Whether a payment was returned, and has not been paid again."""
         return payment.state == PaymentState.RETURNED and self.paid_again_at(payment) is None

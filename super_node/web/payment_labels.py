@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
 from typing import NamedTuple, assert_never
 
+from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.payment_states import PaymentState
+from super_node.operations.repayments import PAID_AGAIN, Repayments
 
 LAST_RANK = 3
 
@@ -38,11 +40,14 @@ OWNER_LABELS = {state: _display_of(state).for_owner for state in PaymentState}
 RANKS = {state: _display_of(state).rank for state in PaymentState}
 
 
-def count_by_label(states: Mapping[PaymentState, int]) -> dict[str, int]:
-    """Return the number of payments under each staff label that has any. The labels are in lower case."""
-    counts: dict[str, int] = {}
+def count_by_label(books: BookedPayout, repayments: Repayments) -> dict[str, int]:
+    """Return the number of a payout's payments under each staff label that has any, in lower case."""
+    counts = Counter[str]()
     for state in PaymentState:
-        if count := states.get(state):
-            label = STAFF_LABELS[state].lower()
-            counts[label] = counts.get(label, 0) + count
-    return counts
+        counts[STAFF_LABELS[state].lower()] += books.states.get(state, 0)
+
+    if books.states.get(PaymentState.RETURNED):
+        repaid = repayments.count_in(books.opened.payout)
+        counts[STAFF_LABELS[PaymentState.RETURNED].lower()] -= repaid
+        counts[PAID_AGAIN.lower()] = repaid
+    return +counts

@@ -72,6 +72,7 @@ def test_every_page_and_table_says_so(local: LocalNetwork, monkeypatch: pytest.M
     urls = ("/o/bob", f"/o/bob/{returned.payout}", "/owners/bob/payments", "/owners/bob/year")
     texts = [bob.get(url).text for url in urls]
     texts += [payout.text, treasurer.get(payout.links["Change state for Bob"]).text]
+    texts += [treasurer.get("/payouts").text]
     texts += [cluster.command("money", "payments").out, cluster.command("payout", returned.payout).out]
     for text in texts:
         assert "paid again" in text.lower()

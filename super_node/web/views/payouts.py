@@ -25,6 +25,7 @@ from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payout_overview import read_overview
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.people import read_proposals
+from super_node.operations.repayments import Repayments
 from super_node.pay.compute import PlanError
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.titles import payout_phrase
@@ -115,6 +116,7 @@ def index() -> Response:
         owed=owed_by_currency,
         sum_of=sum_of,
         count_by_label=count_by_label,
+        repayments=Repayments(visit.cluster),
         totals=work.period_totals(work.current_facts()),
     )
 

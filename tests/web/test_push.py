@@ -23,7 +23,6 @@ from super_node.operations import pushes
 from super_node.settings import Settings, WebSettings
 from super_node.web.push_receiver import PushReceiver
 from tests.conftest import require_tool
-from tests.support.ports import free_port
 from tests.support.services import WELL, page, service
 from tests.support.visitors import Network
 from tests.support.waiting import eventually
@@ -145,7 +144,8 @@ def test_a_preview_does_not_count_and_each_change_of_status_does(net: Network) -
 def test_the_line_repeats_a_refused_connection() -> None:
     require_tool("curl")
     with socket.socket() as proxy:
-        proxy.bind(("127.0.0.1", port := free_port()))
+        proxy.bind(("127.0.0.1", 0))
+        _, port = proxy.getsockname()
         command = pushes.instructions(Settings(web=WebSettings(f"http://127.0.0.1:{port}")), "ab", 60).command
         with subprocess.Popen(
             command.split(), env={"PATH": os.environ["PATH"]}, stderr=subprocess.PIPE

@@ -21,7 +21,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
-from super_node.operations.service_changes import first_batch, old_and_new
+from super_node.operations.service_changes import corrected_value, first_batch, old_and_new
 from super_node.operations.service_history import term_change
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, NoPermissionError
@@ -77,10 +77,10 @@ def _changed_values(
     entries: Sequence[ListedAuditEntry], values: ValuesByService, *, has_start: bool
 ) -> Iterator[str]:
     """A correction with a start is meant to undo the first change after it, if it has the old value."""
-    changes = [entry for entry in entries if _value_for(entry, values) is not None]
+    changes = [entry for entry in entries if corrected_value(values[entry.follower or ""], entry) is not None]
     intended = set()
     for entry in first_batch(changes) if has_start else ():
-        if _value_for(entry, values) == (entry.old or ""):
+        if corrected_value(values[entry.follower or ""], entry) == (entry.old or ""):
             intended.add(entry.serial)
 
     for entry in changes:
@@ -90,25 +90,11 @@ def _changed_values(
             yield f"{entry.action} of {service} from {old} to {new} on {moment_label(entry.at)}"
 
 
-def _value_for(entry: ListedAuditEntry, values: ValuesByService) -> int | str | None:
-    """Return the corrected weight, group or owner, if the audit entry has changed that."""
-    corrected = values[entry.follower or ""]
-    match entry.action:
-        case AuditAction.WEIGHT:
-            return corrected.weight
-        case AuditAction.GROUP:
-            return corrected.group
-        case AuditAction.OWNER:
-            return corrected.owner
-    return None
-
-
 def _earlier_corrections(
     entries: Sequence[ListedAuditEntry], values: ValuesByService, span: Span
 ) -> Iterator[str]:
-    for service, records in audited_corrections(
-        entry for entry in entries if entry.follower in values
-    ).items():
+    by_service = audited_corrections(entry for entry in entries if entry.follower in values)
+    for service, records in by_service.items():
         for record in records.values():
             overlaps = any(begin < span[1] and span[0] < end for begin, end in record.in_force)
             if overlaps and record.values and _contradicts(record.values, values[service]):

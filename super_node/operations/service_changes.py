@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.money_list import abridged
@@ -41,6 +42,18 @@ def can_be_corrected(entry: ListedAuditEntry) -> bool:
     if entry.action == AuditAction.OWNER:
         return bool(entry.old)
     return term_change(entry) is not None
+
+
+def corrected_value(values: CorrectedValues, entry: ListedAuditEntry) -> int | str | None:
+    """Return a correction's weight, group or owner, whichever an audit entry has changed; or else None."""
+    match entry.action:
+        case AuditAction.WEIGHT:
+            return values.weight
+        case AuditAction.GROUP:
+            return values.group
+        case AuditAction.OWNER:
+            return values.owner
+    return None
 
 
 def old_and_new(entry: ListedAuditEntry) -> tuple[str, str]:

@@ -52,9 +52,14 @@ class RestoredValue(NamedTuple):
         return None if end == LAST_MS else end
 
     @property
+    def is_wrong_enrollment(self) -> bool:
+        """Whether the service should not have been enrolled."""
+        return self.change.term == "enrolled" and not self.value
+
+    @property
     def values(self) -> CorrectedValues:
         """The value as a correction has it. A wrongly enrolled service gets the weight 0."""
-        if self.change.term == "enrolled" and not self.value:
+        if self.is_wrong_enrollment:
             return CorrectedValues(weight=0)
         fields: dict[str, Any] = {self.change.term: self.value}
         return CorrectedValues(**fields)
@@ -96,7 +101,7 @@ class UndoPlan:
         return not (self.restored or self.names)
 
     def commands(self, record_id: str, reason: str) -> dict[str, list[CommandWords]]:
-        """Return the commands by service. A service's further corrections get the ids ID-2, ID-3, ...."""
+        """Return the commands by service. A service's further corrections get ids such as ID-2."""
         by_service: dict[str, list[RestoredValue]] = defaultdict(list)
         for restored in self.restored:
             by_service[restored.service].append(restored)
@@ -107,7 +112,7 @@ class UndoPlan:
             for span, values in _corrections(all_restored):
                 period = self._period_at(span[0])
                 commands[service].append(undo_command(next(ids), service, period.name, reason, values, span))
-            if any(restored.values.weight == 0 and restored.until is None for restored in all_restored):
+            if any(restored.is_wrong_enrollment and restored.until is None for restored in all_restored):
                 commands[service].append(retire_command(service))
 
         for service, name in self.names.items():
@@ -171,7 +176,7 @@ def _corrections(all_restored: Sequence[RestoredValue]) -> Iterator[tuple[Span, 
     fields_by_span: dict[Span, dict[str, Any]] = defaultdict(dict)
     for restored in all_restored:
         for span in restored.spans:
-            if restored.values.weight == 0:
+            if restored.is_wrong_enrollment:
                 yield span, restored.values
             else:
                 fields_by_span[span][restored.change.term] = restored.value

@@ -27,6 +27,7 @@ from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
+from super_node.operations.service_changes import corrected_value
 from super_node.operations.service_history import SAME_ACT_MS
 from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError, OldRulesError
 from super_node.runtime.formatting import short_duration
@@ -294,14 +295,8 @@ def _repeated_settings(cluster: Asker, listed: ExcuseOrCorrection) -> list[str]:
         record = listed.records.get(entry.follower or "")
         if record is None or record.values is None or entry.at <= record.at or entry.at in by_correction:
             continue
-        values = record.values
-        settings = {
-            AuditAction.WEIGHT: values.weight,
-            AuditAction.GROUP: values.group,
-            AuditAction.OWNER: values.owner,
-        }
-        is_enrolled_again = values.enrolled and entry.action == AuditAction.ENROLL
-        if is_enrolled_again or settings.get(entry.action) == (entry.new or ""):
+        is_enrolled_again = record.values.enrolled and entry.action == AuditAction.ENROLL
+        if is_enrolled_again or corrected_value(record.values, entry) == (entry.new or ""):
             repeated.append(
                 f"{service_label(entry.follower or '')} by {entry.user} on {moment_label(entry.at)}"
             )

@@ -188,7 +188,7 @@ def set_policy(history: History, draw: Draw) -> None:
 
 
 def set_calendar(history: History, draw: Draw) -> None:
-    """The leader plans the periods after the running one anew."""
+    """After the change, the leader recomputes the periods."""
     key = draw.choice(list(CALENDAR_KEYS))
     history.attempt("SETTINGS", "SET", f"payouts.{key}", json.dumps(draw.choice(CALENDAR_KEYS[key])))
     history.changed.add(f"payouts.{key}")

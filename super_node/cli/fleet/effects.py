@@ -24,9 +24,14 @@ def add_dry_run(parser: argparse.ArgumentParser) -> None:
 
 def print_previews(previews: Sequence[Preview]) -> None:
     """Print a table for each period."""
-    for each in for_people(previews):
-        print(f"{each.title}: {display(each.after, each.currency)} in all, {display(each.before)} before")
-        rows = [(it.name, *map(display, (it.before or "0", it.after, it.change))) for it in each.owners]
+    for preview in for_people(previews):
+        total = display(preview.after, preview.currency)
+        print(f"{preview.title}: {total} in all, {display(preview.before)} before")
+
+        rows = []
+        for effect in preview.owners:
+            amounts = (effect.before or "0", effect.after, effect.change)
+            rows.append((effect.name, *map(display, amounts)))
         print_table(_HEAD, rows, right=_HEAD[1:])
         print()
 

@@ -36,7 +36,7 @@ COMPILED = (
     "ledger/measurement/response_times.py", "ledger/turns/pipeline.py", "ledger/handlers.py",
     "ledger/measurement/next_turn.py",
     "fleet/fleet.py", "fleet/intervals.py", "raft/node.py", "raft/worker/parts.py",
-    "raft/housekeeping.py", "raft/inbox.py",
+    "raft/housekeeping.py", "raft/inbox.py", "raft/meter.py",
     "raft/core/core.py", "raft/core/election.py", "raft/core/log.py", "raft/core/reads.py",
     "raft/core/effects.py", "raft/core/replication.py", "raft/core/state.py",
     "raft/peers/frames.py", "raft/peers/links.py", "raft/peers/network.py",

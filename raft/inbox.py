@@ -20,9 +20,9 @@ from super_node.raft.peers.messages import (
     TrialReply,
     TrialRequest,
 )
+from super_node.raft.status import is_recovering
 from super_node.raft.worker.clock import JUMP_MS
 from super_node.raft.worker.parts import OwningNode, Parts
-from super_node.status import is_recovering
 
 log = logging.getLogger(__name__)
 

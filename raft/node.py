@@ -78,6 +78,7 @@ from super_node.raft.peers.messages import (
     PeerMessage,
     Ping,
 )
+from super_node.raft.status import NodeStatus
 from super_node.raft.storage.errors import HungDiskError
 from super_node.raft.worker.clock import Clock, SystemClock
 from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
@@ -87,14 +88,13 @@ from super_node.raft.worker.requests import STOPPING
 from super_node.raft.worker.writes import COMMANDS_PER_TURN
 from super_node.runtime.alarm import Alarm
 from super_node.runtime.heap import release_free_pages
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import Stream
-from super_node.security.quiet_log import QuietLog
 from super_node.security.users import Users
 from super_node.server.assembly import Assembly
 from super_node.server.reload import reload_users
 from super_node.settings import Member, Settings, load_settings
-from super_node.status import NodeStatus
 from super_node.status.meter import Meter
 
 log = logging.getLogger(__name__)

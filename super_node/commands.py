@@ -22,30 +22,12 @@ from itertools import pairwise
 from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 
+from super_node.runtime.replies import OK as OK
+from super_node.runtime.replies import Error as Error
+from super_node.runtime.replies import RefusedError as RefusedError
+from super_node.runtime.replies import Reply as Reply
+from super_node.runtime.replies import Simple as Simple
 from super_node.runtime.rules import Rules
-
-# --- Replies ---
-#
-# What a command answers, independent of RESP version. bytes and str are bulk strings, int an integer, None
-# the null, list an array, dict a map (in RESP2 a flat field, value array), Simple a status line, Error an
-# error whose first word is its code. Any thread may build and read them; once returned they never change.
-
-
-class Simple(str):
-    """A status reply such as +OK."""
-
-    __slots__ = ()
-
-
-class Error(str):
-    """An error reply, without the leading dash: 'ERR unknown command'."""
-
-    __slots__ = ()
-
-
-Reply: TypeAlias = int | bytes | str | Simple | Error | list["Reply"] | dict[str, "Reply"] | None
-
-OK = Simple("OK")
 
 
 def size_of(reply: Reply) -> int:
@@ -55,14 +37,6 @@ def size_of(reply: Reply) -> int:
     if isinstance(reply, list):
         return 8 * len(reply) + sum(map(size_of, reply))
     return 8
-
-
-class RefusedError(Exception):
-    """A command that cannot be carried out; nothing has changed. error: the reply."""
-
-    def __init__(self, error: str) -> None:
-        super().__init__(error)
-        self.error = Error(error)
 
 
 # --- Descriptions ---

@@ -51,6 +51,7 @@ from super_node.pay.compute import Payee, PayoutResult, compute
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.raft import RaftNode
+from super_node.raft import sessions as session_table
 from super_node.runtime.program import ROOT
 from super_node.runtime.rules import Rules
 from super_node.settings.values import all_keys
@@ -165,7 +166,8 @@ def test_the_error_codes_are_those_in_the_source() -> None:
 
 
 def test_the_session_errors_are_those_in_the_source() -> None:
-    errors = [each for each in vars(sessions).values() if isinstance(each, Error)]
+    values = [*vars(sessions).values(), *vars(session_table).values()]
+    errors = [value for value in values if isinstance(value, Error)]
     starts = [next((start for start in DATA["session errors"] if e.startswith(start)), e) for e in errors]
     assert set(starts) == DATA["session errors"].keys()
 

@@ -52,11 +52,12 @@ from super_node.ledger.measurement import (
 from super_node.ledger.money import corrections, excuse_commands, periods, plan_commands, plans
 from super_node.ledger.money.journal import MAX_EXPORTS
 from super_node.ledger.notification import announcement_commands, announcements, notice_commands, notices
-from super_node.machine import logins, scripts, sessions, strings, users
+from super_node.machine import logins, scripts, strings, users
 from super_node.notify import mail_servers, messages, notifier
 from super_node.operations import effects
 from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
 from super_node.pay.bank_replies import MAX_BYTES
+from super_node.raft import sessions
 from super_node.raft.worker import admin, forwarding, relay
 from super_node.restore.from_mongodb import reading
 from super_node.security import pem, rights

@@ -19,7 +19,7 @@ class EntryKind(IntEnum):
     """What an entry's data means; the numbers stand on disk and on the wire and never change."""
 
     NOOP = 0  # a leader's first entry in its term (paper section 8)
-    COMMANDS = 1  # a batch of client or ledger commands: machine/sessions.py
+    COMMANDS = 1  # a batch of the application's commands: raft/batch.py
     CONFIGURATION = 2  # a cluster configuration (thesis chapter 4)
 
 

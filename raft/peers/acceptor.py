@@ -19,9 +19,9 @@ from super_node.raft.peers.handshake import (
     receive,
     wrap_incoming,
 )
+from super_node.runtime import ports
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Stream
-from super_node.security import ports
-from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import Certificates
 
 MAX_HANDSHAKES = 32

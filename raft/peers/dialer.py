@@ -14,9 +14,9 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from super_node.raft.peers.handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import FIRST
 from super_node.runtime.sockets import Stream
-from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import Certificates
 
 CONNECT_TIMEOUT_S = 1.0  # one SYN: the second would leave after 1 s, and a new dial does as well

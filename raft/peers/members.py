@@ -35,9 +35,9 @@ from super_node.raft.peers.handshake import (
 )
 from super_node.raft.peers.links import PeerStatistics
 from super_node.runtime.program import PROGRAM
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import FIRST, NEWEST
 from super_node.runtime.sockets import Stream
-from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import Certificates
 
 MAX_GUESTS = 16

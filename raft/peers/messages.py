@@ -14,7 +14,7 @@ import msgspec
 
 from super_node.raft.core.configuration import Server
 from super_node.raft.core.messages import Message
-from super_node.status import Figures
+from super_node.runtime.figures import Figures
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):
@@ -53,7 +53,7 @@ class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
     command goes round for ever.
 
     session, number: under which the log takes all commands as one, so that the sender may send them again
-    (machine/sessions.py); b"" and 0 for a command to the leader itself.
+    (raft/sessions.py); b"" and 0 for a command to the leader itself.
     """
 
     request_id: int

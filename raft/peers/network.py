@@ -29,8 +29,8 @@ from super_node.raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, Pe
 from super_node.raft.peers.links import IncomingLink, OutgoingLink
 from super_node.raft.peers.members import Peers
 from super_node.raft.peers.messages import PeerMessage
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Buffer, Poller, listen
-from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import Certificates
 
 OUTBOX_BYTES = 64 * 1024 * 1024

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from math import inf
 from typing import Protocol
 
+from super_node.raft.meter import CLOCK, RaftMeter
 from super_node.raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
-from super_node.status.meter import CLOCK, Meter
 
 TOLERANCE_MS = 2000  # a wall clock that differs by more from the others' is wrong
 JUMP_MS = 2 * TOLERANCE_MS  # smaller ones are no jumps: to begin to correct a clock moves it by TOLERANCE_MS
@@ -54,14 +54,16 @@ class LogClock:
     error_ms: how far the wall clock was ahead of the others' when they were last compared; 0: it was right.
     """
 
-    def __init__(self, clock: Clock, meter: Meter | None = None, members: MemberClocks | None = None) -> None:
+    def __init__(
+        self, clock: Clock, meter: RaftMeter | None = None, members: MemberClocks | None = None
+    ) -> None:
         self.error_ms = 0.0
         self.held = False
         self._members = members
         self._applied_ms, self._applied_since = 0, clock.monotonic_ms()
         self._told_held = False
         self._clock = clock
-        self._meter = meter or Meter()
+        self._meter = meter or RaftMeter()
         self._stamp = 0.0
         self._seen_ms = clock.monotonic_ms()
         self._middle = -inf, inf  # a clock between these two is the middle one of all

@@ -10,9 +10,9 @@ import logging
 
 from super_node.clients.request import NEVER
 from super_node.raft.core.state import CoreState, Role
+from super_node.raft.meter import CLOCK, RaftMeter
 from super_node.raft.worker.clock import LogClock
 from super_node.raft.worker.pings import PingBoard
-from super_node.status.meter import CLOCK, Meter
 
 log = logging.getLogger(__name__)
 
@@ -23,7 +23,7 @@ TRANSFER_AGAIN_MS = 60_000  # otherwise leadership could circle for ever if the 
 class ClockCheck:
     """Compares the clocks after each pong. Owned by the worker."""
 
-    def __init__(self, state: CoreState, pings: PingBoard, log_clock: LogClock, meter: Meter) -> None:
+    def __init__(self, state: CoreState, pings: PingBoard, log_clock: LogClock, meter: RaftMeter) -> None:
         self._state = state
         self._pings = pings
         self._log_clock = log_clock

@@ -26,11 +26,11 @@ from pathlib import Path
 
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.state import Role
+from super_node.raft.meter import FULL_DISK, RaftMeter
 from super_node.raft.storage.disk import DiskCall
 from super_node.raft.worker.interfaces import Log
 from super_node.raft.worker.requests import NO_SPACE
 from super_node.raft.worker.router import RequestRouter
-from super_node.status.meter import FULL_DISK, Meter
 
 LIMIT = 1.6  # in longest election timeouts; looks, answers and the end of the process fit into the rest of 2
 LEAST_MS = 1000.0
@@ -114,7 +114,7 @@ class FullDisk:
     command as large as a log file, a file system that needs room to overwrite a file) makes the worker wait
     in mid-turn until the write succeeds (raft/worker/disk_writer.py). Owned by the worker."""
 
-    def __init__(self, core: RaftCore, stored: Log, router: RequestRouter, meter: Meter) -> None:
+    def __init__(self, core: RaftCore, stored: Log, router: RequestRouter, meter: RaftMeter) -> None:
         self._core = core
         self._state = core.state
         self._stored = stored

@@ -8,10 +8,10 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from super_node.raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
+from super_node.raft.meter import FULL_DISK, RaftMeter
 from super_node.raft.storage.errors import DiskFullError
 from super_node.raft.worker.clock import Clock
 from super_node.raft.worker.interfaces import Storage
-from super_node.status.meter import FULL_DISK, Meter
 
 log = logging.getLogger(__name__)
 
@@ -32,7 +32,7 @@ class DiskWriter:
         storage: Storage,
         clock: Clock,
         while_full: Callable[[float, float], None],
-        meter: Meter,
+        meter: RaftMeter,
         stopping: threading.Event,
     ) -> None:
         self._stopping = stopping

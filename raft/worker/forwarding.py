@@ -2,7 +2,7 @@
 encoded. A node that does not lead either refuses them: nothing is passed on twice.
 
 A command may be sent again, to the next leader too, and runs once: it travels under the name and number of a
-session of this node (machine/sessions.py). There are SESSIONS of them, each with one Forward under
+session of this node (raft/sessions.py). There are SESSIONS of them, each with one Forward under
 way; what arrives meanwhile goes together in the next one. So when the leader is lost, the same Forward goes
 to the next one, which may be this node, and the clients hear what became of their commands, if it is in time.
 
@@ -36,15 +36,11 @@ from super_node.commands import (
 )
 from super_node.machine.logins import FROM_PAGES
 from super_node.machine.machine import Machine
-from super_node.machine.sessions import (
-    MAX_NAME_BYTES,
-    BatchFormatError,
-    decode_transaction,
-    encode_commands,
-    is_node_session,
-)
+from super_node.machine.transactions import decode_transaction
+from super_node.raft.batch import BatchFormatError, encode_commands
 from super_node.raft.core.state import CoreState
 from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.sessions import MAX_NAME_BYTES, is_node_session
 from super_node.raft.worker.admin import transfer, worker_command
 from super_node.raft.worker.interfaces import Network
 from super_node.raft.worker.requests import NO_SPACE, NOT_TAKEN, RETRY_MS, UNKNOWN_COMMAND, Requests

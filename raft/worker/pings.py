@@ -8,8 +8,9 @@ from collections.abc import Container, Iterable
 from dataclasses import dataclass, field
 from math import inf
 
-from super_node.status import Figures, Heard
-from super_node.status.meter import Histogram, Meter
+from super_node.raft.meter import Histogram, RaftMeter
+from super_node.raft.status import Heard
+from super_node.runtime.figures import Figures
 
 REMEMBERED_PINGS = 32  # per peer; an answer to an older ping comes too late to count
 MISSED_PINGS = 2  # unanswered in a row before a member counts as silent
@@ -40,8 +41,8 @@ class PingBoard:
 
     heard: what each peer's last answer has told."""
 
-    def __init__(self, meter: Meter | None = None) -> None:
-        self._round_trips = (meter or Meter()).round_trips
+    def __init__(self, meter: RaftMeter | None = None) -> None:
+        self._round_trips = (meter or RaftMeter()).round_trips
         self.heard: tuple[Heard, ...] = ()
         self._peers: dict[int, PeerPings] = {}
 

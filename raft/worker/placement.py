@@ -21,11 +21,11 @@ from collections.abc import Callable
 from math import inf
 
 from super_node.raft.core.state import CoreState, Role
+from super_node.raft.meter import SLOW_S, RaftMeter
 from super_node.raft.peers.messages import Standing
+from super_node.raft.status import entries_under_way
 from super_node.raft.worker.link_history import LinkHistory, is_degraded
 from super_node.raft.worker.pings import PingBoard
-from super_node.status import entries_under_way
-from super_node.status.meter import SLOW_S, Meter
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +53,7 @@ def is_slower(fsync_ms: float, other_ms: float) -> bool:
 class Placement:
     """Owned by the worker. priority: this node's, from its config.yaml."""
 
-    def __init__(self, state: CoreState, pings: PingBoard, meter: Meter, priority: int) -> None:
+    def __init__(self, state: CoreState, pings: PingBoard, meter: RaftMeter, priority: int) -> None:
         self._state = state
         self._pings = pings
         self._links = LinkHistory(pings)

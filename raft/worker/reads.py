@@ -19,7 +19,7 @@ from super_node.clients.request import BriefRead, ExpiryBy, Request
 from super_node.clients.resp import encode_reply
 from super_node.commands import INTERNAL, PLAIN, Command, Reply, lookup, unwrapped
 from super_node.machine.machine import Machine
-from super_node.machine.sessions import encode_transaction
+from super_node.machine.transactions import encode_transaction
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.state import Role
 from super_node.raft.worker.clock import Clock

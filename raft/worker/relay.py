@@ -22,8 +22,8 @@ from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.state import CoreState
 from super_node.raft.peers.messages import Delivered, Published
 from super_node.raft.worker.interfaces import Network
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import Rules
-from super_node.security.quiet_log import QuietLog
 
 WINDOW = 256 * 1024
 PARCEL = 32 * 1024  # of one Published; the message that passes it is its last

@@ -15,6 +15,7 @@ from super_node.raft.core.reconfiguration import is_promotion_due
 from super_node.raft.core.state import CoreOptions, CoreState, Role
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import SET_BACK, how_to_replace
+from super_node.raft.status import NodeStatus, Timing
 from super_node.raft.worker.clock import LogClock
 from super_node.raft.worker.digests import DigestComparison
 from super_node.raft.worker.interfaces import Network
@@ -22,7 +23,6 @@ from super_node.raft.worker.pings import PingBoard
 from super_node.raft.worker.requests import Requests
 from super_node.raft.worker.snapshots import Snapshots
 from super_node.settings import Member, Settings
-from super_node.status import NodeStatus, Timing
 from super_node.status.meter import Meter
 
 _logger = logging.getLogger(__name__)

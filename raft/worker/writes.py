@@ -16,7 +16,7 @@ from super_node.clients.request import NEVER, Request
 from super_node.commands import Error, Reply, Words
 from super_node.machine.machine import Machine
 from super_node.machine.prerelease import PrereleaseError, wrote_entry
-from super_node.machine.sessions import decode_batch, encode_batch
+from super_node.raft.batch import decode_batch, encode_batch
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.invariants import require
 from super_node.raft.core.messages import Entry, EntryKind

@@ -26,14 +26,15 @@ from super_node.clients.subscriptions import Subscriptions
 from super_node.commands import PLAIN, Command, Error, Reply, Words, lookup, unwrapped
 from super_node.machine.machine import Machine
 from super_node.machine.script_table import UNKNOWN
+from super_node.raft.meter import SLOW_S
 from super_node.runtime.formatting import shown_address
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Poller, Stream, send, send_waiting
-from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import TlsSocket
 from super_node.security.users import User, Users
 from super_node.settings import Settings
 from super_node.status import NodeStatus
-from super_node.status.meter import SLOW_S, Meter
+from super_node.status.meter import Meter
 
 REDIS_VERSION = "7.4.0"  # whose behaviour clients may rely on; redis-py with a cache takes no older one
 

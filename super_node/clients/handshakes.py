@@ -14,9 +14,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from super_node.clients.connection import close_gently
+from super_node.runtime import ports
 from super_node.runtime.formatting import shown_address
 from super_node.runtime.sockets import Stream
-from super_node.security import ports
 from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
 
 DEADLINE_S = 10.0

@@ -1,7 +1,8 @@
 """RESP2 and RESP3 as a Redis server speaks them: replies to bytes, and bytes to commands. It does no I/O.
 
-Replies are what commands.py describes; any thread may encode them. `encode_reply` stands on the hot path,
-once a command on the worker: the common cases come first, and headers and fixed answers are computed once.
+Of the replies in runtime/replies.py, bytes and str become bulk strings, None the null, and a dict a map. Any
+thread may encode them. `encode_reply` is on the hot path, once for each command: the common cases come first,
+and headers and fixed replies are computed once.
 """
 
 from __future__ import annotations

@@ -66,16 +66,11 @@ from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # for commands
 from super_node.machine.logins import Directory
 from super_node.machine.revocations import complete_revocations, remember_deleted_owners
-from super_node.machine.sessions import (
-    SessionTable,
-    batch_fingerprint,
-    decode_commands,
-    decode_transaction,
-    fingerprint,
-    session_and_number,
-)
+from super_node.machine.sessions import fingerprint, session_and_number, session_names
 from super_node.machine.strings import LONGEST_VALUE, KeyValue
+from super_node.machine.transactions import decode_transaction
 from super_node.machine.users import CHANGED, UserTable
+from super_node.raft.sessions import SessionTable
 from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
 from super_node.security.rights import mark_of
 
@@ -310,6 +305,10 @@ class Machine:
             replies.append(reply)
         return replies
 
+    def run_forwarded(self, commands: list[Words]) -> list[Reply]:
+        """Execute the commands inside ~ONCE."""
+        return self.run_inside(commands, forwarded=True)
+
     def next_expiry_ms(self) -> int | None:
         """When the next key is due, ms since the epoch: the leader then proposes ~EXPIRE. None: no key is."""
         return self.kv.expiry.next_ms()
@@ -386,7 +385,7 @@ def once(machine: Machine, words: Words) -> Reply:
     mark, now_ms = fingerprint(inner), machine.at_ms
     names = [session]
     if machine.rules >= Rules.SHARED_SESSIONS:
-        session, names = machine.sessions.names(words[0], session)
+        session, names = session_names(machine.sessions, words[0], session)
     for name in names:
         first = machine.sessions.recall(name, number, mark, now_ms)
         if first is not None:
@@ -413,13 +412,7 @@ _internal = partial(command, on=Machine, group="internal")
 @_internal("~ONCE", WRITE, words=4, help="Carries out what another node passes on for its clients")
 def forwarded_once(machine: Machine, words: Words) -> Reply:
     """~ONCE session seq commands. Answers all replies in an array, or an error: nothing is carried out."""
-    session, number, mark, now_ms = words[1], int(words[2]), batch_fingerprint(words[3]), machine.at_ms
-    first = machine.sessions.recall(session, number, mark, now_ms)
-    if first is not None:
-        return first[0]
-    replies = machine.run_inside(decode_commands(words[3]), forwarded=True)
-    machine.sessions.keep(session, number, mark, replies, now_ms)
-    return replies
+    return machine.sessions.apply_once(words, machine.at_ms, machine.run_forwarded)
 
 
 @_internal("~EXEC", WRITE, words=2, help="Carries out a transaction")

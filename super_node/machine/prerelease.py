@@ -41,15 +41,9 @@ from super_node.ledger.points.policy import Policy
 from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.machine import Machine
-from super_node.machine.sessions import (
-    ANSWER_COST,
-    PRINT_BYTES,
-    SESSION_COST,
-    Session,
-    SessionTable,
-    decode_batch,
-)
 from super_node.machine.snapshot import MAGIC, SnapshotFormatError
+from super_node.raft.batch import decode_batch
+from super_node.raft.sessions import ANSWER_COST, PRINT_BYTES, SESSION_COST, Session, SessionTable
 from super_node.runtime.program import PROGRAM, VERSION
 from super_node.runtime.rules import OtherReleaseError
 

@@ -33,9 +33,9 @@ from super_node.ledger import replicated, versioned
 from super_node.ledger.invariants import check_ledger
 from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
-from super_node.machine.sessions import Session, SessionTable
 from super_node.machine.strings import KeyValue
 from super_node.machine.users import UserTable
+from super_node.raft.sessions import Session, SessionTable
 from super_node.runtime.rules import FIRST, OtherReleaseError
 
 

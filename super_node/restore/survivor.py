@@ -13,7 +13,7 @@ import msgspec
 
 from super_node.ledger.outbox import Outbox
 from super_node.machine.machine import Machine, MachineError
-from super_node.machine.sessions import BatchFormatError
+from super_node.raft.batch import BatchFormatError
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.messages import EntryKind
 from super_node.raft.storage.disk import ReadOnlyDisk

@@ -10,6 +10,7 @@ import time
 from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
 from super_node.operations.diagnosis import disk_full, expiring_certificates
+from super_node.raft.meter import LOOK_S
 from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.worker.parts import OwningNode, Parts
 from super_node.server.advice import why_no_election
@@ -20,7 +21,7 @@ from super_node.server.problems import ProblemList
 from super_node.server.reload import CertificateWatch
 from super_node.server.successor_watch import SuccessorWatch
 from super_node.status import Figures, NodeStatus, why_no_quorum
-from super_node.status.meter import BAN, LOOK_S, NO_QUORUM, Meter
+from super_node.status.meter import BAN, NO_QUORUM, Meter
 from super_node.status.problems import Problem
 from super_node.web.ingress_watch import IngressWatch
 

@@ -9,9 +9,10 @@ from collections.abc import Callable, Iterable
 from msgspec.structs import replace
 
 from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose, rejected, removed
+from super_node.raft.status import is_recovering
 from super_node.settings import Settings
 from super_node.settings.managed import managed_machine
-from super_node.status import Figures, NodeStatus, is_recovering, why_no_quorum
+from super_node.status import Figures, NodeStatus, why_no_quorum
 from super_node.status.problems import Code, Problem, distinct
 
 HANDOVER_MS = 60_000  # a new leader needs up to this long to find what only a leader can find

@@ -1,57 +1,33 @@
-"""Meter: what a node counts and measures of itself.
+"""Meter: the Raft's metrics, and those of the clients and of MongoDB. /metrics, INFO and the pages read them.
 
-Whatever happens often is counted in plain numbers: the thread that does it adds, without a lock and without
-looking up a metric; /metrics, INFO and the dashboard read them. A reader may see a sum that is a moment older
-than its count, and where two threads add to the same number, one in very many may be lost.
+Nothing takes a lock, so where two threads add to the same number, one in very many may be lost.
 """
 
 from __future__ import annotations
 
-import logging
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Final
 
 from msgspec.structs import replace
 
+from super_node.raft.meter import CLOCK, FULL_DISK, LOOK_S, SLOW_FSYNC, SLOW_S, Histogram, RaftMeter
 from super_node.runtime.program import VERSION, how_it_runs
-from super_node.status import Figures, History, Trouble
+from super_node.status import Figures, History
 from super_node.status.problems import Problem
 
-LOOK_S = 1.0  # how often look() is to be called
 WINDOW = 5  # looks that rates and percentiles are taken over
-SLOW_S: Final = 0.1  # a command or an fsync that takes longer is told of
-QUIET_S = 60.0  # for so long after a slow one or a ban no other is told of, only counted
-KEPT_TROUBLES = 50
 KEPT_COMMANDS = 128  # slow ones, as in Redis
 KEPT_SPIKES = 160  # of each event, as in Redis
 _SHOWN_WORDS, _SHOWN_BYTES = 32, 128  # of a slow command, as in Redis
 
-# Kinds of troubles, as /metrics names them.
-SLOW_COMMAND, SLOW_FSYNC, NO_QUORUM = "slow_command", "slow_fsync", "no_quorum"
-BAN, FULL_DISK, DATABASE, CERTIFICATE, CLOCK = "ban", "full_disk", "database", "certificate", "clock"
-
-log = logging.getLogger(__name__)
-
-
-class Histogram:
-    """How often something took how long. bounds: the longest time of each bucket, each twice the one before;
-    counts has one more, for what took longer than all. One thread adds."""
-
-    def __init__(self, shortest_s: float, buckets: int) -> None:
-        self.bounds: list[float] = [shortest_s * 2**n for n in range(buckets)]
-        self.counts = [0] * (buckets + 1)
-        self.sum_s = 0.0
-
-    def add(self, seconds: float, times: int = 1) -> None:
-        """Something took so long, so many times."""
-        bucket, bound, last = 0, self.bounds[0], len(self.bounds)
-        while seconds > bound and bucket < last:  # compiled, quicker than a call of bisect
-            bucket, bound = bucket + 1, 2 * bound
-        self.counts[bucket] += times
-        self.sum_s += seconds * times
+# Kinds of alerts, as /metrics names them.
+SLOW_COMMAND = "slow_command"
+NO_QUORUM = "no_quorum"
+BAN = "ban"
+DATABASE = "database"
+CERTIFICATE = "certificate"
 
 
 def percentile_ms(bounds: list[float], counts: list[int], percent: float) -> float | None:
@@ -89,11 +65,11 @@ class Spikes:
         self.longest_ms = 0  # ever
 
 
-class Meter:
+class Meter(RaftMeter):
     """One a node. Any thread may read, and call tell()."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        self._clock = clock
+        super().__init__(clock)
         # Of clients: counted by the thread that serves them; times and errors by the one that answers.
         self.calls: dict[bytes, int] = {}  # commands by name, in any case
         self.seconds: dict[bytes, float] = {}  # from taking to answering, of those that the worker answers
@@ -103,24 +79,16 @@ class Meter:
         self.hits = self.misses = 0  # reads that found a value, or none
         self.bytes_in = self.bytes_out = 0
         self.clients_accepted = self.clients_rejected = 0
-        # The worker.
-        self.fsyncs = Histogram(0.001, 14)
-        self.log_bytes = 0
-        self.round_trips: dict[int, Histogram] = {}  # by peer
-        self.leader_changes = 0
         self.slow_factor = 1.0  # multiplies SLOW_S in the threshold for a slow command
         # The projector.
         self.database_written_s = 0.0  # wall clock; 0: this node has written nothing there
         self.database_state = "ok"  # see Projector
 
-        self.figures = Figures()  # until the first look
         self.problems: tuple[Problem, ...] = ()  # the cluster's, at the last look
         self.history = History()
-        self.troubles: deque[Trouble] = deque(maxlen=KEPT_TROUBLES)  # the newest last
-        self.told: dict[str, int] = dict.fromkeys(
+        self.told = dict.fromkeys(
             (SLOW_COMMAND, SLOW_FSYNC, NO_QUORUM, BAN, FULL_DISK, DATABASE, CERTIFICATE, CLOCK), 0
-        )  # how many troubles there were of each kind
-        self._quiet: dict[str, tuple[float, int]] = {}  # by kind: when one was written, `told` at that time
+        )
         self.slow_commands: deque[SlowCommand] = deque(maxlen=KEPT_COMMANDS)  # the newest last
         self._slow_count = 0
         self.spikes: dict[str, Spikes] = {}  # by event, for LATENCY
@@ -141,23 +109,6 @@ class Meter:
         self.errors[code] = self.errors.get(code, 0) + 1
 
     # --- what people should know ------------------------------------------------------------------------
-
-    def tell(self, kind: str, what: str, level: int = logging.WARNING, logger: logging.Logger = log) -> None:
-        """A trouble: the log, /metrics and the dashboard tell of it, in the same words."""
-        self.told[kind] += 1
-        self.troubles.append(Trouble(time.time_ns() // 1_000_000, what))
-        logger.log(level, "%s", what)
-
-    def tell_seldom(self, kind: str, what: str) -> None:
-        """The same for what may come in crowds: some are only counted, which the next one says."""
-        written_s, told = self._quiet.get(kind, (-QUIET_S, 0))
-        now_s = self._clock()
-        if now_s - written_s < QUIET_S:
-            self.told[kind] += 1
-            return
-        hidden = self.told[kind] - told
-        self.tell(kind, f"{what} ({hidden} more before it)" if hidden else what)
-        self._quiet[kind] = (now_s, self.told[kind])
 
     def allow_for_distance(self, round_trip_ms: float) -> None:
         """Raise the threshold for a slow command by two round trips and a retransmission in each."""
@@ -180,11 +131,10 @@ class Meter:
         self.tell_seldom(SLOW_COMMAND, f"slow command: {name} took {took_s:.2f} s")
 
     def fsync(self, took_s: float) -> None:
-        """The worker has made its log durable."""
-        self.fsyncs.add(took_s)
+        """Count an fsync of the log, and keep a slow one for LATENCY."""
+        super().fsync(took_s)
         if took_s >= SLOW_S:
             self._spike("aof-fsync-always", took_s)
-            self.tell_seldom(SLOW_FSYNC, f"slow fsync: the disk took {took_s:.2f} s to keep the log")
 
     def _spike(self, event: str, took_s: float) -> None:
         """Keep one for LATENCY."""

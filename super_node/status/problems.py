@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from enum import StrEnum, auto
 
-import msgspec
+from super_node.runtime.figures import Problem as Problem
 
 FOREIGN_FIX = (
     "Keep that database, which may have the only record of a payout. If this cluster has lost data, restore "
@@ -55,45 +55,6 @@ class Code(StrEnum):
 
 
 _ORDER: dict[str, int] = {code: place for place, code in enumerate(Code)}
-
-
-class Problem(msgspec.Struct, frozen=True, kw_only=True):
-    """Something that a person must fix.
-
-    code: its kind, for programs; a newer node may report an unknown one. subject: what it is about, such as a
-    node's id. since: when it began, in epoch milliseconds; 0 if that is not known. text: a short headline.
-    detail: the cause or the current figures. No text ends with a period."""
-
-    code: str
-    subject: str = ""
-    since: int = 0
-    text: str
-    detail: str = ""
-    fix: str
-
-    @property
-    def key(self) -> tuple[str, str]:
-        """What identifies the problem while its detail changes."""
-        return self.code, self.subject
-
-    @property
-    def description(self) -> str:
-        """The headline with its detail."""
-        return f"{self.text}: {self.detail}" if self.detail else self.text
-
-    def sentence(self) -> str:
-        """Return the problem and its fix."""
-        return f"{self.description}. {self.fix}"
-
-    def to_json(self) -> dict[str, str | int | None]:
-        """Return the problem as `status --json` and the HTTP API show it."""
-        return {
-            "code": str(self.code),
-            "subject": self.subject,
-            "since": self.since or None,
-            "text": self.description,
-            "fix": self.fix,
-        }
 
 
 def distinct(problems: Iterable[Problem]) -> list[Problem]:

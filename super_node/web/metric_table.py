@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from super_node.status import APPLYING
+from super_node.raft.status import APPLYING
 
 PREFIX = "supernode_"
 

@@ -18,9 +18,11 @@ from prometheus_client.registry import Collector
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.state import Ledger
 from super_node.ledger.views.board import Board, Summary
+from super_node.raft.meter import Histogram
+from super_node.raft.status import is_recovering
 from super_node.security.users import Users
-from super_node.status import NodeStatus, is_recovering
-from super_node.status.meter import Histogram, Meter, by_shown_name
+from super_node.status import NodeStatus
+from super_node.status.meter import Meter, by_shown_name
 from super_node.web.metric_table import METRICS, PREFIX
 from super_node.web.pages import Page
 

@@ -25,9 +25,9 @@ from http import HTTPStatus
 import h11
 
 from super_node.clients.connection import MOST_WRONG_SECRETS
+from super_node.runtime import ports
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
-from super_node.security import ports
-from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
 from super_node.web.pages import (
     INTERNAL_ERROR,

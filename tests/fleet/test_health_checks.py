@@ -10,7 +10,7 @@ import pytest
 from super_node.checks.rounds import Round
 from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
 from super_node.ledger.measurement.findings import FindingCode, pack
-from super_node.machine.sessions import encode_batch
+from super_node.raft.batch import encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.peers.messages import Found, Ping, Pong

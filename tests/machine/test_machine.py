@@ -6,8 +6,9 @@ import pytest
 
 from super_node.commands import COMMANDS, Error, Kind
 from super_node.machine.machine import Machine, OutOfOrderError, UnknownCommandError
-from super_node.machine.sessions import encode_commands, encode_transaction
 from super_node.machine.strings import LONGEST_VALUE
+from super_node.machine.transactions import encode_transaction
+from super_node.raft.batch import encode_commands
 from tests.machine.machine_support import Driver
 from tests.support.policy import START_MS, members_json, policy_json
 

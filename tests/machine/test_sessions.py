@@ -13,19 +13,16 @@ from super_node.commands import OK, Error, RefusedError, Reply
 from super_node.machine import keys as keys_module
 from super_node.machine import snapshot
 from super_node.machine.machine import Machine
-from super_node.machine.sessions import (
+from super_node.machine.sessions import fingerprint
+from super_node.machine.transactions import encode_transaction
+from super_node.raft.batch import BatchFormatError, decode_batch, encode_batch, encode_commands
+from super_node.raft.sessions import (
     IDLE_MS,
     KEPT,
     MAX_ANSWER_BYTES,
     MAX_FORWARDED_BYTES,
-    BatchFormatError,
     Limits,
     SessionTable,
-    decode_batch,
-    encode_batch,
-    encode_commands,
-    encode_transaction,
-    fingerprint,
 )
 from tests.machine.machine_support import Driver
 from tests.support.examples import examples

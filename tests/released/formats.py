@@ -50,9 +50,10 @@ from super_node.ledger.points.policy import Policy
 from super_node.ledger.settings_commands import Update
 from super_node.ledger.versioned import split, type_at
 from super_node.machine import snapshot
-from super_node.machine.sessions import CommandBatch, MultiTransaction
+from super_node.machine.transactions import MultiTransaction
 from super_node.operations import joining
 from super_node.operations.sender import Sender
+from super_node.raft.batch import CommandBatch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers import frames, handshake
 from super_node.raft.peers.messages import PeerMessage

@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from super_node import main
+from super_node.raft.status import Heard
 from super_node.server.problems import ProblemList
 from super_node.settings import DatabaseSettings, Settings
-from super_node.status import Figures, Heard
+from super_node.status import Figures
 from super_node.status.problems import Code, Problem
 from tests.conftest import ROOT
 from tests.support.services import page, service

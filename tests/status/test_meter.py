@@ -6,18 +6,9 @@ import logging
 
 import pytest
 
+from super_node.raft.meter import FULL_DISK, KEPT_TROUBLES, LOOK_S, QUIET_S, Histogram
 from super_node.status import Figures, History
-from super_node.status.meter import (
-    BAN,
-    FULL_DISK,
-    KEPT_COMMANDS,
-    KEPT_TROUBLES,
-    LOOK_S,
-    QUIET_S,
-    Histogram,
-    Meter,
-    percentile_ms,
-)
+from super_node.status.meter import BAN, KEPT_COMMANDS, Meter, percentile_ms
 
 
 def test_each_duration_is_counted_in_the_first_bucket_that_holds_it() -> None:
@@ -82,7 +73,7 @@ def test_the_history_has_a_sample_each_step_and_keeps_an_hour() -> None:
 
 
 def told(caplog: pytest.LogCaptureFixture) -> list[str]:
-    return [record.getMessage() for record in caplog.records if record.name == "super_node.status.meter"]
+    return [record.getMessage() for record in caplog.records if record.name == "super_node.raft.meter"]
 
 
 def test_a_trouble_is_told_in_the_same_words_everywhere(caplog: pytest.LogCaptureFixture) -> None:

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
+from super_node.raft.status import Heard
 from super_node.security.users import Users
-from super_node.status import Figures, Heard
+from super_node.status import Figures
 from super_node.status.meter import Meter
 from super_node.web.boards import REST, Boards
 from super_node.web.fleet_view import PAGE

@@ -10,7 +10,8 @@ from urllib.request import urlopen
 
 import pytest
 
-from super_node.status import Figures, Heard, why_not_ready
+from super_node.raft.status import Heard
+from super_node.status import Figures, why_not_ready
 from super_node.status.meter import Meter
 from super_node.web.overview import ClusterOverview, health
 from super_node.web.reader import WorkerAsker

@@ -16,18 +16,16 @@ from super_node.ledger.points.policy import Policy
 from super_node.ledger.projection import next_batch
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
-from super_node.machine.sessions import (
+from super_node.machine.snapshot import SnapshotFormatError
+from super_node.machine.transactions import decode_transaction, encode_transaction
+from super_node.raft.batch import (
     BatchFormatError,
     decode_batch,
     decode_commands,
-    decode_transaction,
     encode_batch,
     encode_commands,
-    encode_transaction,
-    pack,
-    unpack,
 )
-from super_node.machine.snapshot import SnapshotFormatError
+from super_node.raft.sessions import pack, unpack
 from super_node.raft.worker.forwarding import may_be_logged
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.mutation import WORDS

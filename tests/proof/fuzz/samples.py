@@ -7,7 +7,8 @@ import msgspec
 from super_node.commands import COMMANDS, Kind
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.machine.machine import Machine
-from super_node.machine.sessions import encode_batch, encode_commands, encode_transaction
+from super_node.machine.transactions import encode_transaction
+from super_node.raft.batch import encode_batch, encode_commands
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.messages import (
     AppendEntries,

@@ -48,7 +48,7 @@ from super_node.raft.peers.messages import Forward, PeerMessage
 from super_node.raft.storage.hard_state import encode_hard_state
 from super_node.raft.storage.record import encode_header, encode_records, scan_segment
 from super_node.raft.worker.forwarding import ForwardedRequest, acceptable
-from super_node.security.quiet_log import QuietLog
+from super_node.runtime.quiet_log import QuietLog
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.target import Feed, Target, check, piece
 

@@ -35,6 +35,7 @@ STAGES = {
     "raft/core": ("tests/raft/core/test_scripts.py", "tests/raft/core", "tests/raft/worker"),
     "raft/storage": ("tests/raft/storage",),
     "raft/worker": ("tests/raft/worker", "tests/raft/test_followers.py"),
+    "raft/sessions.py": ("tests/machine/test_sessions.py", "tests/raft/worker"),
     "fleet": ("tests/fleet", "tests/raft/test_followers.py"),
     "machine": ("tests/machine", "tests/raft/worker"),
     "clients": ("tests/clients", "tests/raft/worker"),
@@ -48,7 +49,10 @@ STAGES = {
     "ledger": ("tests/ledger", "tests/machine"),
     "database": ("tests/database",),
 }
-SIMULATED = ("raft/core", "raft/storage", "raft/worker", "raft/node.py", "fleet", "machine", "ledger")
+SIMULATED = (
+    *("raft/core", "raft/storage", "raft/worker", "raft/node.py", "raft/sessions.py"),
+    *("fleet", "machine", "ledger"),
+)
 
 
 @dataclass(slots=True)

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import hiredis
 
-from super_node.machine.sessions import encode_transaction
+from super_node.machine.transactions import encode_transaction
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.model import Words
 from tests.proof.simulation.process import SimulatedNode

@@ -6,7 +6,8 @@ bounds; a command under ONCE, and one that a node passed on, is carried out when
 
 from __future__ import annotations
 
-from super_node.machine.sessions import decode_commands, decode_transaction
+from super_node.machine.transactions import decode_transaction
+from super_node.raft.batch import decode_commands
 from tests.proof.simulation.checker import violated
 
 Words = tuple[bytes, ...]

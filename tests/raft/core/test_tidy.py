@@ -135,6 +135,8 @@ def test_no_module_imports_itself_through_others() -> None:
 LAYERS = (
     ("runtime",),
     ("commands", "settings"),
+    ("raft.meter", "raft.batch", "raft.status"),
+    ("raft.sessions",),
     ("status", "security", "tables"),
     ("ledger",),
     ("machine", "database", "checks", "pay"),

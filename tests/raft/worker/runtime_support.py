@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 from super_node.clients.request import Request
 from super_node.fleet.intervals import policy
-from super_node.machine.sessions import decode_batch, decode_commands, encode_batch
+from super_node.raft.batch import decode_batch, decode_commands, encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import (

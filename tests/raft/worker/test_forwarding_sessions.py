@@ -8,10 +8,11 @@ import pytest
 
 from super_node.clients.request import BUSY, UNKNOWN
 from super_node.machine.machine import Machine
-from super_node.machine.sessions import KEPT, encode_commands
+from super_node.raft.batch import encode_commands
 from super_node.raft.core.messages import RequestVoteResponse
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.sessions import KEPT
 from super_node.raft.worker.forwarding import MAX_JOINED_BYTES, RETRY_MS, SESSIONS
 from super_node.raft.worker.requests import NOT_LEADER, NOT_TAKEN, UNKNOWN_COMMAND
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on

@@ -12,12 +12,12 @@ from super_node.raft.core.messages import (
     TimeoutNow,
 )
 from super_node.raft.core.state import Role
+from super_node.raft.meter import SLOW_S
 from super_node.raft.peers.messages import Ping, Pong, Standing
 from super_node.raft.worker import link_history
 from super_node.raft.worker.pings import DISTANCE_SAMPLES
 from super_node.raft.worker.placement import BACKOFF_MS, FORGET_MS, HOLD_MS, SETTLE_MS
 from super_node.status import Figures
-from super_node.status.meter import SLOW_S
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading
 
 NEAR = {2: 1, 3: 1}

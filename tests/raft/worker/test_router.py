@@ -8,7 +8,7 @@ import random
 import pytest
 
 from super_node.commands import COMMANDS
-from super_node.machine.sessions import encode_transaction
+from super_node.machine.transactions import encode_transaction
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVoteResponse
 from super_node.raft.core.state import Role

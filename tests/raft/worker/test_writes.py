@@ -9,7 +9,7 @@ import pytest
 from super_node.clients.request import FOLLOWER_WEIGHT, Request
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.machine.machine import Machine
-from super_node.machine.sessions import BatchFormatError, encode_batch
+from super_node.raft.batch import BatchFormatError, encode_batch
 from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,

@@ -13,7 +13,7 @@ import socket
 import time
 from contextlib import suppress
 
-from super_node.security.quiet_log import QuietLog
+from super_node.runtime.quiet_log import QuietLog
 
 OWN = 64  # log, snapshots, peers, MongoDB, listeners
 FULL_SHARE = 128

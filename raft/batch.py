@@ -1,0 +1,61 @@
+"""The data of a log entry: a batch of commands in msgpack, the same on disk and between nodes."""
+
+from __future__ import annotations
+
+import msgspec
+
+_LARGEST_MS = 2**53  # far beyond any clock; keeps arithmetic on times within 64 bits
+
+
+class BatchFormatError(ValueError):
+    """An entry is damaged, or another program wrote it. The node must stop, not guess."""
+
+
+class CommandBatch(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):
+    """The content of an entry. An entry with more fields comes from a newer release, and is refused."""
+
+    at_ms: int  # log time: the leader's wall clock, in ms since the epoch
+    commands: list[list[bytes]]  # each is a name and its arguments
+
+
+_encode = msgspec.msgpack.Encoder().encode
+_batch_decoder = msgspec.msgpack.Decoder(CommandBatch)
+_commands_decoder = msgspec.msgpack.Decoder(list[list[bytes]])
+
+
+def encode_batch(at_ms: int, commands: list[list[bytes]]) -> bytes:
+    """Return the data of an entry."""
+    return _encode((at_ms, commands))  # a tuple encodes exactly as the struct would
+
+
+def decode_batch(data: bytes) -> CommandBatch:
+    """Return the batch in an entry's data. Raises BatchFormatError."""
+    try:
+        batch = _batch_decoder.decode(data)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise BatchFormatError(f"not a command batch: {error}") from error
+    if not 0 <= batch.at_ms <= _LARGEST_MS:
+        raise BatchFormatError(f"time {batch.at_ms} of a command batch is out of range")
+    require_names(batch.commands)
+    return batch
+
+
+def encode_commands(commands: list[list[bytes]]) -> bytes:
+    """Return the commands as one argument of ~ONCE."""
+    return _encode(commands)
+
+
+def decode_commands(data: bytes) -> list[list[bytes]]:
+    """Return the commands inside a ~ONCE. Raises BatchFormatError."""
+    try:
+        commands = _commands_decoder.decode(data)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise BatchFormatError(f"not an array of commands: {error}") from error
+    require_names(commands)
+    return commands
+
+
+def require_names(commands: list[list[bytes]]) -> None:
+    """Raise BatchFormatError if a command is empty."""
+    if not all(commands):
+        raise BatchFormatError("an empty command stands among the commands")

@@ -1,0 +1,288 @@
+"""Sessions make a command run exactly once, although it may be logged twice (thesis 6.3). Replicated state.
+
+A node logs the commands that it forwards as `~ONCE session number commands`. The first such entry executes
+the commands, and the table keeps their replies. A later copy only gets those replies. The name of a node's
+session begins with "~". A node has one number of a session in flight, so only the last replies are kept.
+Replies beyond MAX_FORWARDED_BYTES are returned the first time, and replaced by an error afterwards.
+
+An application may offer sessions with other names to its clients, through recall() and keep(). Of such a
+session, the replies to the KEPT highest numbers are kept, each up to MAX_ANSWER_BYTES. A lower number is
+refused.
+
+These rules hold for all sessions. They use log time, so every node decides alike:
+
+- The same number with another command is an error.
+- A session expires after IDLE_MS without use. The least recently used session also expires when there are
+  more than MAX_SESSIONS, or when they take more than MAX_TABLE_BYTES. That is about 24,000 sessions with 64
+  short replies each, or 100,000 with 14.
+- An expired session leaves a tombstone, which is an 8-byte hash of its name. That name is refused from then
+  on, so a late retry is never executed again. At most MAX_TOMBSTONES are kept, each for TOMBSTONE_MS.
+
+Two risks remain. A retry is executed again if it comes more than 31 days late, or after 1,000,000 other
+sessions have expired since its own did. And with all tombstones in use, one new name in 10^13 has the hash
+of a tombstone and is refused, which loses nothing.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections import OrderedDict, deque
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+from super_node.raft.batch import decode_commands
+from super_node.runtime.replies import OK, Error, RefusedError, Reply, Simple
+
+KEPT = 64
+MAX_ANSWER_BYTES = 4096
+MAX_FORWARDED_BYTES = 64 * 1024
+MAX_SESSIONS = 100_000
+MAX_TABLE_BYTES = 256 * 1024 * 1024  # as counted with SESSION_COST and ANSWER_COST
+IDLE_MS = 60 * 60 * 1000
+MAX_TOMBSTONES = 1_000_000  # at most about 100 MB
+TOMBSTONE_MS = 30 * 24 * 60 * 60 * 1000
+MAX_NAME_BYTES = 128
+
+# The bytes that Python's objects take besides the data.
+SESSION_COST = 500
+ANSWER_COST = 160
+PRINT_BYTES = 8  # of a fingerprint
+_HOUR_MS = 60 * 60 * 1000
+_TIDIED_AT_ONCE = 16  # so that many sessions that expire together do not stall the worker
+
+_EXPIRED = Error(
+    "ERR session expired: the command is not carried out (again); begin a session of another name"
+)
+_OTHER_COMMAND = Error("ERR this sequence number of the session was used for another command")
+_NOT_KEPT = Error("ERR the command was carried out before, but its answer was too large to be kept")
+_TOO_OLD = Error(
+    f"ERR this sequence number is below the last {KEPT} of the session: the command is not carried out"
+)
+
+
+class Limits(msgspec.Struct, frozen=True):
+    """The bounds of a table. They must be equal on all nodes, so only tests change them."""
+
+    sessions: int = MAX_SESSIONS
+    table_bytes: int = MAX_TABLE_BYTES
+    idle_ms: int = IDLE_MS
+    tombstones: int = MAX_TOMBSTONES
+    tombstone_ms: int = TOMBSTONE_MS
+
+
+class Session(msgspec.Struct, array_like=True, gc=False):
+    """One session's latest replies."""
+
+    last_ms: int  # when it was last used
+    size: int  # its estimated bytes
+    answers: dict[
+        int, bytes
+    ] = {}  # by number: the fingerprint, then the packed reply unless it was too large
+
+
+def is_node_session(name: bytes) -> bool:
+    """Return whether the name is reserved for the nodes' own sessions."""
+    return name[:1] == b"~" and len(name) <= MAX_NAME_BYTES
+
+
+def batch_fingerprint(encoded_commands: bytes) -> bytes:
+    """Return the hash by which a repeated command is told from another command with the same number."""
+    return hashlib.blake2b(encoded_commands, digest_size=PRINT_BYTES).digest()
+
+
+class SessionTable:
+    """All sessions, and the tombstones of those that have expired."""
+
+    __slots__ = ("_dead", "_limits", "by_name", "hours", "taken_bytes", "tombstones")
+
+    def __init__(self, limits: Limits | None = None) -> None:
+        self._limits = limits or Limits()
+        self.by_name: OrderedDict[bytes, Session] = OrderedDict()  # the least recently used first
+        self.taken_bytes = 0  # the sum of the sessions' sizes
+        self.tombstones: deque[int] = deque()  # hashes of names, the oldest first
+        self._dead: set[int] = set()  # the same hashes
+        self.hours: deque[list[int]] = deque()  # [hour since the epoch, how many tombstones are from it]
+
+    def __len__(self) -> int:
+        return len(self.by_name)
+
+    def apply_once(
+        self, command: list[bytes], at_ms: int, execute: Callable[[list[list[bytes]]], list[Reply]]
+    ) -> Reply:
+        """Apply `~ONCE session number commands`, and return the list of their replies.
+
+        Raises RefusedError, without executing anything, if the session cannot be used."""
+        _, name, number, encoded_commands = command
+        fingerprint = batch_fingerprint(encoded_commands)
+        first = self.recall(name, int(number), fingerprint, at_ms)
+        if first is not None:
+            return first[0]
+
+        replies = execute(decode_commands(encoded_commands))
+        self.keep(name, int(number), fingerprint, replies, at_ms)
+        return replies
+
+    def recall(self, name: bytes, number: int, fingerprint: bytes, at_ms: int) -> tuple[Reply] | None:
+        """Return the first reply to this number. None means: execute the command, and then call keep().
+
+        Raises RefusedError if the command must not be executed."""
+        self._tidy(at_ms)
+        session = self.by_name.get(name)
+        if session is not None and at_ms - session.last_ms >= self._limits.idle_ms:
+            self._expire(name, at_ms)
+            session = None
+        if session is None:
+            if _hash(name) in self._dead:
+                raise RefusedError(_EXPIRED)
+            return None
+
+        session.last_ms = at_ms
+        self.by_name.move_to_end(name)
+        kept = session.answers.get(number)
+        if kept is None:
+            if len(session.answers) >= _most_kept(name) and number < min(session.answers):
+                raise RefusedError(_TOO_OLD)
+            return None
+        if kept[:PRINT_BYTES] != fingerprint:
+            raise RefusedError(_OTHER_COMMAND)
+        if len(kept) == PRINT_BYTES:
+            raise RefusedError(_NOT_KEPT)
+        return (unpack(kept[PRINT_BYTES:]),)
+
+    def keep(self, name: bytes, number: int, fingerprint: bytes, reply: Reply, at_ms: int) -> None:
+        """Store the first reply, after recall() has returned None. Other sessions may expire to make room."""
+        packed = pack(reply)
+        if is_node_session(name) and isinstance(reply, list):
+            if len(packed) > MAX_FORWARDED_BYTES:
+                packed = _encode(_fitting(reply))
+        elif len(packed) > MAX_ANSWER_BYTES:
+            packed = b""
+
+        session = self.by_name.get(name)
+        if session is None:
+            session = Session(at_ms, SESSION_COST + len(name))
+            self.by_name[name] = session
+            self.taken_bytes += session.size
+        answers = session.answers
+        answers[number] = fingerprint + packed
+        growth = ANSWER_COST + len(packed)
+        if len(answers) > _most_kept(name):
+            growth -= ANSWER_COST + len(answers.pop(min(answers))) - PRINT_BYTES
+        session.size += growth
+        self.taken_bytes += growth
+
+        limits = self._limits
+        while self.taken_bytes > limits.table_bytes or len(self.by_name) > limits.sessions:
+            if len(self.by_name) == 1:
+                break
+            self._expire(next(iter(self.by_name)), at_ms)
+
+    def rebuild_derived(self) -> None:
+        """Complete a table whose public attributes have been read from a snapshot."""
+        self._dead = set(self.tombstones)
+
+    def _tidy(self, at_ms: int) -> None:
+        """Remove some of the sessions and tombstones whose time is over."""
+        for _ in range(_TIDIED_AT_ONCE):
+            oldest = next(iter(self.by_name.items()), None)
+            if oldest is None or at_ms - oldest[1].last_ms < self._limits.idle_ms:
+                break
+            self._expire(oldest[0], at_ms)
+        for _ in range(_TIDIED_AT_ONCE):
+            if not self.hours or at_ms - (self.hours[0][0] + 1) * _HOUR_MS < self._limits.tombstone_ms:
+                break
+            self._forget_oldest_tombstone()
+
+    def _expire(self, name: bytes, at_ms: int) -> None:
+        """Replace a session with a tombstone."""
+        self.taken_bytes -= self.by_name.pop(name).size
+        mark = _hash(name)
+        if mark not in self._dead:
+            self._add_tombstones(at_ms // _HOUR_MS, [mark])
+            if len(self.tombstones) > self._limits.tombstones:
+                self._forget_oldest_tombstone()
+
+    def _add_tombstones(self, hour: int, marks: list[int]) -> None:
+        self.tombstones.extend(marks)
+        self._dead.update(marks)
+        if not self.hours or self.hours[-1][0] != hour:
+            self.hours.append([hour, 0])
+        self.hours[-1][1] += len(marks)
+
+    def _forget_oldest_tombstone(self) -> None:
+        self._dead.discard(self.tombstones.popleft())
+        self.hours[0][1] -= 1
+        if not self.hours[0][1]:
+            self.hours.popleft()
+
+
+def _most_kept(name: bytes) -> int:
+    return 1 if is_node_session(name) else KEPT
+
+
+def _hash(name: bytes) -> int:
+    return int.from_bytes(hashlib.blake2b(name, digest_size=8).digest(), "little")
+
+
+# --- replies as the table stores them ---
+
+# msgpack's extension types. _LOST stands for a reply that was too large to keep.
+_ERROR = 1
+_SIMPLE = 2
+_LOST = 3
+_LOST_BYTES = 3
+
+
+def pack(reply: Reply) -> bytes:
+    """Return a reply in msgpack, in a form that tells errors and statuses from strings."""
+    return _PACKED_OK if reply is OK else _encode(_plain(reply))
+
+
+def unpack(data: bytes) -> Reply:
+    """Return the reply that pack() has encoded."""
+    reply: Reply = OK if data == _PACKED_OK else _decode(data)
+    return reply
+
+
+def _fitting(replies: list[Reply]) -> list[Any]:
+    """Pack the replies that fit into MAX_FORWARDED_BYTES, and mark the others as lost."""
+    room = MAX_FORWARDED_BYTES - _LOST_BYTES * (len(replies) + 2)  # the array's own header takes 5 at most
+    fitting: list[Any] = []
+    for reply in replies:
+        packed = pack(reply)
+        if len(packed) <= room:
+            room -= len(packed)
+            fitting.append(msgspec.Raw(packed))
+        else:
+            fitting.append(msgspec.msgpack.Ext(_LOST, b""))
+    return fitting
+
+
+def _plain(reply: Reply) -> Any:
+    if reply is OK:
+        return _RAW_OK
+    if type(reply) in _AS_THEY_ARE:
+        return reply
+    if isinstance(reply, (Error, Simple)):
+        text = reply.encode("utf-8", "backslashreplace")
+        return msgspec.msgpack.Ext(_ERROR if isinstance(reply, Error) else _SIMPLE, text)
+    if isinstance(reply, list):
+        return [_plain(item) for item in reply]
+    if isinstance(reply, dict):
+        return {field: _plain(value) for field, value in reply.items()}
+    return reply
+
+
+def _extension(code: int, data: memoryview) -> Any:
+    if code == _LOST:
+        return _NOT_KEPT
+    return (Error if code == _ERROR else Simple)(bytes(data).decode())
+
+
+_encode = msgspec.msgpack.Encoder().encode
+_decode = msgspec.msgpack.Decoder(ext_hook=_extension).decode
+_AS_THEY_ARE = frozenset((bytes, int, str, type(None)))
+_PACKED_OK = _encode(msgspec.msgpack.Ext(_SIMPLE, OK.encode()))
+_RAW_OK = msgspec.Raw(_PACKED_OK)

@@ -1,0 +1,35 @@
+"""The data of ~EXEC: a client's transaction in msgpack."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from super_node.raft.batch import BatchFormatError, require_names
+
+
+class MultiTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):
+    """watched: keys with the applied index at which they were watched. commands: in their order."""
+
+    watched: list[tuple[bytes, int]]
+    commands: list[list[bytes]]
+
+
+_encode = msgspec.msgpack.Encoder().encode
+_transaction_decoder = msgspec.msgpack.Decoder(MultiTransaction)
+
+
+def encode_transaction(watched: Iterable[tuple[bytes, int]], commands: list[list[bytes]]) -> bytes:
+    """The data of a ~EXEC. Inverse of decode_transaction."""
+    return _encode(([*watched], commands))
+
+
+def decode_transaction(data: bytes) -> MultiTransaction:
+    """The transaction in these bytes. Raises BatchFormatError for what encode_transaction never makes."""
+    try:
+        transaction = _transaction_decoder.decode(data)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise BatchFormatError(f"not a transaction: {error}") from error
+    require_names(transaction.commands)
+    return transaction

@@ -35,7 +35,8 @@ COMPILED = (
     "ledger/measurement/health.py", "ledger/measurement/observations.py",
     "ledger/measurement/response_times.py", "ledger/turns/pipeline.py", "ledger/handlers.py",
     "ledger/measurement/next_turn.py",
-    "fleet/fleet.py", "fleet/intervals.py", "raft/node.py", "raft/worker/parts.py",
+    "fleet/intervals.py", "server/application.py", "server/key_reads.py", "clients/loggable.py",
+    "raft/node.py", "raft/application.py", "raft/request.py", "raft/worker/parts.py",
     "raft/housekeeping.py", "raft/inbox.py", "raft/meter.py",
     "raft/core/core.py", "raft/core/election.py", "raft/core/log.py", "raft/core/reads.py",
     "raft/core/effects.py", "raft/core/replication.py", "raft/core/state.py",
@@ -45,6 +46,7 @@ COMPILED = (
     "raft/worker/forwarding.py", "raft/worker/pings.py", "raft/worker/reads.py",
     "raft/worker/requests.py", "raft/worker/router.py", "raft/worker/snapshots.py",
     "raft/worker/disk_writer.py", "raft/worker/status_board.py", "raft/worker/writes.py",
+    "raft/worker/applier.py", "raft/worker/forwarded.py", "raft/worker/versions.py",
 )  # fmt: skip
 
 

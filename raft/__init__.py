@@ -1,4 +1,4 @@
-"""super node: a Raft daemon with an honest ledger. RaftNode is a node, raft_node_worker its owning thread."""
+"""A Raft that replicates any state machine. Start reading at node.py, which has RaftNode and its loop."""
 
 from __future__ import annotations
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from super_node.fleet.fleet import Fleet
 from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import PeerMessage, Ping
@@ -17,22 +16,19 @@ from super_node.raft.worker.parts import OwningNode, Parts
 
 HOUSEKEEPING_MS = 10.0
 MAX_WAIT_MS = 500.0
-LONE_WAIT_SHARE = 0.01  # of an interval: a pause of the process can go unnoticed for that much longer
 
 
 class Housekeeping:
     """Owned by the worker. `now` is an iteration's monotonic time and `at_ms` its log time."""
 
-    def __init__(
-        self, node: OwningNode, parts: Parts, fleet: Fleet, publish_status: Callable[[], None]
-    ) -> None:
+    def __init__(self, node: OwningNode, parts: Parts, publish_status: Callable[[], None]) -> None:
         self._node = node
+        self._application = node.application
         self._parts = parts
         self._state = parts.core.state
         self._router = parts.router
-        self._fleet = fleet
         self._publish_status = publish_status
-        self._lone_wait_ms = min(LONE_WAIT_SHARE * node.settings.rewards.interval_ms, MAX_WAIT_MS)
+        self._lone_wait_ms = min(node.application.stall_tolerance_ms, MAX_WAIT_MS)
         self._kept_ms = 0.0  # the time of the last housekeeping
         self._kept_index = 0  # the applied index at that time
         self.due_ms = 0.0
@@ -42,7 +38,8 @@ class Housekeeping:
 
     def before_effects(self, now: float, at_ms: int) -> None:
         """Do the work whose effects this iteration executes."""
-        parts, state = self._parts, self._state
+        parts = self._parts
+        state = self._state
         if parts.network.peers.cluster_heard:
             state.founded = True
         parts.digests.poll(now)
@@ -52,31 +49,36 @@ class Housekeeping:
         self._router.transfers.advance()
         self._router.membership.moved(parts.own_membership.moved_to())
         self._router.membership.advance(now)
+
         if state.role is Role.LEADER and state.transfer_target is None:
-            may_compare = self._fleet.may_propose and state.quorum_is_near()
-            self._fleet.propose(now, at_ms)
-            if may_compare and parts.digests.due(now):
+            can_commit = state.quorum_is_near() and not parts.full_disk.blocked
+            is_up_to_date = self._application.leader_tick(now, at_ms)
+            if can_commit and is_up_to_date and parts.digests.due(now):
                 self._router.proposals.add_system([b"~DIGEST"])
+
         for request in self._router.requests.take_held():
             self._router.route(request)
 
     def after_effects(self, now: float, at_ms: int) -> None:
         """Do the remaining work. It comes last because a fork must not see half-executed effects."""
-        parts, state = self._parts, self._state
+        parts = self._parts
+        state = self._state
         self.due_ms = now + HOUSEKEEPING_MS
         parts.storage.log.check_alive()
         self._node.confirmations.note_replication(state)
         self._router.expire()
-        self.is_done = not self._fleet.tick(now, at_ms)
+        self.is_done = not self._application.tick(now, at_ms)
         if parts.snapshots.busy and not parts.snapshot_receiver.loading:
             parts.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
         parts.network.keep_house(state.leader_id, leaderless, parts.machine.rules)
         self._publish_status()
         parts.snapshots.deliver()  # after the status: a client may look for its snapshot there
+
         self.rests = self.is_done and self._is_settled()
         self.skips_heartbeats = self.rests and self._needs_no_heartbeats()
-        self._kept_ms, self._kept_index = now, parts.machine.applied_index
+        self._kept_ms = now
+        self._kept_index = parts.machine.applied_index
         if self.rests:
             self.due_ms = self.next_work_ms(now, now, at_ms)
 
@@ -87,7 +89,7 @@ class Housekeeping:
             self._router.requests.next_deadline(),
             self._router.forwarding.next_deadline(),
             self._parts.snapshots.next_deadline(),
-            self._fleet.next_deadline(now, at_ms),
+            self._application.next_deadline(now, at_ms),
         )
         return max(self._kept_ms + HOUSEKEEPING_MS, due_ms)
 
@@ -118,7 +120,8 @@ class Housekeeping:
 
     def _is_settled(self) -> bool:
         """Return whether the log is unchanged since the last housekeeping, and no work is under way."""
-        parts, state = self._parts, self._state
+        parts = self._parts
+        state = self._state
         return (
             state.log.last_index == self._kept_index
             and state.leader_is_alive()

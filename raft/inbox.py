@@ -4,21 +4,15 @@ from __future__ import annotations
 
 import logging
 
-from super_node.fleet.fleet import Fleet
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse, Message, TimeoutNow
 from super_node.raft.peers.messages import (
-    Configured,
-    Delivered,
+    ApplicationMessage,
     DigestReport,
     Forward,
     ForwardReply,
-    Found,
     PeerMessage,
     Ping,
     Pong,
-    Published,
-    TrialReply,
-    TrialRequest,
 )
 from super_node.raft.status import is_recovering
 from super_node.raft.worker.clock import JUMP_MS
@@ -32,12 +26,12 @@ DIGEST_EVERY_PINGS = 5  # a digest is repeated because it may have been lost
 class Inbox:
     """Owned by the worker. `now` is the monotonic time of the current iteration, in milliseconds."""
 
-    def __init__(self, node: OwningNode, parts: Parts, fleet: Fleet) -> None:
+    def __init__(self, node: OwningNode, parts: Parts) -> None:
         self._node = node
         self._parts = parts
         self._core = parts.core
         self._router = parts.router
-        self._fleet = fleet
+        self._application = node.application
 
     def receive(self, sender: int, message: PeerMessage, now: float) -> None:
         """Handle a message for which RaftNode has no method. Raises ProtocolViolation."""
@@ -50,12 +44,8 @@ class Inbox:
             self._take_pong(sender, message, now)
         elif isinstance(message, DigestReport):
             self._parts.digests.on_report(sender, message)
-        elif isinstance(message, Published):
-            self._parts.relay.on_published(sender, message)
-        elif isinstance(message, Delivered):
-            self._parts.relay.on_delivered(sender, message, now)
-        elif isinstance(message, Found | Configured | TrialRequest | TrialReply):
-            self._fleet.message(sender, message, now)
+        elif isinstance(message, ApplicationMessage):
+            self._application.on_peer_message(sender, message, now)
         else:
             self._receive_for_core(sender, message, now)
 
@@ -68,11 +58,14 @@ class Inbox:
                 self._core.receiving(peer, now)
         if not (network.broken or network.refused):
             return False
-        broken, refused, network.broken, network.refused = network.broken, network.refused, [], []
+
+        broken = network.broken
+        refused = network.refused
+        network.broken = []
+        network.refused = []
         for peer in broken:
             self._core.disconnected(peer, now)
-            self._parts.relay.disconnected(peer)
-            self._fleet.disconnected(peer)
+            self._application.disconnected(peer)
             if peer == self._core.state.leader_id:
                 self._router.forwarding.leader_lost(peer)
         for peer in refused:
@@ -96,16 +89,19 @@ class Inbox:
             self._parts.placement.asked_to_lead(message.term + 1, now, manual=message.manual)
 
     def _answer_ping(self, sender: int, ping: Ping) -> None:
-        parts, state = self._parts, self._core.state
-        confirmed = parts.storage.hard_state.term, min(state.commit_index, state.durable_index)
-        figures, wall_ms, moved_to = (
-            self._node.meter.figures,
-            self._node.clock.wall_ms(),
-            parts.own_membership.moved_to(),
-        )
+        parts = self._parts
+        state = self._core.state
         is_unfit = state.log.low or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
-        standing = None if is_unfit else parts.placement.standing()
-        pong = Pong(ping.nonce, ping.sent_ms, figures, wall_ms, state.identity, confirmed, moved_to, standing)
+        pong = Pong(
+            ping.nonce,
+            ping.sent_ms,
+            figures=self._application.meter.figures,
+            wall_ms=self._node.clock.wall_ms(),
+            identity=state.identity,
+            confirmed=(parts.storage.hard_state.term, min(state.commit_index, state.durable_index)),
+            moved_to=parts.own_membership.moved_to(),
+            standing=None if is_unfit else parts.placement.standing(),
+        )
         parts.network.send(sender, pong)
         if ping.nonce % DIGEST_EVERY_PINGS == 0:
             parts.digests.tell(sender)
@@ -114,8 +110,9 @@ class Inbox:
         self._parts.pings.answered(sender, pong.nonce, now, pong.figures, pong.wall_ms)
         self._node.confirmations.note(pong.identity, pong.confirmed)
         self._router.membership.moved(pong.moved_to)
-        self._parts.relay.ask_again(sender)
         self._follow_round_trips()
+        self._application.on_peer_message(sender, pong, now)
+
         # A node needs two peers to notice that its clock is wrong, so its standing does not prove the time.
         has_other_time = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
         self._parts.placement.note(
@@ -126,11 +123,10 @@ class Inbox:
             self.transfer_leadership(now, better_leader)
 
     def _follow_round_trips(self) -> None:
-        """Adapt timeouts, batching and the threshold for a slow command to the farthest member."""
+        """Adapt timeouts and batching to the farthest member."""
         round_trip_ms = self._parts.pings.farthest_ms(
             self._core.state.configuration.peers(self._node.node_id)
         )
         if round_trip_ms is not None:
             self._core.set_round_trip(round_trip_ms)
             self._parts.network.batches = round_trip_ms > 0
-            self._node.meter.allow_for_distance(round_trip_ms)

@@ -48,7 +48,7 @@ class Kind(Enum):
     CONNECTION = "connection"  # the thread that serves the client: function(connection, words)
     READ = "read"  # the machine, linearizably: function(state, words)
     WRITE = "write"  # the machine, through the log: function(state, words)
-    LEADER = "leader"  # the leader's worker, not through the log: take(request, now) of its `on`
+    LEADER = "leader"  # the leader's worker, not through the log: function(part, request, now)
     NODE = "node"  # this node's worker, whoever leads: likewise
 
 

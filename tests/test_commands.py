@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import super_node.clients.server  # all commands are known once the node is imported
-import super_node.raft.node  # noqa: F401
+import super_node.server.assembly  # noqa: F401
 from super_node.commands import (
     COMMANDS,
     CONNECTION,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import super_node.raft.node  # noqa: F401  # a node imports every module that defines a command
+import super_node.server.assembly  # noqa: F401  # a node imports every module that defines a command
 from docs.generate.fields import DATA, Tree, field_table, of_entry
 from docs.generate.markdown import Blocks, anchor, code, code_block, escaped, link, listed, sentence, table
 from super_node.commands import COMMANDS, NO_KEY, Command, Reach

@@ -58,10 +58,11 @@ from super_node.operations import effects
 from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
 from super_node.pay.bank_replies import MAX_BYTES
 from super_node.raft import sessions
-from super_node.raft.worker import admin, forwarding, relay
+from super_node.raft.worker import forwarded, membership
 from super_node.restore.from_mongodb import reading
 from super_node.security import pem, rights
 from super_node.security import users as users_file
+from super_node.server import relay, snapshot_streams
 from super_node.settings import files
 from super_node.tables import cells, reader, xlsx
 from super_node.web import app, earnings, fleet_view, forms, gate, history, jobs, lanes, pages, public, server
@@ -358,7 +359,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         (
             "Replies to writes that a node forwards to the leader together",
-            _size(forwarding.MAX_REPLY_BYTES),
+            _size(forwarded.MAX_REPLY_BYTES),
             "The writes are executed, and errors replace the large replies. Send them to the leader",
         ),
         (
@@ -542,9 +543,9 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Outages of each service on the status page", public.OUTAGES, "Older ones are not listed"),
     ],
     "The cluster": [
-        ("Members", admin.MAX_MEMBERS, "`RAFT ADD` is rejected"),
-        ("Membership changes that wait", admin.MAX_WAITING, "`BUSY`"),
-        ("Backups that are being read from one node", admin.MAX_OPEN, "`BUSY`"),
+        ("Members", membership.MAX_MEMBERS, "`RAFT ADD` is rejected"),
+        ("Membership changes that wait", membership.MAX_WAITING, "`BUSY`"),
+        ("Backups that are being read from one node", snapshot_streams.MAX_OPEN, "`BUSY`"),
     ],
 }
 

@@ -23,12 +23,14 @@ from __future__ import annotations
 
 import struct
 from enum import IntEnum
+from functools import reduce
+from operator import or_
 from typing import Any, Final
 
 import google_crc32c
 import msgspec
 
-from super_node.raft.peers.messages import PeerMessage
+from super_node.raft.peers.messages import ApplicationMessage, PeerMessage, RaftMessage
 
 MAGIC: Final = b"SNRF"
 WIRE_VERSION: Final = 1
@@ -183,11 +185,10 @@ class MessageCodec:
     It keeps the last frame, since peers that are up to date are sent equal messages.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, message_types: tuple[type[ApplicationMessage], ...] = ()) -> None:
+        union: Any = reduce(or_, message_types, RaftMessage)
         self._encode = msgspec.msgpack.Encoder().encode
-        # Any: mypy takes no union alias for a type[...] here
-        decoder: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(PeerMessage)
-        self._decode = decoder.decode
+        self._decode = msgspec.msgpack.Decoder(union).decode
         self._last: PeerMessage | None = None
         self._last_frame = b""
 

@@ -1,9 +1,7 @@
-"""What nodes say to each other beside Raft itself: pings, client commands forwarded to the leader, digests,
-published messages, findings.
+"""The messages between nodes beside those of the algorithm: pings, forwarded commands and digests.
 
-The same rules as in raft/core/messages.py: one narrow type each, the sender is the connection's, the tag is
-the wire's name of the type, and a field is only ever added at the end, with a default. PeerMessage is the
-union of both sides, so that one decoder serves everything that comes over a peer's connection.
+The rules of raft/core/messages.py apply. Each message has one narrow type, whose tag names it on the wire.
+The connection identifies the sender. A field is only ever added at the end, with a default.
 """
 
 from __future__ import annotations
@@ -46,14 +44,13 @@ class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
 
 
 class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
-    """Client commands that only the leader may answer, sent on by the node that the client talks to.
+    """Commands that only the leader may answer, from the node that has the client.
 
-    request_id is unique in the sender's run; protocol (2 or 3) is the RESP version the replies are to be
-    encoded in. A node that is not the leader answers with an error and never forwards again, so that no
-    command goes round for ever.
+    request_id is unique in the sender's run. protocol tells the application how to encode the replies. A node
+    that is not the leader refuses the message and never forwards it, so no command can circle for ever.
 
-    session, number: under which the log takes all commands as one, so that the sender may send them again
-    (raft/sessions.py); b"" and 0 for a command to the leader itself.
+    session and number let the sender repeat the message safely (raft/sessions.py). They are b"" and 0 for a
+    command to the leader itself.
     """
 
     request_id: int
@@ -64,11 +61,10 @@ class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
 
 
 class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
-    """Answer to Forward: one RESP-encoded reply per command in their order, or one error for them all.
+    """The response to Forward: one encoded reply for each command, or one error for them all.
 
-    error is a RESP error line without its dash ("CLUSTERDOWN ..."); replies is then empty. Every error but
-    INDETERMINATE says that this very message has carried out nothing; one that begins with SESSION says that
-    the session is of no use any more.
+    error is one of raft/failures.py, and replies is then empty. Every error but INDETERMINATE says that this
+    very message has executed nothing. One that begins with SESSION says that the session cannot be used.
     """
 
     request_id: int
@@ -88,59 +84,10 @@ class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=Fa
     wanted: bool = False
 
 
-class Published(msgspec.Struct, frozen=True, array_like=True, tag="pu"):
-    """What the sender's clients have published: raft/worker/relay.py. Only to a node that knows version 7 of
-    the rules: earlier releases drop the connection for it.
-
-    messages: channel, payload, and whether the channel is a sharded one. position: for Delivered to name.
-    """
-
-    position: int
-    messages: list[tuple[bytes, bytes, bool]]
+class ApplicationMessage(msgspec.Struct, frozen=True, array_like=True):
+    """The base of an application's own messages. Each needs a tag, and a place in `message_types`."""
 
 
-class Delivered(msgspec.Struct, frozen=True, array_like=True, tag="pud", gc=False):
-    """Answer to Published: the sender's subscribers have been given all up to the one with this position."""
-
-    position: int
-
-
-class Found(msgspec.Struct, frozen=True, array_like=True, tag="fo"):
-    """For the leader: more of the sender's findings in an interval, by follower (fleet/health_checks.py).
-    Only once version 8 of the rules is in force."""
-
-    interval: int
-    findings: dict[str, bytes]
-
-
-class Configured(msgspec.Struct, frozen=True, array_like=True, tag="cf", gc=False):
-    """For the leader: the sender's config.yaml as the JSON of a SettingsFile, or of a PlanFile under rules 10
-    (fleet/config_files.py)."""
-
-    file: bytes
-
-
-class TrialRequest(msgspec.Struct, frozen=True, array_like=True, tag="tr"):
-    """Asks for one probe now (fleet/trials.py). Only to a node that knows version 10 of the rules.
-
-    words: the FLEET TESTALL command."""
-
-    number: int
-    words: list[bytes]
-
-
-class TrialReply(msgspec.Struct, frozen=True, array_like=True, tag="trr", gc=False):
-    """Answer to TrialRequest, with the fields of FLEET TEST's reply."""
-
-    number: int
-    code: str
-    saw: str
-    ms: int | None = None
-    note: str | None = None
-
-
-FleetMessage: TypeAlias = Found | Configured | TrialRequest | TrialReply
-NodeMessage: TypeAlias = (
-    Ping | Pong | Forward | ForwardReply | DigestReport | Published | Delivered | FleetMessage
-)
-PeerMessage: TypeAlias = Message | NodeMessage
+NodeMessage: TypeAlias = Ping | Pong | Forward | ForwardReply | DigestReport
+RaftMessage: TypeAlias = Message | NodeMessage
+PeerMessage: TypeAlias = RaftMessage | ApplicationMessage

@@ -28,7 +28,7 @@ from super_node.raft.peers.frames import MAX_HELLO_BYTES, FrameError, MessageCod
 from super_node.raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
 from super_node.raft.peers.links import IncomingLink, OutgoingLink
 from super_node.raft.peers.members import Peers
-from super_node.raft.peers.messages import PeerMessage
+from super_node.raft.peers.messages import ApplicationMessage, PeerMessage
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Buffer, Poller, listen
 from super_node.security.tls import Certificates
@@ -53,7 +53,7 @@ class PeerNetwork:
     node has to stop. outbox_bytes: bound of what waits for one peer. run_id names this process to its peers
     (default: a new random one), identity this node's data directory. certificates: for TLS, None is without.
     listed: where config.yaml has the nodes. confirmations: for the handshakes to tell and compare.
-    restored: whether `restore` has made this node's data directory.
+    restored: whether `restore` has made this node's data directory. message_types: the application's.
     Raises ValueError if the cluster name is too long for a hello.
 
     peers: who belongs; any thread may ask and tell it. poller: the worker waits in it. For the worker to take
@@ -83,6 +83,7 @@ class PeerNetwork:
         certificates: Certificates | None = None,
         listed: Mapping[int, Address] | None = None,
         confirmations: Confirmations | None = None,
+        message_types: tuple[type[ApplicationMessage], ...] = (),
     ) -> None:
         self.node_id = node_id
         self.run_id = run_id if run_id is not None else uuid.uuid4().hex
@@ -96,7 +97,7 @@ class PeerNetwork:
         self._certificates = certificates
         self._outbox_bytes = outbox_bytes
         self._quiet_log = QuietLog(_logger)
-        self._codec = MessageCodec()
+        self._codec = MessageCodec(message_types)
         self._buffer = Buffer(READ_BYTES)
         # worker only
         self._incoming: dict[int, IncomingLink] = {}

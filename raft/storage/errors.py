@@ -79,3 +79,7 @@ class DiskFullError(Exception):
     """No space left (ENOSPC or EDQUOT) before anything was promised. Recoverable: the log is as it was before
     the call that failed, and the same call works once there is space again. Not a StorageError, so that
     `except StorageError` means "stop the node"."""
+
+
+class SnapshotFormatError(ValueError):
+    """The content of a snapshot is not a state of this application, or not one of this cluster."""

@@ -3,7 +3,7 @@
 Why fork: the child has the machine as it is at one index, whole, without a copy being made and without the
 worker waiting. The kernel shares the pages and copies one only when either side writes to it. CPython writes
 to every object that it looks at (the reference count), so a dump makes the child copy most pages that hold
-keys and values: for its few seconds a snapshot may take up to as much memory again as they do. The parent is
+the state: for its few seconds a snapshot may take up to as much memory again as the state does. The parent is
 paused while the kernel copies the page tables, and a little for each page that it changes afterwards.
 
 What makes it safe beside other threads: the child has only the thread that forked, so whatever lock another
@@ -27,14 +27,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
 
-from super_node.machine.machine import Machine
+from super_node.raft.application import ReplicatedMachine
 from super_node.raft.storage.errors import DiskFullError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.runtime.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
 NICE = 19
-TOUCHED_PER_POLL = 1000  # services whose memory pages are copied each time the worker polls a child
 # The child rests after each chunk (256 KiB) for as long as the chunk took, which is long when others want the
 # CPU or the disk, and a bit: so it never takes more than half a core, nor more than 40 MB/s of the disk.
 REST_S = 0.006
@@ -113,23 +112,6 @@ class ChildSnapshot:
         return self._outcome
 
 
-class PageCopier:
-    """After a fork, has the kernel copy the pages that ~CLOSE reads, so that no step waits for them all."""
-
-    def __init__(self, machine: Machine) -> None:
-        self._machine = machine
-        self._touched = 0  # services since the fork
-
-    def restart(self) -> None:
-        """Begin again, because a fork has shared all pages."""
-        self._touched = 0
-
-    def advance(self) -> None:
-        """Copy the pages of the next services."""
-        self._machine.ledger.terms.touch(self._touched, self._touched + TOUCHED_PER_POLL)
-        self._touched += TOUCHED_PER_POLL
-
-
 def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S) -> ChildSnapshot:
     """Fork a child that calls compute(), hands back the few bytes that it returns, and ends.
 
@@ -152,7 +134,7 @@ def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S) -
     return ChildSnapshot(pid, reader, timeout_s, pause_s)
 
 
-def take_snapshot(machine: Machine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
+def take_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
     """Fork a child that writes the machine, as it is now, to the store. Once it is DONE call
     store.adopt(index), otherwise store.discard_unfinished(). configuration: the one in force at the machine's
     applied_index. Raises OSError."""

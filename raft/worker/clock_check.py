@@ -1,6 +1,6 @@
 """Detects that this node's wall clock disagrees with the other members' clocks.
 
-Days and bans are measured by the leader's clock. A node with a wrong clock therefore raises an alert, and as
+Log time comes from the leader's clock. A node with a wrong clock therefore raises an alert, and as
 leader it transfers leadership to a member whose clock is right.
 """
 
@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import logging
 
-from super_node.clients.request import NEVER
 from super_node.raft.core.state import CoreState, Role
 from super_node.raft.meter import CLOCK, RaftMeter
+from super_node.raft.request import NEVER
 from super_node.raft.worker.clock import LogClock
 from super_node.raft.worker.pings import PingBoard
 

@@ -22,12 +22,12 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from super_node.machine.machine import InvariantError, Machine
-from super_node.machine.snapshot import row_count
+from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.core import RaftCore
 from super_node.raft.peers.messages import DigestReport
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, PageCopier, fork_result
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, fork_result
 from super_node.raft.worker.interfaces import Network
+from super_node.runtime.invariants import InvariantError
 from super_node.runtime.program import PROGRAM
 
 log = logging.getLogger(__name__)
@@ -35,10 +35,6 @@ log = logging.getLogger(__name__)
 SHARE = 100  # of the time between two comparisons, one part at most goes into a digest: 1 % of a core
 _DIGEST = re.compile(r"[0-9a-f]{64}")
 TIMEOUT_S = 120.0  # of a child
-# Up to here the digest takes no longer than to fork.
-INLINE_WEIGHT = 10_000
-INLINE_BYTES = 1 << 20
-_LEDGER_ROW = 10
 _LOOK_EVERY_S = 0.005
 _GOOD, _BAD = b"+", b"-"
 
@@ -56,7 +52,7 @@ class DigestComparison:
     def __init__(
         self,
         core: RaftCore,
-        machine: Machine,
+        machine: ReplicatedMachine,
         network: Network,
         *,
         interval_s: float,
@@ -76,6 +72,11 @@ class DigestComparison:
         self._undecided_since = 0  # the first index since the last verdict at which digests differed
         self._news = False
         self.agreed_index = 0  # the last at which this node was found to agree with a majority of the voters
+
+    @property
+    def child(self) -> ChildSnapshot | None:
+        """The process that is taking a digest, if any."""
+        return self._digesting.child
 
     # --- the leader ---
 
@@ -213,53 +214,50 @@ class Digesting:
     a copy that nobody changes (raft/worker/child.py says why that is safe): the worker is held up while the
     kernel copies the page tables. Worker only."""
 
-    def __init__(self, machine: Machine, fork: Fork = fork) -> None:
+    def __init__(self, machine: ReplicatedMachine, fork: Fork = fork) -> None:
         self._machine = machine
         self._fork = fork
-        self._child: ChildSnapshot | None = None
+        self.child: ChildSnapshot | None = None
         self._index = 0
         self._look_at_s = 0.0
-        self._page_copier = PageCopier(machine)
 
     @property
     def running(self) -> int | None:
         """The index whose digest a child is taking, None if none is."""
-        return None if self._child is None else self._index
+        return None if self.child is None else self._index
 
     def begin(self) -> Taken | None:
         """The machine's digest if it is small; else a child begins, and poll() will have it. Nothing begins
         while a child still runs or if there can be none. Raises InvariantError."""
         machine = self._machine
-        if self._child is not None:
+        if self.child is not None:
             log.warning(
                 "no digest of the state at %d: the one at %d still runs", machine.applied_index, self._index
             )
             return None
-        if _is_small(machine):
+        if machine.is_small():
             began = time.perf_counter()
             digest = machine.digest()
             return Taken(machine.applied_index, digest, time.perf_counter() - began)
         try:
-            self._child = self._fork(lambda: _in_the_child(machine))
+            self.child = self._fork(lambda: _in_the_child(machine))
         except OSError as error:
             log.warning("no digest of the state at %d: no child process: %s", machine.applied_index, error)
             return None
         self._index = machine.applied_index
-        self._page_copier.restart()
         return None
 
     def poll(self) -> Taken | None:
         """What the child has found, once. Cheap. Raises InvariantError if what it has found
-        is that the ledger contradicts itself."""
-        child = self._child
+        is that the state contradicts itself."""
+        child = self.child
         if child is None or (now := time.monotonic()) < self._look_at_s:
             return None
         self._look_at_s = now + _LOOK_EVERY_S
         outcome = child.poll()
         if outcome is None:
-            self._page_copier.advance()
             return None
-        self._child = None
+        self.child = None
         if outcome.result is not ChildResult.DONE or child.result is None:
             log.warning("no digest of the state at %d: the child %s", self._index, outcome.message)
             return None
@@ -270,24 +268,14 @@ class Digesting:
 
     def close(self) -> None:
         """End a child that still runs."""
-        child, self._child = self._child, None
+        child, self.child = self.child, None
         if child is not None:
             child.cancel()
 
 
-def _in_the_child(machine: Machine) -> bytes:
+def _in_the_child(machine: ReplicatedMachine) -> bytes:
     try:
         digest = machine.digest()
     except InvariantError as error:
         return b"%b 0 %b" % (_BAD, str(error).encode()[:1000])
     return b"%b %d %b" % (_GOOD, time.process_time() * 1e6, digest.encode())
-
-
-def _is_small(machine: Machine) -> bool:
-    values, sessions, ledger = machine.kv.values, machine.sessions, machine.ledger
-    if (
-        row_count(machine) + _LEDGER_ROW * (len(ledger.followers.in_order) + len(ledger.claims))
-        > INLINE_WEIGHT
-    ):
-        return False
-    return sessions.taken_bytes + ledger.outbox.bytes + sum(map(len, values.values())) <= INLINE_BYTES

@@ -26,10 +26,10 @@ from pathlib import Path
 
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.state import Role
+from super_node.raft.failures import NO_SPACE
 from super_node.raft.meter import FULL_DISK, RaftMeter
 from super_node.raft.storage.disk import DiskCall
 from super_node.raft.worker.interfaces import Log
-from super_node.raft.worker.requests import NO_SPACE
 from super_node.raft.worker.router import RequestRouter
 
 LIMIT = 1.6  # in longest election timeouts; looks, answers and the end of the process fit into the rest of 2

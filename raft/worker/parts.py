@@ -7,10 +7,11 @@ import threading
 from collections.abc import Callable
 from typing import Protocol
 
-from super_node.clients.mailbox import Mailbox
+from super_node.raft.application import Application
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.core import RaftCore
 from super_node.raft.peers.confirmations import Confirmations
+from super_node.raft.worker.applier import Applier
 from super_node.raft.worker.clock import Clock, LogClock
 from super_node.raft.worker.clock_check import ClockCheck
 from super_node.raft.worker.digests import DigestComparison
@@ -18,20 +19,19 @@ from super_node.raft.worker.disk_trouble import FullDisk
 from super_node.raft.worker.disk_writer import DiskWriter
 from super_node.raft.worker.interfaces import Network, Storage
 from super_node.raft.worker.member_clocks import MemberClocks
+from super_node.raft.worker.membership import Membership
 from super_node.raft.worker.own_membership import OwnMembership
 from super_node.raft.worker.pings import PingBoard
 from super_node.raft.worker.placement import Placement
-from super_node.raft.worker.relay import Relay
+from super_node.raft.worker.requests import Requests
 from super_node.raft.worker.router import RequestRouter
 from super_node.raft.worker.snapshot_receiver import SnapshotReceiver
 from super_node.raft.worker.snapshot_sender import SnapshotSender
 from super_node.raft.worker.snapshots import Snapshots
 from super_node.raft.worker.startup import core_options, restore, warn_of_differences
 from super_node.raft.worker.status_board import StatusBoard
-from super_node.raft.worker.writes import Applier, Publish
-from super_node.security.users import Users
+from super_node.raft.worker.versions import Versions
 from super_node.settings import Settings
-from super_node.status.meter import Meter
 
 
 class OwningNode(Protocol):
@@ -42,9 +42,7 @@ class OwningNode(Protocol):
     settings: Settings
     clock: Clock
     rng: random.Random
-    meter: Meter
-    mailbox: Mailbox
-    users: Users
+    application: Application
     confirmations: Confirmations
     worker_ends: threading.Event
 
@@ -54,8 +52,8 @@ class OwningNode(Protocol):
 class Parts:
     """The core, the state machine, and the parts that connect them to clients, peers and the disk.
 
-    founding: the configuration before the first log entry. publish(channel, payload): notifies this node's
-    subscribers. while_full: see DiskWriter. Raises what `restore` raises.
+    founding: the configuration before the first log entry. while_full: see DiskWriter. Raises what `restore`
+    raises.
     """
 
     def __init__(
@@ -64,72 +62,87 @@ class Parts:
         storage: Storage,
         network: Network,
         founding: Configuration,
-        publish: Publish,
         while_full: Callable[[float, float], None],
     ) -> None:
-        settings, meter = node.settings, node.meter
-        machine, applied, snapshot_index = restore(storage.snapshots, settings.cluster.name, founding)
-        core = _new_core(node, storage, applied, snapshot_index)
-        state = core.state
+        settings = node.settings
+        member = settings.member(node.node_id)
+        meter = node.application.meter
+        self.storage = storage
+        self.network = network
+        self.rng = node.rng
+
+        machine, applied, snapshot_index = restore(storage.snapshots, node.application, founding)
+        self.machine = machine
+        self.core = _new_core(node, storage, applied, snapshot_index)
+        state = self.core.state
         node.confirmations.own = state.term, state.log.last_index
         if not settings.cluster.managed:
             warn_of_differences(settings.cluster.nodes, state.configuration, node.node_id)
-        self.core, self.machine, self.storage, self.network = core, machine, storage, network
-        self.publish, self.rng = publish, node.rng
-        self.own_membership = OwnMembership(state, network.peers, settings.member(node.node_id))
+
+        self.own_membership = OwnMembership(state, network.peers, member)
         self.own_membership.connect_members()
         network.keep_house(None, False, machine.rules)
-        self.router = router = RequestRouter(
-            core,
-            machine,
-            storage.snapshots,
-            network,
-            node.clock,
-            max_pending=settings.limits.max_pending_requests,
-            first_request_id=node.rng.getrandbits(48) << 14,  # never one of an earlier run
-            origin=f"{node.node_id}.{node.run_id[:20]}",
-            new_cluster_id=f"{node.rng.getrandbits(128):032x}",
-            is_managed=settings.cluster.managed,
-        )
+        self.versions = Versions(state, machine, network)
+        self.router = self._new_router(node)
         self.disk = DiskWriter(storage, node.clock, while_full, meter, node.worker_ends)
-        self.full_disk = FullDisk(core, storage.log, router, meter)
+        self.full_disk = FullDisk(self.core, storage.log, self.router, meter)
+
         self.pings = PingBoard(meter)
-        self.placement = Placement(state, self.pings, meter, settings.member(node.node_id).priority)
-        self.relay = Relay(
-            state, network, node.mailbox, int(node.run_id[:12], 16) << 14, node.clock.monotonic_ms
-        )
-        self.digests = DigestComparison(core, machine, network, interval_s=settings.raft.digest_interval_s)
-        self.applier = Applier(
-            core,
-            machine,
-            router.proposals,
-            publish,
-            silent_until=storage.log.last_index,
-            configuration=encode_configuration(applied),
-            digests=self.digests,
-            users=node.users,
-            clock=node.clock,
-        )
-        self._build_snapshots(settings)
+        self.placement = Placement(state, self.pings, meter, member.priority)
         self.log_clock = LogClock(node.clock, meter, MemberClocks(state, self.pings))
-        self.board = self._new_board(node)
         self.clock_check = ClockCheck(state, self.pings, self.log_clock, meter)
 
-    def _build_snapshots(self, settings: Settings) -> None:
+        self._build_applying(node, applied)
+        self.board = self._new_board(node)
+
+    def _new_router(self, node: OwningNode) -> RequestRouter:
+        first_request_id = node.rng.getrandbits(48) << 14  # never one of an earlier run
+        new_cluster_id = f"{node.rng.getrandbits(128):032x}"
+        limit = node.settings.limits.max_pending_requests
+        requests = Requests(self.core.state, self.machine, self.versions, self.network.poller, limit)
+        membership = Membership(
+            self.core, self.network.peers, requests, new_cluster_id, is_managed=node.settings.cluster.managed
+        )
+        return RequestRouter(
+            self.core,
+            self.machine,
+            node.application,
+            requests,
+            membership,
+            self.network,
+            node.clock,
+            first_request_id=first_request_id,
+            origin=f"{node.node_id}.{node.run_id[:20]}",
+        )
+
+    def _build_applying(self, node: OwningNode, applied: Configuration) -> None:
+        """Build the parts that work on the machine: entries, digests and snapshots."""
         storage = self.storage
+        self.digests = DigestComparison(
+            self.core, self.machine, self.network, interval_s=node.settings.raft.digest_interval_s
+        )
+        self.applier = Applier(
+            self.core,
+            self.machine,
+            node.application,
+            self.router.proposals,
+            self.digests,
+            node.clock,
+            encode_configuration(applied),
+            replay_index=storage.log.last_index,
+        )
         self.snapshot_sender = SnapshotSender(self.core.state, storage.snapshots, self.network)
         self.snapshot_receiver = SnapshotReceiver(
-            self.core, self.machine, self.applier, storage, self.network
+            self.core, node.application, self.applier, storage, self.network
         )
         self.snapshots = Snapshots(
             self.machine,
             storage.snapshots,
             storage.log,
             self.applier,
-            every_entries=settings.storage.snapshot_every_entries,
+            every_entries=node.settings.storage.snapshot_every_entries,
             sender=self.snapshot_sender,
         )
-        self.router.takers[Snapshots] = self.snapshots.take
 
     def _new_board(self, node: OwningNode) -> StatusBoard:
         return StatusBoard(
@@ -137,11 +150,11 @@ class Parts:
             node.run_id,
             self.core,
             self.machine,
+            node.application,
             self.snapshots,
             self.digests,
             self.pings,
             self.log_clock,
-            node.meter,
             self.router.requests,
             self.network,
             node.confirmations,
@@ -149,8 +162,7 @@ class Parts:
         )
 
     def close(self) -> None:
-        """Release the files and child processes of backups and snapshots."""
-        self.router.backups.close()
+        """Release the files and child processes of snapshots."""
         self.snapshots.close()
         self.snapshot_sender.close()
         self.snapshot_receiver.close()

@@ -1,152 +1,165 @@
-"""Where a client's request goes: into the log, to a read index, to the leader, or into a short wait for one.
+"""Decides where a request goes: into the log, to a read index, to the leader, or into a wait for a leader.
 
-What a lost leader may have taken is asked of the next one (raft/worker/forwarding.py), or answered
-INDETERMINATE if this node was the leader. Whoever holds a request, raft/worker/requests.py sees to it that it
-is answered.
+If the leader is lost, a forwarded write is sent again to the next leader (raft/worker/forwarding.py). If this
+node was the leader, the writes in its log fail as INDETERMINATE. raft/worker/requests.py ensures that every
+request gets a reply.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from functools import partial
 
-from super_node.clients.request import NEVER, Request
-from super_node.commands import NODE, PLAIN, Command, Error
-from super_node.machine.machine import Machine
+from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.state import Role
-from super_node.raft.peers.messages import Forward
-from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.admin import Backups, Membership, Transfers, worker_command
+from super_node.raft.failures import BUSY, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
+from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.request import NEVER, Request, Target
 from super_node.raft.worker.clock import Clock
-from super_node.raft.worker.forwarding import Forwarding, accept, may_be_logged
+from super_node.raft.worker.forwarded import OnceRequest, may_accept, request_in
+from super_node.raft.worker.forwarding import Forwarding
 from super_node.raft.worker.interfaces import Network
-from super_node.raft.worker.reads import Reads, may_pass_on
-from super_node.raft.worker.requests import NOT_LEADER, Requests
+from super_node.raft.worker.membership import Membership
+from super_node.raft.worker.reads import Reads
+from super_node.raft.worker.requests import Requests
+from super_node.raft.worker.transfers import Transfers
 from super_node.raft.worker.writes import Proposals
+from super_node.runtime.replies import Error
 from super_node.runtime.rules import NEWEST
 
 
 class RequestRouter:
-    """Owned by the worker."""
+    """Owned by the worker. `origin` and `first_request_id` must differ from those of every earlier run."""
 
     def __init__(
         self,
         core: RaftCore,
-        machine: Machine,
-        snapshots: SnapshotStore,
+        machine: ReplicatedMachine,
+        application: Application,
+        requests: Requests,
+        membership: Membership,
         network: Network,
         clock: Clock,
         *,
-        max_pending: int,
         first_request_id: int,
         origin: str,
-        new_cluster_id: str,
-        is_managed: bool,
     ) -> None:
-        """origin: names this process among all that ever were; first_request_id: beyond any earlier one's.
-        new_cluster_id, is_managed: see Membership."""
         self._state = core.state
         self._machine = machine
+        self._application = application
         self._network = network
-        self.requests = requests = Requests(core.state, machine, max_pending, network)
-        self.proposals = Proposals(core, requests)
-        self.reads = Reads(core, machine, requests, clock, first_request_id)
-        self.forwarding = Forwarding(
-            core.state, machine, requests, self.proposals, network, first_request_id, origin
-        )
+        self.requests = requests
+        self.membership = membership
         self.transfers = Transfers(core)
-        self.membership = Membership(core, network.peers, requests, new_cluster_id, is_managed=is_managed)
-        self.backups = Backups(snapshots)
-        self.takers: dict[type, Callable[[Request, float], None]] = {
-            Transfers: self.transfers.take,
-            Membership: self.membership.take,
-            Backups: self.backups.take,
-        }  # of the commands that the worker carries out itself, by the class that their descriptions name
-        # What raft/worker/disk_trouble.py says:
+        self.proposals = Proposals(core, requests)
+        self.reads = Reads(core, machine, application, requests, clock, first_request_id)
+        self.forwarding = Forwarding(
+            core.state, machine, application, requests, self.proposals, network, first_request_id, origin
+        )
+        # Set by FullDisk in raft/worker/disk_trouble.py.
         self.refusal: Error | None = None  # why this node takes no writes although it leads
         self.pass_reads_on = False  # this node's disk is full, so its machine falls behind
 
     def route(self, request: Request) -> None:
-        """Gives a request that was taken to the part that can answer it."""
-        state, requests = self._state, self.requests
-        command = worker_command(request) if request.writes and request.commands[0][0] not in PLAIN else None
-        if command is not None and command.kind is NODE:
+        """Pass an accepted request to the part that can answer it."""
+        leader_id = self._state.leader_id
+        if request.target is Target.NODE:
             request.deadline = NEVER
-            self.takers[command.on](request, requests.now)
-        elif state.role is Role.LEADER:
-            if not request.writes:
-                self.reads.gather(request)
-            elif command is not None:
-                self._lead(command, request)
-            elif state.transfer_target is not None:
-                requests.hold(request)  # for the next leader
-            elif self.refusal is not None:
-                request.fail(self.refusal)
-            elif self._machine.rules != NEWEST and not self._is_known_to_all(request):
-                requests.hold_for_rules(request)
-            else:
-                request.deadline = NEVER  # the log answers it, or the end of this leadership
-                self.proposals.gathered.append(request)
-        elif state.leader_id is None:
-            requests.hold(request)
-        elif request.writes or ((self.pass_reads_on or requests.behind) and may_pass_on(request)):
-            request.deadline = requests.now + 2 * requests.hold_ms
-            if command is not None:
-                self.forwarding.send_control(state.leader_id, request)
-            else:
+            self._application.execute(request, self.requests.now)
+        elif self._state.role is Role.LEADER:
+            self._route_on_leader(request)
+        elif leader_id is None:
+            self.requests.hold(request)
+        elif request.writes or self._forwards_reads(request):
+            request.deadline = self.requests.now + 2 * self.requests.hold_ms
+            if request.target is Target.MACHINE:
                 self.forwarding.queue.append(request)
+            else:
+                self.forwarding.send_control(leader_id, request)
         else:
             self.reads.gather(request)
 
-    def _is_known_to_all(self, request: Request) -> bool:
-        """Whether every member can apply what a client asks: new commands come with new rules."""
-        return all(may_be_logged(words, self._machine.rules) for words in request.commands)
-
-    def _lead(self, command: Command, request: Request) -> None:
-        """Carry out a command for the leader itself."""
-        request.deadline = self.requests.now + 2 * self.requests.hold_ms
-        self.takers[command.on](request, self.requests.now)
-
-    def on_forward(self, sender: int, message: Forward) -> None:
-        """A peer forwards its client's commands."""
-        if self._state.role is not Role.LEADER or self._state.transfer_target is not None:
-            refusal: Error | None = NOT_LEADER
+    def _route_on_leader(self, request: Request) -> None:
+        rules = self._machine.rules
+        if not request.writes:
+            self.reads.gather(request)
+        elif request.target is not Target.MACHINE:
+            self._execute_on_leader(request)
+        elif self._state.transfer_target is not None:
+            self.requests.hold(request)  # for the next leader
+        elif self.refusal is not None:
+            request.fail(self.refusal)
+        elif rules != NEWEST and not request.may_be_logged(rules):
+            self.requests.hold_for_rules(request)
         else:
-            refusal = self.refusal if message.session else None  # else it is for control, as in route
-        request = accept(self._network, sender, message, refusal, self._machine.rules)
-        if request is None or not self.requests.take(request, forwarded=True):
-            return
-        command = None if message.session else worker_command(request)
-        if command is not None:
-            self._lead(command, request)
-        elif not request.writes:
-            request.deadline = self.requests.now + self.requests.hold_ms
-            self.reads.gathered.append(request)
-        else:
+            request.deadline = NEVER  # it is answered when its entry is applied, or when the leadership ends
             self.proposals.gathered.append(request)
 
-    # --- trouble --------------------------------------------------------------------------------------
+    def _execute_on_leader(self, request: Request) -> None:
+        request.deadline = self.requests.now + 2 * self.requests.hold_ms
+        self._application.execute(request, self.requests.now)
+
+    def _forwards_reads(self, request: Request) -> bool:
+        """Return whether the leader should answer these reads, because this node's machine lags behind."""
+        return (self.pass_reads_on or self.requests.behind) and request.may_forward_reads()
+
+    # --- other nodes' requests ------------------------------------------------------------------------
+
+    def on_forward(self, sender: int, message: Forward) -> None:
+        """Accept or refuse the commands that a peer has forwarded. Its clients wait there, not here."""
+        refusal = self._accept(sender, message)
+        if refusal is not None:
+            self._network.send(sender, ForwardReply(message.request_id, [], str(refusal)))
+
+    def _accept(self, sender: int, message: Forward) -> Error | None:
+        """Route the commands of a Forward, or return why nothing of it is executed."""
+        if self._state.role is not Role.LEADER or self._state.transfer_target is not None:
+            return NOT_LEADER
+
+        send_reply = partial(self._network.send, sender)
+        request = request_in(message, self._application, send_reply)
+        needs_log = bool(message.session)
+        if needs_log and self.refusal is not None:
+            if request is None or request.writes or self.refusal is not NO_SPACE:
+                return self.refusal
+            needs_log = False  # a read needs no disk space
+        if request is None or not may_accept(message, request, self._machine.rules):
+            return UNKNOWN_COMMAND
+
+        if needs_log:
+            request = OnceRequest(message, request, send_reply)
+        if not self.requests.admit(request):
+            return BUSY
+
+        if needs_log:
+            self.proposals.gathered.append(request)
+        elif request.writes:
+            self._execute_on_leader(request)
+        else:
+            request.deadline = self.requests.now + self.requests.hold_ms
+            self.reads.gathered.append(request)
+        return None
+
+    # --- failures -------------------------------------------------------------------------------------
 
     def leadership_lost(self) -> None:
-        """This node led and does not any more."""
+        """Give up the requests that are in this node's log, and hold the others for the next leader."""
         self.proposals.give_up()
         self.membership.leadership_lost()
         self.requests.retry_at_once()
 
     def expire(self) -> None:
-        """Answer what has waited long enough. Cheap when nothing waits."""
-        self.backups.expire(self.requests.now)
+        """Answer the requests that have waited long enough. Cheap when none waits."""
         self.reads.advance()
         self.forwarding.answer_transfers()
         if self.requests.give_up_late():
             self.forwarding.forget_given_up()
 
     def wait_out(self, arrived: list[Request], waited_ms: float) -> None:
-        """The worker has waited so long in mid-turn, for space on the disk: clients shall not.
+        """Keep the clients' deadlines while the worker waits for disk space inside an iteration.
 
-        What arrived is held and refused in its time; what is in the log is answered INDETERMINATE once even a
-        forwarded command would be.
-        """
+        New requests are held until their deadline. Those in the log fail as INDETERMINATE after as long as a
+        forwarded request may wait."""
         self.proposals.hold_gathered()
         for request in arrived + self.requests.take_submitted():
             if self.requests.take(request):
@@ -156,6 +169,6 @@ class RequestRouter:
             self.give_up_uncommitted()
 
     def give_up_uncommitted(self) -> None:
-        """Full disks keep what is in the log from being committed: its clients hear INDETERMINATE."""
+        """Fail the requests in the log as INDETERMINATE, because full disks prevent their commit."""
         self.proposals.give_up()
         self.membership.give_up()

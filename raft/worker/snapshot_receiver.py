@@ -10,19 +10,17 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import NamedTuple
 
-from super_node.machine.machine import Machine
-from super_node.machine.prerelease import refuse_state
-from super_node.machine.snapshot import SnapshotFormatError
+from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.configuration import Configuration, decode_configuration
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
 from super_node.raft.core.snapshots import takes_chunk
 from super_node.raft.core.state import Role
-from super_node.raft.storage.errors import DiskFullError, SnapshotRefusedError
+from super_node.raft.storage.errors import DiskFullError, SnapshotFormatError, SnapshotRefusedError
 from super_node.raft.storage.snapshot_format import SnapshotHeader
 from super_node.raft.storage.snapshots import NewSnapshotFile
+from super_node.raft.worker.applier import Applier
 from super_node.raft.worker.interfaces import Network, Storage
-from super_node.raft.worker.writes import Applier
 
 log = logging.getLogger(__name__)
 
@@ -31,7 +29,7 @@ REFUSED_PAUSE_MS = 1000.0  # doubled with each refusal: a leader whose file is d
 LONGEST_PAUSE_MS = 60_000.0
 JOIN_S = 5.0
 
-_Loaded = tuple[SnapshotHeader, Configuration, Machine]
+_Loaded = tuple[SnapshotHeader, Configuration, ReplicatedMachine]
 
 
 class _Source(NamedTuple):
@@ -68,11 +66,11 @@ class SnapshotReceiver:
     """
 
     def __init__(
-        self, core: RaftCore, machine: Machine, applier: Applier, storage: Storage, network: Network
+        self, core: RaftCore, application: Application, applier: Applier, storage: Storage, network: Network
     ) -> None:
         self.incoming: Incoming | None = None
         self._core = core
-        self._machine = machine
+        self._application = application
         self._applier = applier
         self._storage = storage
         self._store = storage.snapshots
@@ -166,8 +164,8 @@ class SnapshotReceiver:
             file = self._store.verify_incoming(incoming.file, index, term)
             configuration = decode_configuration(file.header.configuration)
             pieces = takewhile(lambda _: self.incoming is incoming, file.chunks())
-            what = f"the snapshot of entry {index}, which node {leader} sent"
-            machine = self._machine_of(refuse_state(pieces, what))
+            source = f"the snapshot of entry {index}, which node {leader} sent"
+            machine = self._application.load_machine(pieces, source, None)
             if (machine.applied_index, machine.applied_term) != (index, term):
                 raise SnapshotFormatError(
                     f"the snapshot of entry {index}, term {term} holds a machine at entry "
@@ -179,9 +177,6 @@ class SnapshotReceiver:
         if self.incoming is incoming:
             self._network.poller.wake()
 
-    def _machine_of(self, pieces: Iterator[bytes]) -> Machine:
-        return Machine.load(self._store.cluster, pieces)
-
     def _install(self, file: NewSnapshotFile, loaded: _Loaded, now: float) -> None:
         header, configuration, machine = loaded
         self.incoming = None
@@ -189,8 +184,7 @@ class SnapshotReceiver:
         self._store.prune()  # a node that is often behind receives many before it takes one itself
         self._told_full, self._refused_pause_ms = False, REFUSED_PAUSE_MS
         if self._core.snapshot_installed(header.index, header.term, configuration, now):
-            self._machine.become(machine)
-            self._applier.configuration = header.configuration
+            self._applier.install(machine, header.configuration)
 
     @contextmanager
     def _pausing_after_trouble(self, source: _Source, now: float) -> Iterator[None]:

@@ -1,12 +1,13 @@
 """When this node takes a snapshot, and what follows from it: the log behind it goes (thesis chapter 5).
 
-A forked child writes it (raft/worker/child.py) while the worker goes on. One begins when a client asks
-with RAFT SNAPSHOT, or when the entries since the last one are too many, too large, or would take too long to
-replay. The last two limits grow with the state, because the cost of a snapshot does. Once it is durable
-the log is given up as far as the snapshot BEFORE it reaches, one file at a time: should the newest turn out
-damaged, the one before stands in for it, and a follower that was away for a moment finds its entries.
+A forked child writes it (raft/worker/child.py) while the worker continues. A snapshot begins on request, or
+when the entries since the last one are too many, too large, or would take too long to replay. The last two
+limits grow with the state, because the cost of a snapshot does.
 
-After OWNER ERASE, two snapshots in a row replace all files that have the erased data.
+Once a snapshot is durable, the log is removed up to the snapshot BEFORE it, one file at a time. That earlier
+snapshot can then replace a damaged one, and a follower that was briefly unreachable still finds its entries.
+
+If the application has erased data, two snapshots in a row replace all files that contain it.
 """
 
 from __future__ import annotations
@@ -14,20 +15,20 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from super_node.clients.request import NEVER, Request
-from super_node.commands import NODE, OK, Error, Reach, Reply, command
-from super_node.machine.machine import Machine
+from super_node.raft.application import ReplicatedMachine
+from super_node.raft.request import NEVER, Request
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, PageCopier, take_snapshot
+from super_node.raft.worker.applier import Applier
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, take_snapshot
 from super_node.raft.worker.interfaces import Log
 from super_node.raft.worker.snapshot_sender import SnapshotSender
-from super_node.raft.worker.writes import Applier
+from super_node.runtime.replies import OK, Error, Reply
 
 log = logging.getLogger(__name__)
 
 REPLAY_MS = 1000.0  # the time that the entries since the last snapshot may have taken to apply
-REPLAY_MS_PER_ROW = 0.005  # more for each key and follower: about what it costs a snapshot
+REPLAY_MS_PER_ROW = 0.005  # more for each row of the state: about what it costs a snapshot
 REST = 10  # after a snapshot, the time limit is higher for this multiple of the snapshot's duration
 RESTING_FACTOR = 3  # by which it is higher: a slow snapshot must not make a restart slow
 LOG_BYTES = 64 << 20  # the size that those entries may have, unless the last snapshot is larger
@@ -35,13 +36,13 @@ POLL_MS = 20.0  # how often a running child is looked at
 COMPACT_EVERY_MS = 20.0  # one log file at a time: each takes an fsync of the directory
 RETRY_MS = 60_000.0  # after a failure that the node outlives; a client that asks need not wait for it
 
-Fork = Callable[[Machine, SnapshotStore, bytes], ChildSnapshot]
+Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], ChildSnapshot]
 
 _ADVICE = {
     ChildResult.DISK_FULL: "free some space on this disk: until then the log keeps growing",
     ChildResult.KILLED: (
         "if the kernel did it because memory ran out (dmesg says so), give this machine more: a "
-        "snapshot may take as much again as keys and values do. Until one succeeds the log keeps growing"
+        "snapshot may take as much again as the state does. Until one succeeds the log keeps growing"
     ),
     ChildResult.TIMEOUT: "is the disk or the CPU overloaded? Until one succeeds the log keeps growing",
     ChildResult.CANCELLED: "the node is stopping",
@@ -56,7 +57,7 @@ class Snapshots:
 
     def __init__(
         self,
-        machine: Machine,
+        machine: ReplicatedMachine,
         store: SnapshotStore,
         log_store: Log,
         applier: Applier,
@@ -65,23 +66,23 @@ class Snapshots:
         sender: SnapshotSender,
     ) -> None:
         self.fork: Fork = take_snapshot
+        self.child: ChildSnapshot | None = None  # that is writing a snapshot
+        self.erased_index = 0  # set by the application: the latest entry that erased data from the state
         self._machine = machine
         self._store = store
         self._log = log_store
         self._applier = applier
         self._sender = sender
         self._every_entries = every_entries
-        self._child: ChildSnapshot | None = None
-        self._taking = (0, 0)  # index and keys of the snapshot that the child writes
+        self._taking = (0, "")  # the index and the summary of the snapshot that the child writes
         self._work_taking = self._work_covered = (0.0, 0)  # Applier.spent_ms and applied_bytes at a fork
         self._waiters: list[tuple[int, Request]] = []  # each with the entry that its snapshot must cover
         self._answers: list[tuple[Request, Reply]] = []
         self._poll_at = 0.0
-        self._page_copier = PageCopier(machine)
         self._retry_at = self._rested_at = 0.0
         self._compact_to = 0  # entries up to here may go; 0: there is nothing left to do
         self._compact_at = 0.0
-        self._erased_index = 0  # the latest erasure that _note_erasure has seen
+        self._noted_erasure = 0  # the latest erasure that _note_erasure has seen
         self._purge_to = 0  # snapshots are due until the log may go up to here; 0: they are not
 
     @property
@@ -93,17 +94,17 @@ class Snapshots:
     @property
     def running(self) -> bool:
         """Whether a child is writing one."""
-        return self._child is not None
+        return self.child is not None
 
     @property
     def busy(self) -> bool:
         """Whether advance() may have something to do."""
-        is_working = self._child is not None or self._compact_to > 0
-        has_erasure = self._machine.ledger.erased_index > self._erased_index or self._is_purge_due()
+        is_working = self.child is not None or self._compact_to > 0
+        has_erasure = self.erased_index > self._noted_erasure or self._is_purge_due()
         return is_working or has_erasure or bool(self._waiters) or self._is_log_long(rested=True)
 
-    def take(self, request: Request, _now: float) -> None:
-        """Answered OK once a durable snapshot covers all that this node has applied by now."""
+    def take(self, request: Request) -> None:
+        """Take a snapshot. The request gets OK once one on disk covers all that is applied by now."""
         self._waiters.append((self._machine.applied_index, request))
 
     def advance(self, now: float) -> None:
@@ -113,11 +114,11 @@ class Snapshots:
         """
         if self._waiters:
             self._answer(self.index, OK)
-        if self._child is not None and now >= self._poll_at:
-            self._poll(self._child, now)
-        if self._machine.ledger.erased_index > self._erased_index:
-            self._note_erasure(self._machine.ledger.erased_index)
-        if self._child is None and self._is_due(now):
+        if self.child is not None and now >= self._poll_at:
+            self._poll(self.child, now)
+        if self.erased_index > self._noted_erasure:
+            self._note_erasure(self.erased_index)
+        if self.child is None and self._is_due(now):
             self._begin(now)
         if self._compact_to and now >= self._compact_at:
             self._compact(now)
@@ -132,12 +133,12 @@ class Snapshots:
 
     def next_deadline(self) -> float:
         """Monotonic ms: when advance() has something to do; infinity if only entries can bring that."""
-        poll_at = NEVER if self._child is None else self._poll_at
+        poll_at = NEVER if self.child is None else self._poll_at
         return min(poll_at, self._compact_at) if self._compact_to else poll_at
 
     def close(self) -> None:
         """End a running child. Idempotent. Raises StorageError."""
-        child, self._child = self._child, None
+        child, self.child = self.child, None
         if child is not None:
             child.cancel()
             self._store.discard_unfinished()
@@ -153,7 +154,7 @@ class Snapshots:
 
     def _note_erasure(self, index: int) -> None:
         """The files show whether work is left, so a restart continues it."""
-        self._erased_index = index
+        self._noted_erasure = index
         if self._log.first_index <= index or self._store.has_before(index):
             self._log.seal()
             self._purge_to = self._log.last_index
@@ -177,40 +178,38 @@ class Snapshots:
         machine = self._machine
         index = machine.applied_index
         try:
-            self._child = self.fork(machine, self._store, self._applier.configuration)
+            self.child = self.fork(machine, self._store, self._applier.configuration)
         except OSError as error:
             self._put_off(index, f"there can be no child process: {error}", _ADVICE[ChildResult.KILLED], now)
             return
-        self._taking = (index, len(machine.kv.values))
+        self._taking = (index, machine.summary())
         self._work_taking = (self._applier.spent_ms, self._applier.applied_bytes)
         self._poll_at = now + POLL_MS
-        self._page_copier.restart()
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
     def _poll(self, child: ChildSnapshot, now: float) -> None:
         outcome = child.poll()
         if outcome is None:
-            self._page_copier.advance()
             self._poll_at = now + POLL_MS
             return
-        self._child = None
-        index, keys = self._taking
+        self.child = None
+        index, summary = self._taking
         if outcome.result is ChildResult.DONE:
-            self._adopt(index, keys, child.pause_s, outcome, now)
+            self._adopt(index, summary, child.pause_s, outcome, now)
             return
         self._store.discard_unfinished()
         if outcome.result is ChildResult.FAILED:
             raise StorageError(f"the snapshot of entry {index} failed: {outcome.message}")
         self._put_off(index, outcome.message, _ADVICE[outcome.result], now)
 
-    def _adopt(self, index: int, keys: int, pause_s: float, outcome: Outcome, now: float) -> None:
+    def _adopt(self, index: int, summary: str, pause_s: float, outcome: Outcome, now: float) -> None:
         before = self.index
         info = self._store.adopt(index)
         self._store.prune()
         log.info(
-            "snapshot of entry %d done: %d keys, %.1f MB in %.1f s; the fork held the node up for %.1f ms",
+            "snapshot of entry %d done: %s, %.1f MB in %.1f s; the fork held the node up for %.1f ms",
             index,
-            keys,
+            summary,
             info.bytes / 1e6,
             outcome.seconds,
             pause_s * 1000,
@@ -247,16 +246,3 @@ class Snapshots:
         if not more and upto == self._compact_to:
             self._compact_to = 0
             log.info("the log begins at entry %d now", self._log.first_index)
-
-
-_snapshot = command(
-    "RAFT SNAPSHOT",
-    NODE,
-    on=Snapshots,
-    words=2,
-    reach=Reach.NOTHING,
-    admin=True,
-    group="cluster",
-    help="Takes a snapshot on this node now",
-)
-_snapshot(Snapshots.take)

@@ -6,8 +6,7 @@ import logging
 import time
 from collections.abc import Callable, Iterable
 
-from super_node.machine.machine import Machine
-from super_node.machine.snapshot import SnapshotFormatError
+from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.configuration import (
     Configuration,
     ConfigurationFormatError,
@@ -15,7 +14,7 @@ from super_node.raft.core.configuration import (
     decode_configuration,
 )
 from super_node.raft.core.state import CoreOptions
-from super_node.raft.storage.errors import IdentityError, StorageError
+from super_node.raft.storage.errors import IdentityError, SnapshotFormatError, StorageError
 from super_node.raft.storage.identity import Identity
 from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
 from super_node.runtime.rules import OtherReleaseError
@@ -105,27 +104,27 @@ def _ids(nodes: Iterable[int]) -> str:
 
 
 def restore(
-    snapshots: SnapshotStore, cluster_name: str, founding: Configuration
-) -> tuple[Machine, Configuration, int]:
+    snapshots: SnapshotStore, application: Application, founding: Configuration
+) -> tuple[ReplicatedMachine, Configuration, int]:
     """(machine, configuration, snapshot_index) of the newest snapshot; before the first one an empty
     machine, the founding configuration and 0. The log holds what comes after. Raises as load_snapshot."""
     info = snapshots.latest()
     if info is None:
-        return Machine(cluster_name), founding, 0
-    machine, configuration = load_snapshot(snapshots, info, cluster_name)
+        return application.new_machine(), founding, 0
+    machine, configuration = load_snapshot(snapshots, info, application)
     return machine, configuration, info.index
 
 
 def load_snapshot(
-    store: SnapshotStore, info: SnapshotInfo, cluster_name: str
-) -> tuple[Machine, Configuration]:
+    store: SnapshotStore, info: SnapshotInfo, application: Application
+) -> tuple[ReplicatedMachine, Configuration]:
     """The machine and the configuration in this snapshot. Tells of its progress in the log when it takes
     long. Raises StorageError or OtherReleaseError, naming the file."""
     started = time.monotonic()
     log.info("loading the snapshot of entry %d: %.1f MB", info.index, info.bytes / 1e6)
     try:
         configuration = decode_configuration(info.configuration)
-        machine = Machine.load(cluster_name, store.open_chunks(info), _teller(info.index))
+        machine = application.load_machine(store.open_chunks(info), str(info.path), _teller(info.index))
     except (SnapshotFormatError, ConfigurationFormatError) as error:
         kind = OtherReleaseError if isinstance(error, OtherReleaseError) else StorageError
         raise kind(f"{info.path}: {error}") from error
@@ -134,8 +133,8 @@ def load_snapshot(
             f"{info.path}: its header says entry {info.index}, term {info.term}, its content "
             f"entry {machine.applied_index}, term {machine.applied_term}"
         )
-    keys, took_s = len(machine.kv.values), time.monotonic() - started
-    log.info("loaded the snapshot of entry %d: %d keys in %.1f s", info.index, keys, took_s)
+    took_s = time.monotonic() - started
+    log.info("loaded the snapshot of entry %d: %s in %.1f s", info.index, machine.summary(), took_s)
     return machine, configuration
 
 

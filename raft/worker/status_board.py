@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from super_node.machine.machine import Machine
+from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.reconfiguration import is_promotion_due
@@ -23,13 +23,12 @@ from super_node.raft.worker.pings import PingBoard
 from super_node.raft.worker.requests import Requests
 from super_node.raft.worker.snapshots import Snapshots
 from super_node.settings import Member, Settings
-from super_node.status.meter import Meter
 
 _logger = logging.getLogger(__name__)
 
 
 class StatusBoard:
-    """Owned by the worker, but for `current` and status(), which any thread may read.
+    """Owned by the worker, except for `current`, which any thread may read.
 
     has_responded(peer): whether it answers pings."""
 
@@ -38,12 +37,12 @@ class StatusBoard:
         settings: Settings,
         run_id: str,
         core: RaftCore,
-        machine: Machine,
+        machine: ReplicatedMachine,
+        application: Application,
         snapshots: Snapshots,
         digests: DigestComparison,
         pings: PingBoard,
         log_clock: LogClock,
-        meter: Meter,
         requests: Requests,
         network: Network,
         confirmations: Confirmations,
@@ -60,7 +59,8 @@ class StatusBoard:
         self._digests = digests
         self._pings = pings
         self._log_clock = log_clock
-        self._meter = meter
+        self._application = application
+        self._meter = application.meter
         self._requests = requests
         self._network = network
         self._confirmations = confirmations
@@ -68,45 +68,37 @@ class StatusBoard:
         self._key: object = None
         self._leader: int | None = None  # the last one known
         self._members: tuple[Configuration, tuple[Member, ...]] | None = None
-        self.saved_sites: dict[int, str] = {}  # for a node that cannot apply its log: server/notifier.py
-        self.current: NodeStatus  # without the numbers of keys; publish() makes it
-
-    def status(self) -> NodeStatus:
-        """The newest snapshot, with the keys counted now: who was told that a SET is done must find it in
-        INFO. Any thread, once something was published."""
-        kv = self._machine.kv
-        return replace(
-            self.current, keys=len(kv.values), keys_with_expiry=len(kv.expiries), expired_keys=kv.expired
-        )
+        self.current: NodeStatus  # set by publish()
 
     def publish(self) -> None:
         """Replace `current` if anything in it has changed."""
-        state, machine, log = self._state, self._machine, self._state.log
+        state = self._state
         configuration = state.configuration
-        lag = machine.ledger.outbox.lag()
         silent = tuple(peer for peer in configuration.peers(state.node_id) if not self._has_responded(peer))
-        quorum = state.role is not Role.LEADER or state.leader_is_alive()
-        pending, snapshot_index, first = self._requests.pending(), self._snapshots.index, log.first_index
+        has_quorum = state.role is not Role.LEADER or state.leader_is_alive()
+        pending = self._requests.pending()
         match = tuple((peer, progress.match_index) for peer, progress in state.progress.items())
-        snapshotting = self._snapshots.running
         refusal = self._refusal()
-        figures, heard = self._meter.figures, self._pings.heard
-        held, clocks = self._log_clock.held, self._log_clock.ahead_s()
+        clocks = self._log_clock.ahead_s()
+        application_fields = self._application.status_fields()
         key = (
-            *(silent, quorum, configuration, snapshot_index, first, self._digests.agreed_index),
-            *(state.role, state.term, state.leader_id, state.voted_for, log.last_index, state.commit_index),
-            *(machine.applied_index, lag, pending, match, snapshotting, refusal, figures, heard),
-            *(self._meter.database_state, state.options.round_trip_ms, held, clocks),
+            *(state.role, state.term, state.leader_id, state.voted_for, state.commit_index),
+            *(state.log.first_index, state.log.last_index, state.options.round_trip_ms, configuration),
+            *(self._machine.applied_index, self._snapshots.index, self._snapshots.running),
+            *(self._digests.agreed_index, self._meter.figures, self._pings.heard, self._log_clock.held),
+            *(silent, has_quorum, pending, match, refusal, clocks, application_fields),
         )
         if key == self._key:
             return
+
         if refusal and (self._key is None or refusal != self.current.refusal):
             _logger.error("node %d: %s", state.node_id, refusal)
         self._key = key
         if state.leader_id not in (None, self._leader):
             self._leader = state.leader_id
             self._meter.leader_changes += 1
-        self.current = NodeStatus(
+
+        status = NodeStatus(
             node_id=state.node_id,
             cluster_name=self._settings.cluster.name,
             cluster_id=state.committed_configuration.cluster_id,
@@ -116,37 +108,33 @@ class StatusBoard:
             term=state.term,
             leader_id=state.leader_id,
             voted_for=state.voted_for,
-            has_quorum=quorum,
+            has_quorum=has_quorum,
             commit_index=state.commit_index,
-            applied_index=machine.applied_index,
-            last_log_index=log.last_index,
-            first_log_index=first,
-            snapshot_index=snapshot_index,
-            snapshotting=snapshotting,
+            applied_index=self._machine.applied_index,
+            last_log_index=state.log.last_index,
+            first_log_index=state.log.first_index,
+            snapshot_index=self._snapshots.index,
+            snapshotting=self._snapshots.running,
             refusal=refusal,
             members=self._members_of(configuration),
             voters=configuration.voters,
             learners=configuration.learners,
             waiting=_waiting(configuration, silent) if self._settings.cluster.managed else (),
-            sites=self.saved_sites | machine.ledger.sites,
             silent=silent,
             match=match,
             last_digest_index=self._digests.agreed_index,
-            rules=machine.rules,
-            newest_rules=machine.newest_rules,
-            database_lag=lag,
-            database_state=self._meter.database_state,
-            unmeasured=machine.ledger.notices.lasting_unmeasured(),
-            excused_intervals=machine.ledger.notices.excused,
+            rules=self._machine.rules,
+            newest_rules=self._machine.newest_rules,
             pending_requests=pending,
-            log_time_ms=machine.at_ms,
-            log_time_held=held,
+            log_time_ms=self._machine.at_ms,
+            log_time_held=self._log_clock.held,
             clocks_ahead_s=clocks,
             priority=self._priority,
             timing=_timing_of(state.options),
-            figures=figures,
-            heard=tuple(each for each in heard if configuration.has(each.peer)),
+            figures=self._meter.figures,
+            heard=tuple(heard for heard in self._pings.heard if configuration.has(heard.peer)),
         )
+        self.current = replace(status, **application_fields)
 
     def _refusal(self) -> str:
         """See NodeStatus.refusal. That of a new data directory is over once the log has it as the node's."""

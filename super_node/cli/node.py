@@ -47,7 +47,7 @@ from super_node.settings import (
     meant_path,
 )
 
-# A full collection pauses all threads, so Python starts one only very rarely. RaftNode.refresh runs one each
+# A full collection pauses all threads, so Python starts one only very rarely. Assembly.refresh runs one each
 # minute, unless the state is large.
 COLLECTOR = (10_000, 5, 5_000)
 _STDERR_FD = 2
@@ -64,10 +64,15 @@ class RunnableNode(Protocol):
     @property
     def exit_code(self) -> int: ...
     def start(self) -> None: ...
-    def refresh(self) -> None: ...
-    def reload(self) -> None: ...
     def stop(self) -> None: ...
     def wait(self, timeout: float | None) -> bool: ...
+
+
+class Upkeep(Protocol):
+    """What running a node needs of its Assembly."""
+
+    def refresh(self) -> None: ...
+    def reload(self) -> None: ...
 
 
 def run(options: argparse.Namespace) -> int:
@@ -106,7 +111,8 @@ def run(options: argparse.Namespace) -> int:
     if not wait_for_own_name(settings.cluster.listen or settings.member(node_id).host, signals):
         return 0
     replace = command_line(options.config, "replace", "--id", str(node_id))
-    return supervise(_new_node(node_id, settings, source), signals, replace)
+    node, upkeep = _new_node(node_id, settings, source)
+    return supervise(node, upkeep, signals, replace)
 
 
 def check_data_dir(settings: Settings, node_id: int, config: Path) -> None:
@@ -167,19 +173,21 @@ def wait_for_own_name(host: str, signals: StopSignal) -> bool:
             return False
 
 
-def _new_node(node_id: int, settings: Settings, source: str) -> RunnableNode:
+def _new_node(node_id: int, settings: Settings, source: str) -> tuple[RunnableNode, Upkeep]:
     """Raises ConfigError."""
     from super_node.raft.node import RaftNode
+    from super_node.server.assembly import assembly_of
 
     try:
-        return RaftNode(node_id, settings=settings)
+        node = RaftNode(node_id, settings=settings)
     except ValueError as error:  # of the users file: it names the line
         problems = error.problems if isinstance(error, UsersError) else [str(error)]
         errors = [ConfigError("security.users_file", problem, source) for problem in problems]
         raise ConfigError.of_all(errors) from None
+    return node, assembly_of(node)
 
 
-def supervise(node: RunnableNode, signals: NodeSignals, replace: str) -> int:
+def supervise(node: RunnableNode, upkeep: Upkeep, signals: NodeSignals, replace: str) -> int:
     """Starts the node, waits for its end or a signal, stops it; the exit code. SIGHUP has it reload.
 
     replace: what to type if its data is damaged."""
@@ -201,10 +209,10 @@ def supervise(node: RunnableNode, signals: NodeSignals, replace: str) -> int:
             signals.wakes.get(timeout=SIGNAL_POLL_S)
         if signals.take_hangup():
             log.info("SIGHUP: reloading certificates and users")
-            node.reload()
+            upkeep.reload()
         elif time.monotonic() >= refresh_at:
             refresh_at = time.monotonic() + REFRESH_S
-            node.refresh()
+            upkeep.refresh()
     if not signals.requested:
         log.critical("stopped by a fatal error")
         _stop(node)

@@ -10,8 +10,8 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from super_node.clients.request import OnDone, Request
 from super_node.commands import Error
+from super_node.raft.request import OnDone, Request
 
 Admission = Callable[[], Error | None]  # returns why a request is rejected
 

@@ -14,8 +14,8 @@ from enum import Enum, auto
 from super_node.clients import attribution, costs, logins
 from super_node.clients.cluster_commands import counts_keys
 from super_node.clients.connection import Connection
-from super_node.clients.request import Request
 from super_node.commands import OK, Command, Error, Reach, Words
+from super_node.raft.request import Request
 
 _SEND_CLIENTS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
 
@@ -25,7 +25,7 @@ class Need(Enum):
 
     MUST = auto()  # it is refused
     TRY = auto()  # it is answered with what the node knows
-    BRIEFLY = auto()  # the same, and soon: see BriefRead
+    BRIEFLY = auto()  # the same, and soon: see Request.is_brief
 
 
 def need_of(connection: Connection, found: Command, words: Words) -> Need | None:

@@ -20,13 +20,13 @@ from time import monotonic
 from typing import Final, Protocol
 
 from super_node.clients.mailbox import Mailbox
-from super_node.clients.request import Request
 from super_node.clients.resp import OK_BYTES, RequestParser
 from super_node.clients.subscriptions import Subscriptions
 from super_node.commands import PLAIN, Command, Error, Reply, Words, lookup, unwrapped
 from super_node.machine.machine import Machine
 from super_node.machine.script_table import UNKNOWN
 from super_node.raft.meter import SLOW_S
+from super_node.raft.request import Request
 from super_node.runtime.formatting import shown_address
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Poller, Stream, send, send_waiting

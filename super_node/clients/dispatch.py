@@ -32,7 +32,7 @@ from super_node.clients.bulk_queue import Admission, BulkQueue
 from super_node.clients.catching_up import Need
 from super_node.clients.connection import Connection, LocalCommands, ServerState
 from super_node.clients.handler import Handler, carry_out
-from super_node.clients.request import Request
+from super_node.clients.request import ClientRequest
 from super_node.clients.resp import NULL_ARRAY, array_items, encode_reply
 from super_node.clients.transactions import AskWorker, queue_instead, refused, unfit
 from super_node.commands import (
@@ -51,6 +51,7 @@ from super_node.commands import (
     is_bulk,
 )
 from super_node.machine.users import CHANGED, UserTable
+from super_node.raft.request import Request
 from super_node.security.users import permitted
 
 MAX_PLANNED: Final = 256  # reads and writes in a batch that is not plain: those of the ledger take longer
@@ -84,7 +85,9 @@ class Dispatcher:
             writes = writes or row[2]
         self._server.note_commands(commands)
         connection.last_command = commands[-1][0]
-        request = connection.request = Request(commands, writes, connection.protocol, connection.deliver)
+        request = connection.request = ClientRequest(
+            commands, writes, connection.protocol, connection.deliver
+        )
         return request
 
 
@@ -144,7 +147,9 @@ class _Plan:
                 logged=self._writes,
                 in_browser=attribution.is_in_browser(connection),
             )
-        request = connection.request = Request(self._asked, self._writes, connection.protocol, self._answered)
+        request = connection.request = ClientRequest(
+            self._asked, self._writes, connection.protocol, self._answered
+        )
         if self._user.mark and not self._writes:
             request.stays, request.on_done = True, self._answered_unless_changed
         elif self._user.mark and not self._past_the_log:

@@ -12,8 +12,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from super_node.clients.connection import STRANGER_LOOKUPS, Connection
-from super_node.clients.request import BriefRead, Request
+from super_node.clients.request import ClientRequest
 from super_node.commands import CONNECTION, READ, WRITE, Command, Error, Words
+from super_node.raft.request import Request
 
 _LOGINS = (b"AUTH", b"HELLO")
 ABOUT_ALL = (b"ACL USERS", b"ACL LIST")
@@ -83,4 +84,6 @@ def read_version(
         if connection.lookups > STRANGER_LOOKUPS:
             connection.drop(f"it has not logged in after {STRANGER_LOOKUPS} tries")
     connection.busy = True
-    return (BriefRead if briefly else Request)([[b"~VERSION"]], False, connection.protocol, done)
+    request = ClientRequest([[b"~VERSION"]], False, connection.protocol, done)
+    request.is_brief = briefly
+    return request

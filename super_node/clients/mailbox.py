@@ -1,6 +1,6 @@
 """Clients' published messages on their way between the client-handler thread, which takes them from
 publishers and gives them to subscribers, and the worker, which exchanges them with the other nodes
-(raft/worker/relay.py)."""
+(server/relay.py)."""
 
 from __future__ import annotations
 

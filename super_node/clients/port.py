@@ -26,9 +26,9 @@ from super_node.clients.connection import (
 )
 from super_node.clients.dispatch import Dispatcher
 from super_node.clients.handler import Handler
-from super_node.clients.request import Request
 from super_node.clients.resp import encode_reply
 from super_node.commands import Error, Words
+from super_node.raft.request import Request
 from super_node.runtime.sockets import Buffer, receive_bytes
 
 log = logging.getLogger(__name__)

@@ -1,81 +1,66 @@
-"""A request: commands of one connection, or of one message from another node, that are answered together.
-
-A request can be given up at any time, and knows what that means: CLUSTERDOWN ("not executed") until the log
-has its commands or they were sent to a leader, then INDETERMINATE. An answer that comes after that is
-ignored.
-"""
+"""ClientRequest: the Raft's request with our commands in it, and with replies in RESP."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from enum import Enum
 from typing import Final
 
+from super_node.clients import loggable
 from super_node.clients.resp import OK_BYTES, encode_reply
-from super_node.commands import OK, Error, Reply, Words
+from super_node.commands import (
+    INTERNAL,
+    LEADER,
+    NODE,
+    OK,
+    PLAIN,
+    Command,
+    Error,
+    Reply,
+    Words,
+    lookup,
+    unwrapped,
+)
+from super_node.raft.request import OnDone, Request, Target, ignore_replies
 
-MAX_ANSWERS_BYTES: Final = 128 * 1024 * 1024  # of one request; who leaves half as much unread is dropped
+MAX_ANSWERS_BYTES: Final = 128 * 1024 * 1024  # of one request; a client with half as much unread is dropped
 _LARGE: Final = 64 * 1024
 _TOO_MUCH: Final = encode_reply(
     Error("ERR the command was carried out, but the answers before it are too large: ask for less at a time"),
     2,
 )
 FOLLOWER_WEIGHT: Final = 4  # a follower's command takes much longer to apply than a key's
-BUSY = Error("BUSY too many requests are pending on this node; the command was not executed, try again")
-UNKNOWN = Error(
-    "INDETERMINATE the leader was lost after it took the command; it may or may not have been executed"
-)
-NEVER: Final[float] = float("inf")
-
-OnDone = Callable[[list[bytes]], None]
 
 
 class ExpiryBy(Enum):
-    """Whose time tells a read which keys have expired: raft/worker/reads.py."""
+    """Whose time decides for a read which keys have expired: see server/key_reads.py."""
 
     LOG = 1
     CLOCK = 2
 
 
-def weight_of(commands: list[Words]) -> int:
-    """Return for how many commands these count in a log entry. The first command stands for all of them."""
-    if commands and commands[0][0] in (b"FOLLOWER", b"follower"):
-        return FOLLOWER_WEIGHT * len(commands)
-    return len(commands)
+class ClientRequest(Request):
+    """`protocol` is the RESP version of the replies."""
 
+    def __init__(
+        self, commands: list[Words], writes: bool, protocol: int, on_done: OnDone = ignore_replies
+    ) -> None:
+        super().__init__(commands, writes, protocol, on_done)
+        self.stays = False  # no other node may answer these reads
+        self.expiry_by: ExpiryBy | None = None  # None until its reads have met an expired key
+        self.command: Command | None = None  # set if the worker executes it, not the machine
 
-class Request:
-    """commands: at least one. writes: whether any of them does. protocol: RESP version of the answers.
-    on_done gets them, encoded, once. stays: no other node may answer these reads.
+        # A connection never mixes such a command with others.
+        if writes and len(commands) == 1 and commands[0][0] not in PLAIN:
+            command = INTERNAL.get(commands[0][0]) or lookup(commands[0])
+            if isinstance(command, Command) and command.kind in (LEADER, NODE):
+                self.command = command
+                self.target = _target_of(command)
 
-    The rest is for the raft worker. count: how many commands it counts for, where commands are limited.
-    may_have_run: the log, or another node, has its writes. held_until: how long it may wait for a leader;
-    deadline: when it is given up (both monotonic ms). lacking_rules: the rules version that was found to lack
-    one of its commands, or 0. expiry_by: None until its reads have met an expired key.
-    """
-
-    def __init__(self, commands: list[Words], writes: bool, protocol: int, on_done: OnDone) -> None:
-        self.commands = commands
-        self.writes = writes
-        self.protocol = protocol
-        self.on_done = on_done
-        self.stays = False
-        self.count = len(commands)
-        self.done = False
-        self.may_have_run = False
-        self.held_until = 0.0
-        self.lacking_rules = 0
-        self.deadline = NEVER
-        self.expiry_by: ExpiryBy | None = None
-
-    def weight(self) -> int:
-        """Return for how many commands the request counts in a log entry."""
-        return weight_of(self.commands)
-
-    def answer(self, replies: list[Reply]) -> None:
-        """Ends the request with one reply for each command. Raises TypeError for what is no Reply."""
-        answers: list[bytes] = []
-        room, ok = MAX_ANSWERS_BYTES, OK
+    def encode(self, replies: list[Reply]) -> list[bytes]:
+        """Return each reply in RESP. Raises TypeError for a value that is no Reply."""
+        encoded: list[bytes] = []
+        room = MAX_ANSWERS_BYTES
+        ok = OK  # compiled code reads a local variable faster
         for reply in replies:
             data = OK_BYTES if reply is ok else encode_reply(reply, self.protocol)
             if len(data) > _LARGE:
@@ -83,24 +68,36 @@ class Request:
                     data = _TOO_MUCH
                 else:
                     room -= len(data)
-            answers.append(data)
-        self.end(answers)
+            encoded.append(data)
+        return encoded
 
-    def end(self, answers: list[bytes]) -> None:
-        """The same with answers that are encoded already."""
-        if not self.done:
-            self.done = True
-            self.on_done(answers)
+    def weight(self) -> int:
+        """Return for how many commands the request counts in a log entry. The first one stands for all."""
+        if self.commands[0][0] in (b"FOLLOWER", b"follower"):
+            return FOLLOWER_WEIGHT * len(self.commands)
+        return len(self.commands)
 
-    def fail(self, error: Error) -> None:
-        """Answers every command with `error`."""
-        self.answer([error] * len(self.commands))
+    def is_slow(self) -> bool:
+        """Return whether the request is a read that takes long. A connection sends those alone."""
+        words = self.commands[0]
+        if words[0] in PLAIN or len(self.commands) != 1:
+            return False
+        words = unwrapped(words)
+        command = lookup(words)
+        return isinstance(command, Command) and command.is_slow(words)
 
-    def give_up(self, refusal: Error) -> None:
-        """Answers with `refusal`, which says that nothing was executed, or else that nobody knows."""
-        self.fail(UNKNOWN if self.may_have_run else refusal)
+    def may_forward_reads(self) -> bool:
+        """A slow read would stall every node. An internal one, such as ~VERSION, would stop them for good."""
+        if self.stays or self.is_slow():
+            return False
+        return all(words[0] not in INTERNAL for words in self.commands)
+
+    def may_be_logged(self, rules: int) -> bool:
+        """Return whether every member can apply the commands. New commands come with new rules."""
+        return all(loggable.may_be_logged(words, rules) for words in self.commands)
 
 
-class BriefRead(Request):
-    """A read that its client can do without: it waits for no leader, and for the others only a quarter of
-    the request deadline."""
+def _target_of(command: Command) -> Target:
+    if command.kind is NODE:
+        return Target.NODE
+    return Target.TRANSFER if command.name == b"RAFT TRANSFER" else Target.LEADER

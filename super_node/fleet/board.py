@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import time
 
-from super_node.clients.request import Request
 from super_node.commands import NODE, OK, command
 from super_node.ledger.money.plans import read_plan
 from super_node.ledger.views.board import Board, BoardRow, Summary, rows_of
 from super_node.machine.machine import Machine
+from super_node.raft.request import Request
 
 SCANNED = 1000  # followers per iteration
 

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from super_node.commands import Words
 from super_node.fleet.calendar import due_plan
 from super_node.fleet.cluster_keys import with_cluster_keys
+from super_node.fleet.messages import Configured
 from super_node.fleet.shared_settings import (
     calendar_of,
     certain_differences,
@@ -28,10 +29,10 @@ from super_node.ledger.money.plan_commands import is_news
 from super_node.ledger.money.plans import PlanFile
 from super_node.ledger.settings import PERIOD, TIMEZONE, SettingsFile
 from super_node.ledger.settings_commands import version_of
+from super_node.machine.machine import Machine
 from super_node.operations.settings import differing_file
 from super_node.pay.plan import file_of
 from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.peers.messages import Configured
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 from super_node.settings import ConfigError, Settings
@@ -44,8 +45,8 @@ COMPARE_MS = 250
 class ConfigFiles:
     """Owned by the worker."""
 
-    def __init__(self, settings: Settings, parts: Parts) -> None:
-        self._state, self._machine, self._network = parts.core.state, parts.machine, parts.network
+    def __init__(self, settings: Settings, parts: Parts, machine: Machine) -> None:
+        self._state, self._machine, self._network = parts.core.state, machine, parts.network
         self._name = member_name(self._state.node_id)
         self._payouts = settings.payouts
         self._is_restored = bool(parts.storage.identity.cluster_id)

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from super_node.checks.rounds import Round, Tester
-from super_node.clients.request import NEVER
+from super_node.fleet.messages import Found
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.followers import EXCUSED
 from super_node.ledger.enrollment.services import to_test, upcoming
@@ -19,8 +19,9 @@ from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FINDING, FindingCode, Findings, pack
 from super_node.ledger.measurement.intervals import OpenInterval
+from super_node.machine.machine import Machine
 from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.peers.messages import Found
+from super_node.raft.request import NEVER
 from super_node.raft.worker.clock import TOLERANCE_MS
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
@@ -48,9 +49,11 @@ class _Interval:
 class HealthChecks:
     """Owned by the worker. tester: runs the probes; None runs none. ping(member): sends a ping at once."""
 
-    def __init__(self, parts: Parts, tester: Tester | None, ping: Callable[[int], None]) -> None:
+    def __init__(
+        self, parts: Parts, machine: Machine, tester: Tester | None, ping: Callable[[int], None]
+    ) -> None:
         self._state = parts.core.state
-        self._machine = parts.machine
+        self._machine = machine
         self._network = parts.network
         self._pings = parts.pings
         self._tester = tester

@@ -29,6 +29,7 @@ from super_node.ledger.measurement.intervals import MAX_TURNS, OpenInterval
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.turns.interval_commands import FOUND, next_system_command
+from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import Server
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
@@ -53,14 +54,15 @@ class IntervalKeeper:
         self,
         settings: Settings,
         parts: Parts,
+        machine: Machine,
         health_checks: HealthChecks,
         config_files: ConfigFiles,
         ping: Callable[[int], None],
     ) -> None:
         self._state = parts.core.state
-        self._machine = parts.machine
+        self._machine = machine
         self._proposals = parts.router.proposals
-        self._network = parts.network
+        self._versions = parts.versions
         self._pings = parts.pings
         self._health_checks = health_checks
         self._config_files = config_files
@@ -106,7 +108,7 @@ class IntervalKeeper:
         if not self.established:
             return
         self._pending_index = None
-        rules = self._common_rules()
+        rules = self._versions.of_all_members()
         if rules > self._machine.rules:
             log.info("all members know version %d of the rules: putting it in force", rules)
             self._proposals.add_system([b"~RULES", b"%d" % rules])
@@ -158,14 +160,6 @@ class IntervalKeeper:
     def _flush(self, now: float, at_ms: int) -> None:
         self._proposals.flush(now, at_ms)
         self._pending_index = self._state.log.last_index
-
-    def _common_rules(self) -> int:
-        """Return the newest rules version that all members support, or 0 if a member is not connected."""
-        newest = self._machine.newest_rules
-        if self._machine.rules == newest:  # nearly always
-            return newest
-        peers = self._state.configuration.peers(self._state.node_id)
-        return min([newest, *map(self._network.newest_rules, peers)])
 
     def _left_ms(self, at_ms: int) -> int:
         """Return the time left in an interval that a former leader opened, according to log time."""

@@ -10,12 +10,12 @@ from operator import attrgetter
 
 import msgspec
 
-from super_node.clients.request import Request
 from super_node.commands import NODE, command
 from super_node.ledger.enrollment.followers import ACTIVE, MEMBER, Follower
 from super_node.ledger.state import Ledger
 from super_node.ledger.views.pages import closed_intervals
 from super_node.machine.machine import Machine
+from super_node.raft.request import Request
 from super_node.status.ledger_overview import LedgerOverview
 
 MIN_SCANNED = 1000  # followers per iteration

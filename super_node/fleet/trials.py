@@ -15,8 +15,8 @@ from typing import NamedTuple
 
 from super_node.checks.moments import WAIT_S, wait_s
 from super_node.checks.rounds import MOST_TRIALS, Tester, Trial, Tried
-from super_node.clients.request import NEVER, Request
 from super_node.commands import ANY, NODE, Error, RefusedError, Reply, Words, command
+from super_node.fleet.messages import TrialReply, TrialRequest
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.roster import parse_settings
 from super_node.ledger.enrollment.services import checked_id
@@ -26,9 +26,10 @@ from super_node.ledger.measurement.check_spelling import words_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.ledger.measurement.why import Why
+from super_node.machine.machine import Machine
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE
 from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.peers.messages import TrialReply, TrialRequest
+from super_node.raft.request import NEVER, Request
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 
@@ -67,23 +68,20 @@ class _Survey(NamedTuple):
 class Trials:
     """Owned by the worker. interval_ms: applies until the ledger has a policy."""
 
-    def __init__(self, parts: Parts, tester: Tester | None, interval_ms: int) -> None:
-        self._machine, self._network, self._state = parts.machine, parts.network, parts.core.state
+    def __init__(self, parts: Parts, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
+        self._machine, self._network, self._state = machine, parts.network, parts.core.state
         self._tester, self._interval_ms = tester, interval_ms
         self._waiting: list[_Waiting] = []
         self._surveys: dict[int, _Survey] = {}
         self._numbers = count(1)
 
     def take(self, request: Request, now: float) -> None:
-        """Start the probes of either command, or reply why they cannot start."""
+        """Start the probes of either command. Raises RefusedError if they cannot start."""
         words = request.commands[0]
-        try:
-            if words[1].upper() == b"TESTALL":
-                self._survey(request, now)
-            else:
-                self._probe(0, *self._check_of(words), lambda reply: request.answer([_fields(reply)]), now)
-        except RefusedError as refused:
-            request.fail(refused.error)
+        if words[1].upper() == b"TESTALL":
+            self._survey(request, now)
+        else:
+            self._probe(0, *self._check_of(words), lambda reply: request.answer([_fields(reply)]), now)
 
     def _probe(
         self, number: int, name: str, check: Check, deliver: Callable[[TrialReply], object], now: float

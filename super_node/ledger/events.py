@@ -32,7 +32,7 @@ class Events:
 
     def __init__(self) -> None:
         self._pending: list[tuple[str, str]] = []
-        # Followers: one for each command, and all of a piece. The Applier reads it and sets it back to 0.
+        # Followers: one for each command, and all of a piece. ServerApplication reads and resets it.
         self.worked_on = 0
         self.forget_counts()
 

@@ -37,13 +37,10 @@ from super_node.ledger.paged_list import PagedDict
 from super_node.ledger.points.claims import Adjustment, Claim, Claims, OwnClaims, PayoutProgress, PayoutRecord
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.settings import APPROVAL, SharedSettings
+from super_node.runtime.invariants import InvariantError as InvariantError
 from super_node.runtime.rules import Rules
 
 OUTBOX_FULL = "outbox full: MongoDB was away too long, and will lack some outcomes, days or bans"
-
-
-class InvariantError(Exception):
-    """The ledger contradicts itself: a bug. The node must stop."""
 
 
 # The roles of an Actor.

@@ -65,18 +65,24 @@ from super_node.ledger.turns import interval_commands, self_reports  # noqa: F40
 from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # for commands
 from super_node.machine.logins import Directory
+from super_node.machine.prerelease_marks import PrereleaseError, wrote_commands
 from super_node.machine.revocations import complete_revocations, remember_deleted_owners
 from super_node.machine.sessions import fingerprint, session_and_number, session_names
 from super_node.machine.strings import LONGEST_VALUE, KeyValue
 from super_node.machine.transactions import decode_transaction
 from super_node.machine.users import CHANGED, UserTable
-from super_node.raft.sessions import SessionTable
-from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError, Rules
+from super_node.raft.application import ReplicatedMachine
+from super_node.runtime.rules import OtherReleaseError, Rules
 from super_node.security.rights import mark_of
 
 # What carries out a command, its fewest and its most words, and whether it writes.
 _Row = tuple[Callable[[Words], Reply], int, int, bool]
 _Rows = dict[bytes, _Row]
+
+# Up to these limits, a digest takes no longer than a fork.
+SMALL_WEIGHT = 10_000
+SMALL_BYTES = 1 << 20
+_LEDGER_ROW_WEIGHT = 10
 
 _SMALL_ANSWERS_BYTES = 1 << 20  # what fits beside the largest value
 _LEFT_OUT = Error("ERR the command was carried out, but with its answer that of all would be too large")
@@ -94,42 +100,18 @@ class UnknownCommandError(MachineError):
     """A command that this version does not know, perhaps from a newer one, or no read where one must be."""
 
 
-class Machine:
+class Machine(ReplicatedMachine):
     """Applies entries and answers reads. cluster_name is part of the digest.
 
-    kv, ledger, sessions, users: the state. applied_index, applied_term: of the last entry applied (0 before
-    any). rules: the version that judges the next command. newest_rules: the last one that this release
-    knows; others than NEWEST are for tests. digest_due: an entry held ~DIGEST, so all members are to compare
-    their digests; who applies resets it.
+    kv, ledger, sessions and users are the state. Only tests change newest_rules.
     """
 
-    __slots__ = (
-        "_actor",
-        "_inner",
-        "_logged",
-        "_reads",
-        "applied_index",
-        "applied_term",
-        "cluster_name",
-        "digest_due",
-        "kv",
-        "ledger",
-        "newest_rules",
-        "rules",
-        "sessions",
-        "users",
-    )
-
     def __init__(self, cluster_name: str) -> None:
+        super().__init__()
         self.cluster_name = cluster_name
         self.kv = KeyValue()
         self.ledger = Ledger()
-        self.sessions = SessionTable()
         self.users = UserTable()
-        self.applied_index = 0
-        self.applied_term = 0
-        self.rules, self.newest_rules = FIRST, NEWEST
-        self.digest_due = False
         self._actor = UNNAMED  # who has sent the command that is being carried out
         self._bind()
 
@@ -217,9 +199,11 @@ class Machine:
     ) -> list[Reply]:
         """Applies the next entry. at_ms: the leader's stamp. One reply per command, in order.
 
-        want_replies=False leaves out pure reads and returns []. Raises OutOfOrderError and
-        UnknownCommandError; both are fatal.
+        want_replies=False leaves out pure reads and returns []. Raises OutOfOrderError,
+        UnknownCommandError and PrereleaseError, which are all fatal.
         """
+        if self.ledger.policy is None and wrote_commands(commands):  # the first policy decides
+            raise PrereleaseError(f"entry {index} of this cluster's log")
         if index != self.applied_index + 1:
             raise OutOfOrderError(f"entry {index} after entry {self.applied_index}")
         self.applied_index = index
@@ -318,6 +302,18 @@ class Machine:
         InvariantError if the ledger contradicts itself."""
         return snapshot.digest(self)
 
+    def is_small(self) -> bool:
+        """Return whether digest() takes less time than a fork."""
+        ledger_rows = len(self.ledger.followers.in_order) + len(self.ledger.claims)
+        if snapshot.row_count(self) + _LEDGER_ROW_WEIGHT * ledger_rows > SMALL_WEIGHT:
+            return False
+        value_bytes = sum(map(len, self.kv.values.values()))
+        return self.sessions.taken_bytes + self.ledger.outbox.bytes + value_bytes <= SMALL_BYTES
+
+    def summary(self) -> str:
+        """Describe the state's size for a log message."""
+        return f"{len(self.kv.values)} keys"
+
     # --- snapshots ---
 
     def dump(self, on_progress: snapshot.Progress | None = None) -> Iterator[bytes]:
@@ -333,9 +329,10 @@ class Machine:
         SnapshotFormatError, and whatever chunks raises."""
         return snapshot.load(cls(cluster_name), chunks, on_progress)
 
-    def become(self, other: Machine) -> None:
+    def become(self, other: ReplicatedMachine) -> None:
         """Takes over the state of another, just loaded, which must not be used any more. Events not yet taken
         are lost with the old state."""
+        assert isinstance(other, Machine)
         self.kv, self.ledger, self.sessions = other.kv, other.ledger, other.sessions
         self.users = other.users
         self.applied_index, self.applied_term = other.applied_index, other.applied_term

@@ -1,4 +1,4 @@
-"""Data of 74e8c6b, the program before release 0.1.0: what it is known by, and how `restore` takes it over.
+"""Data of 74e8c6b, the program before release 0.1.0: how `restore` takes it over.
 
 That program judged followers by other rules. A node that went on with its log would change balances, so it
 refuses; what `restore` takes over is the state after the last entry.
@@ -41,54 +41,14 @@ from super_node.ledger.points.policy import Policy
 from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.machine import Machine
-from super_node.machine.snapshot import MAGIC, SnapshotFormatError
-from super_node.raft.batch import decode_batch
+from super_node.machine.prerelease_marks import NAME
 from super_node.raft.sessions import ANSWER_COST, PRINT_BYTES, SESSION_COST, Session, SessionTable
-from super_node.runtime.program import PROGRAM, VERSION
-from super_node.runtime.rules import OtherReleaseError
+from super_node.raft.storage.errors import SnapshotFormatError
 
-NAME = "74e8c6b"
 T = TypeVar("T")
 
 _HEAD, _VALUES, _EXPIRIES, _SESSIONS, _LEDGER, _END = 1, 2, 3, 5, 6, 7
-_BEGINNING = b"\x01\x9a\xb2" + MAGIC.encode()  # of a state, behind the first length
-_POLICY_KEY = b'"followers_per_interval"'  # stands in every policy of 74e8c6b, and in none of a release
 _OUTCOME = struct.Struct("<qqqqB")  # interval, closed at, delta, balance after it, outcome
-
-
-class PrereleaseError(OtherReleaseError):
-    """A node was to go on with data of 74e8c6b, and refused. The text says how the data comes over."""
-
-    def __init__(self, where: object, *, lacks_entries: bool = False) -> None:
-        """lacks_entries: the data of this node is not whole, another one has to give it."""
-        source = " --connect HOST:PORT` (of another node: this one lacks entries)" if lacks_entries else "`"
-        super().__init__(
-            f"{where}: written by {NAME}, which had other rules than release {VERSION}. Type "
-            f"`{PROGRAM} backup FILE{source} with the release that the cluster ran until now, then "
-            f"`{PROGRAM} restore FILE` with this one"
-        )
-
-
-def wrote_entry(data: bytes) -> bool:
-    """Whether 74e8c6b wrote this log entry of commands, as far as its policies tell. The first entry of each
-    leader has one."""
-    return _POLICY_KEY in data and any(
-        words[0] in (b"~TERM", b"~OPEN") and _POLICY_KEY in b" ".join(words)
-        for words in decode_batch(data).commands
-    )
-
-
-def wrote_state(beginning: bytes) -> bool:
-    """Whether the state that begins with this chunk is one of 74e8c6b."""
-    return beginning[4:].startswith(_BEGINNING)
-
-
-def refuse_state(chunks: Iterable[bytes], where: object) -> Iterator[bytes]:
-    """Passes on the chunks of a state. Raises PrereleaseError if 74e8c6b wrote it."""
-    for number, chunk in enumerate(chunks):
-        if not number and wrote_state(chunk):
-            raise PrereleaseError(where)
-        yield chunk
 
 
 # --- the state as it was: fields in the order of the format, up to the last one that is needed

@@ -36,6 +36,7 @@ from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.strings import KeyValue
 from super_node.machine.users import UserTable
 from super_node.raft.sessions import Session, SessionTable
+from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.runtime.rules import FIRST, OtherReleaseError
 
 
@@ -97,10 +98,6 @@ GETTERS = {path: attrgetter(_attributes.get(path, path)) for path in REPLICATED}
 _tables = {path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)}
 _since = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
 _sha256 = hashlib.sha256()  # to be copied: OpenSSL takes locks to find it, which a forked child must not
-
-
-class SnapshotFormatError(ValueError):
-    """Bytes that are no snapshot of a machine, or not of this cluster."""
 
 
 class SnapshotVersionError(SnapshotFormatError, OtherReleaseError):

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from super_node.machine.snapshot import SnapshotFormatError
-from super_node.raft.storage.errors import CorruptFileError, DirectoryLockedError, StorageError
+from super_node.raft.storage.errors import (
+    CorruptFileError,
+    DirectoryLockedError,
+    SnapshotFormatError,
+    StorageError,
+)
 from super_node.restore.errors import RestoreError
 from super_node.restore.survivor import ReplayedLog, load_directory
 from super_node.restore.verification import LoadedFile, load_file

@@ -20,8 +20,8 @@ from super_node.raft.storage.disk import ReadOnlyDisk
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.log_store import LogStore
 from super_node.raft.storage.snapshot_format import SnapshotHeader, index_of
+from super_node.raft.worker.applier import UnknownEntryError, apply_stored
 from super_node.raft.worker.startup import founding_configuration
-from super_node.raft.worker.writes import UnknownEntryError, apply_stored
 from super_node.restore.verification import LoadedFile, data_files, open_read_only, read_identity
 from super_node.runtime.progress import Advance, Stage
 

@@ -14,19 +14,24 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.machine import prerelease
+from super_node.machine import prerelease, prerelease_marks
 from super_node.machine.machine import Machine
-from super_node.machine.snapshot import SnapshotFormatError
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
 from super_node.raft.storage import hard_state, identity, segments, snapshot_format
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk
-from super_node.raft.storage.errors import CorruptFileError, DirectoryLockedError, IdentityError, StorageError
+from super_node.raft.storage.errors import (
+    CorruptFileError,
+    DirectoryLockedError,
+    IdentityError,
+    SnapshotFormatError,
+    StorageError,
+)
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.storage.record import FormatError, VersionMismatchError, decode_header, scan_segment
 from super_node.raft.storage.snapshots import SnapshotFile
-from super_node.raft.worker.prerelease import refuse_prerelease
 from super_node.runtime.progress import Advance, DoneSoFar
 from super_node.runtime.rules import OtherReleaseError
+from super_node.server.prerelease import refuse_prerelease
 
 LARGE = 1 << 20  # bytes of a snapshot
 
@@ -67,7 +72,7 @@ class LoadedFile(NamedTuple):
 
     def describe(self) -> str:
         """What it holds, for people."""
-        old = f", of {prerelease.NAME}: `restore` migrates it" if self.of_prerelease else ""
+        old = f", of {prerelease_marks.NAME}: `restore` migrates it" if self.of_prerelease else ""
         return f"up to entry {self.header.index}, term {self.header.term}{old}"
 
 
@@ -134,7 +139,7 @@ def load_file(file: Path, advance: Advance) -> LoadedFile:
     snapshot = SnapshotFile(ReadOnlyDisk(), file)
     header, chunks = snapshot.header, snapshot.chunks(DoneSoFar(advance))
     first = next(chunks, b"")
-    old = prerelease.wrote_state(first)
+    old = prerelease_marks.wrote_state(first)
     machine = (prerelease.load if old else Machine.load)(header.cluster, chain((first,), chunks))
     if (machine.applied_index, machine.applied_term) != (header.index, header.term):
         raise SnapshotFormatError(

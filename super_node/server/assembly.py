@@ -1,50 +1,62 @@
-"""Opens a node's data directory and ports, and connects them to the node."""
+"""The product's own ports, helper processes and threads, around a RaftNode.
+
+    thread              body                  owns
+    ingress             IngressWatch          the connection that tests web.url
+    successor           SuccessorWatch        the connection that looks for a successor; lineage.json
+    former-urls         FormerUrlWatch        the connection that tests a former web.url
+    heartbeat-url       HeartbeatUrl          the connection to notify.heartbeat_url
+    notifier            NotifierSupervisor    the process that sends notifications; notifier.json
+    backup              AutomaticBackups      the files of the automatic backups
+    tester              ChildTester           the process that runs health checks
+    clients-acceptor    ClientServer          the listening socket; passes each client to handle_client
+    client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
+    clients-job         ACL LOAD              the users that it reads, until they are in force
+    projector           Projector             the MongoDB client that writes
+    http                HttpServer            the HTTP port's sockets
+    http-request        Application           an HTTP request, until its response is complete
+    http-compute        Computations          a result for the owners' pages, until it is complete
+    end-watch           cli/node.py           nothing: wakes the main thread after a fatal error
+
+These threads exchange immutable values with the worker: requests (RaftNode.submit), rows for MongoDB
+(ProjectorFeed), published messages (Mailbox), and probes and findings (Tester). raft/node.py lists the Raft's
+threads.
+"""
 
 from __future__ import annotations
 
+import gc
 import logging
-from collections.abc import Callable
 from contextlib import ExitStack
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from super_node.checks.process import ChildTester
-from super_node.checks.rounds import Tester
-from super_node.clients.connection import Backend
-from super_node.clients.request import Request
 from super_node.clients.server import ClientServer
 from super_node.database.client import new_client
 from super_node.database.projector import Projector
 from super_node.database.report import Records
 from super_node.fleet.cluster_keys import config_problems
-from super_node.fleet.fleet import Fleet
 from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
 from super_node.operations.people import open_pages_warning
 from super_node.operations.sender import mail_problems
-from super_node.raft.core.configuration import Configuration
-from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.members import peer_addresses
-from super_node.raft.peers.network import PeerNetwork
-from super_node.raft.storage.confirmed import ConfirmedFile
+from super_node.raft.application import Services
+from super_node.raft.node import RaftNode
 from super_node.raft.storage.disk import Disk
-from super_node.raft.storage.node_storage import NodeStorage
-from super_node.raft.worker.interfaces import Network, Storage
-from super_node.raft.worker.parts import OwningNode, Parts
-from super_node.raft.worker.prerelease import refuse_prerelease
-from super_node.raft.worker.startup import founding_configuration, servers_of
 from super_node.runtime.page_file import PageFile
 from super_node.runtime.sockets import Stream
+from super_node.security.tls import Certificates
 from super_node.server.advice import why_address_is_lost, why_unreachable
+from super_node.server.application import ServerApplication
 from super_node.server.backups import AutomaticBackups
 from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.server.managed import ManagedFiles
 from super_node.server.monitor import Monitor, alert_ban
 from super_node.server.notifier import NotifierSupervisor
+from super_node.server.prerelease import refuse_prerelease
 from super_node.server.problems import ProblemList
-from super_node.server.reload import CertificateWatch
+from super_node.server.reload import CertificateWatch, reload_users
 from super_node.server.successor_watch import SuccessorWatch
-from super_node.settings import Member, Settings
 from super_node.status.problems import Problem
 from super_node.web.former_url_watch import FormerUrlWatch
 from super_node.web.ingress_watch import IngressWatch
@@ -58,205 +70,178 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 PROJECTOR_STOP_S = 0.5  # the projector may be blocked on an unreachable MongoDB, and has nothing to lose
+MAX_COLLECTED_ROWS = 250_000  # a full garbage collection pauses all threads, for up to 0.15 µs a row
 
 
-class Node(OwningNode, Backend, Protocol):
-    """What the assembly needs from its RaftNode."""
+class Assembly(Services):
+    """raft/application.py says when the node calls each method. The constructor opens nothing."""
 
-    member: Member
-    parts: Parts
-    fleet: Fleet
-
-    def build(
-        self,
-        storage: Storage,
-        network: Network,
-        founding: Configuration,
-        publish: Callable[[str, str], None],
-        tester: Tester | None = None,
-    ) -> None: ...
-
-    def current_settings(self) -> Settings: ...
-
-    def handle_client(self, client_socket: Stream, addr: object) -> None: ...
-
-    def submit(self, request: Request) -> bool: ...
-
-    def wake(self) -> None: ...
-
-    def on_fatal(self, thread: str, error: BaseException) -> None: ...
-
-
-class Assembly:
-    """A node's files, ports and helper processes. No thread runs before listen().
-
-    The constructor calls node.build(). If it raises, nothing stays open.
-    """
-
-    def __init__(self, node: Node) -> None:
-        settings = node.settings
+    def __init__(self, node: RaftNode) -> None:
+        self.application = ServerApplication(node)
+        self.application.services = self
+        self.certificate_watch: CertificateWatch | None = None  # set by prepare()
         self._node = node
-        self._host = settings.cluster.listen or node.member.host
-        self._directory = settings.storage.node_dir(node.node_id)
-        self.certificate_watch = CertificateWatch(node)
-        self._certificates = self.certificate_watch.certificates
-        self._client_certificates = self._certificates if settings.security.client_tls else None
-        self.disk = Disk()
-        with ExitStack() as opened:  # closes in reverse order
-            storage = self._open_storage()
-            opened.callback(storage.close)
-            paged_list.new_pages = partial(PageFile, self._directory)
-            confirmed = ConfirmedFile(self._directory)
-            node.confirmations = Confirmations(
-                storage.identity.identity, confirmed.marks, syncs=settings.storage.fsync
-            )
-            self.network = self._new_network(storage)
-            opened.callback(self.network.close)
-            self.clients = self._new_client_server()
-            self.tester = ChildTester(settings.checks, node.wake, node.node_id, str(self._directory))
-            opened.callback(self.tester.close)
-            founding = founding_configuration(storage.identity)
-            node.build(storage, self.network, founding, self._publish, self.tester)
-            opened.callback(node.parts.snapshots.close)
-            state = node.parts.core.state
-            if confirmed.cluster_id == state.configuration.cluster_id:  # so that id is committed
-                self.network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
-            records = Records(
-                settings.database,
-                settings.cluster.name,
-                lambda: state.committed_configuration.cluster_id,
-                self._uses_database,
-            )
-            self.projector = self._new_projector(records)
-            opened.callback(self.projector.stop, PROJECTOR_STOP_S)
-            opened.callback(node.fleet.feed.close)
-            opened.callback(records.close)
-            self.backups = AutomaticBackups(node.parts, node.current_settings, node.submit)
-            self.problems = ProblemList(node.status, node.current_settings, self._ledger_problems)
-            self.web = self._new_http_server(records)
-            opened.callback(self.clients.close)
-            opened.callback(self.web.stop)
-            self.heartbeat_url = HeartbeatUrl(node)
-            self.successor_watch = SuccessorWatch(
-                node,
-                self._directory,
-                WorkerAsker(node.submit),
-                lambda: self.ingress_watch.is_answered_by_another,
-                lambda: self.projector.successor_id,
-                lambda: self.projector.later_history,
-            )
-            node.fleet.first_commands = self.successor_watch.due_commands
-            self.notifier = NotifierSupervisor(
-                node, self._directory, self.clients.asker_for, self.problems.current
-            )
-            opened.callback(self.notifier.stop, 0)
-            self.monitor = Monitor(
-                node,
-                node.parts,
-                self.clients,
-                confirmed,
-                self.certificate_watch,
-                self.problems,
-                self.ingress_watch,
-                self.heartbeat_url,
-                self.successor_watch,
-                self.backups,
-                ManagedFiles(node.current_settings, lambda: node.parts.machine.ledger.pushes),
-            )
-            self._opened = opened.pop_all()
+        self._meter = self.application.server_meter
+        self._host = node.settings.cluster.listen or node.member.host
+        self._directory = node.settings.storage.node_dir(node.node_id)
+
+    # --- starting -------------------------------------------------------------------------------------
+
+    def prepare(self) -> Certificates | None:
+        self.certificate_watch = CertificateWatch(self._node)
+        refuse_prerelease(self._directory, Disk())
+        paged_list.new_pages = partial(PageFile, self._directory)
+        return self.certificate_watch.certificates
+
+    def open(self, opened: ExitStack) -> None:
+        node = self._node
+        application = self.application
+        settings = node.settings
+        assert self.certificate_watch is not None
+        certificates = self.certificate_watch.certificates if settings.security.client_tls else None
+
+        self.clients = self._new_client_server(certificates)
+        self.tester = ChildTester(settings.checks, node.wake, node.node_id, str(self._directory))
+        opened.callback(self.tester.close)
+        application.attach(self._publish, self.tester)
+        application.client_port = self.clients.sockets
+        opened.callback(application.snapshot_streams.close)
+
+        records = Records(
+            settings.database,
+            settings.cluster.name,
+            lambda: node.core.state.committed_configuration.cluster_id,
+            self._uses_database,
+        )
+        self.projector = self._new_projector(records)
+        opened.callback(self.projector.stop, PROJECTOR_STOP_S)
+        opened.callback(application.feed.close)
+        opened.callback(records.close)
+
+        self.problems = ProblemList(node.status, application.current_settings, self._ledger_problems)
+        self.web = self._new_http_server(records, certificates)
+        opened.callback(self.clients.close)
+        opened.callback(self.web.stop)
+
+        self.notifier = NotifierSupervisor(
+            application, self._directory, self.clients.asker_for, self.problems.current
+        )
+        opened.callback(self.notifier.stop, 0)
+        self._build_watches(self.certificate_watch)
 
     def listen(self) -> None:
-        """Start to serve the three ports. Raises OSError, after closing everything."""
-        try:
-            self.network.start()
-            self.clients.start()
-            self.web.start()
-        except BaseException:
-            self.close()
-            raise
-        me, state = self._node.member, self._node.parts.core.state
+        self.clients.start()
+        self.web.start()
+
+        node = self._node
+        me = node.member
         log.info(
             "node %d of %r is up: clients on %s:%d, peers on port %d, HTTP on port %d, term %d, "
             "log up to %d, data in %s, listening on %s",
-            *(me.id, self._node.settings.cluster.name, me.host, me.client_port, me.raft_port, me.http_port),
-            *(state.term, state.log.last_index, self._directory, self.network.address[0]),
+            *(me.id, node.settings.cluster.name, me.host, me.client_port, me.raft_port, me.http_port),
+            *(node.core.state.term, node.core.state.log.last_index, self._directory, node.network.address[0]),
         )
 
-    def check_address(self) -> None:
+    def start(self) -> None:
+        node = self._node
+        node.run_thread("tester", self.tester.run)
+        # A proxy, a resolver or a backup directory that hangs must not delay the node's exit.
+        node.run_thread("backup", partial(self.backups.run, node.stopping), joined=False)
+        node.run_thread("ingress", partial(self.ingress_watch.run, node.stopping), joined=False)
+        node.run_thread("successor", partial(self.successor_watch.run, node.stopping), joined=False)
+        node.run_thread("former-urls", partial(self.former_url_watch.run, node.stopping), joined=False)
+        node.run_thread("heartbeat-url", partial(self.heartbeat_url.run, node.stopping), joined=False)
+        self.notifier.start()
+        self.projector.start()
+        self._check_address()
+
+    # --- running --------------------------------------------------------------------------------------
+
+    def wait_before_election(self) -> None:
+        self.successor_watch.wait_for_first_look()
+
+    def measure(self) -> None:
+        self.monitor.measure()
+
+    def serve_client(self, client_socket: Stream, address: object) -> None:
+        self.clients.serve(client_socket, address)
+
+    def refresh(self) -> None:
+        """Load a renewed certificate, check this node's address, and free the reference cycles of old web
+        requests and cached pages. The main thread calls it each minute."""
+        node = self._node
+        if node.running and self._is_collection_short():
+            gc.collect()
+        if node.running and node.parts.board.current.silent:
+            self._check_address()
+        if self.certificate_watch is not None:
+            self.certificate_watch.refresh()
+
+    def reload(self) -> None:
+        """Read the certificates and the users file again. The main thread calls it on SIGHUP."""
+        self.refresh()
+        reload_users(self._node.settings, self.application.users)
+
+    def _is_collection_short(self) -> bool:
+        """A slow request holds several objects for each service, all of which the collector would visit."""
+        return self._node.machine.rows <= MAX_COLLECTED_ROWS and not self.web.site.lanes.has_slow_request
+
+    def _check_address(self) -> None:
         """Log a warning if other nodes cannot reach the address that this node listens on. Queries DNS."""
         cluster = self._node.settings.cluster
         me = self._node.member
-        reason = why_unreachable(cluster, me, self.network.address[0]) or why_address_is_lost(cluster, me)
+        listens_on = self._node.network.address[0]
+        reason = why_unreachable(cluster, me, listens_on) or why_address_is_lost(cluster, me)
         if reason is not None:
             log.warning("%s", reason)
 
-    def close(self) -> None:
-        """Close everything. Idempotent."""
-        self._opened.close()
-
     def _ledger_problems(self, now_ms: int) -> list[Problem]:
-        ledger = self._node.parts.machine.ledger
-        settings = self._node.current_settings()
+        ledger = self.application.machine.ledger
+        settings = self.application.current_settings()
         return [*config_problems(ledger, settings), *mail_problems(ledger, settings, now_ms)]
 
     def _publish(self, channel: str, payload: str) -> None:
         if isinstance(payload, BanEvent):
-            alert_ban(self._node.meter, payload)
+            alert_ban(self._meter, payload)
         self.clients.handler.publish(channel, payload)
 
-    def _open_storage(self) -> NodeStorage:
-        settings = self._node.settings
-        refuse_prerelease(self._directory, self.disk)
-        return NodeStorage.open(
-            self._directory,
-            settings.cluster.name,
-            self._node.node_id,
-            founding=servers_of(settings.cluster.nodes),
-            fsync=settings.storage.fsync,
-            segment_bytes=settings.storage.segment_bytes,
-            disk=self.disk,
-        )
+    def _uses_database(self) -> bool:
+        return self.application.current_settings().database.enabled
 
-    def _new_network(self, storage: NodeStorage) -> PeerNetwork:
-        node, cluster = self._node, self._node.settings.cluster
-        return PeerNetwork(
-            node.node_id,
-            cluster.name,
-            {},
-            node.member.host,
-            node.member.raft_port,
-            node.on_fatal,
-            run_id=node.run_id,
-            identity=storage.identity.identity,
-            restored=bool(storage.identity.cluster_id),
-            listen_on=self._host,
-            certificates=self._certificates,
-            listed={each.id: (each.host, each.raft_port) for each in cluster.nodes},
-            confirmations=node.confirmations,
-        )
+    # --- stopping -------------------------------------------------------------------------------------
 
-    def _new_client_server(self) -> ClientServer:
+    def prepare_stop(self) -> None:
+        self.notifier.stop()  # it releases its lease through the log
+
+    def stop(self, timeout_s: float) -> None:
+        self.tester.stop()
+        if self._node.disk_hangs:  # the node then closes nothing of what open() has opened
+            self.web.stop()
+        self.clients.finish(timeout_s)
+
+    # --- wiring ---------------------------------------------------------------------------------------
+
+    def _new_client_server(self, certificates: Certificates | None) -> ClientServer:
         node = self._node
         return ClientServer(
-            node,
+            self.application,
             node.settings,
-            self.network.poller,
+            node.network.poller,
             self._host,
             node.member.client_port,
             on_fatal=node.on_fatal,
             on_client=node.handle_client,
-            users=node.users,
-            certificates=self._client_certificates,
-            meter=node.meter,
+            users=self.application.users,
+            certificates=certificates,
+            meter=self._meter,
         )
 
-    def _uses_database(self) -> bool:
-        return self._node.current_settings().database.enabled
-
     def _new_projector(self, records: Records) -> Projector:
-        node, database = self._node, self._node.settings.database
+        node = self._node
+        database = node.settings.database
+        feed = self.application.feed
         return Projector(
-            node.fleet.feed,
+            feed,
             lambda: new_client(database.uri),
             database.name,
             node.settings.cluster.name,
@@ -264,51 +249,87 @@ class Assembly:
             uri=database.uri,
             is_enabled=self._uses_database,
             on_disabled=records.close,
-            pauses=lambda: node.fleet.feed.pauses,
+            pauses=lambda: feed.pauses,
             intervals_ttl_days=database.intervals_ttl_days,
             on_fatal=node.on_fatal,
-            meter=node.meter,
+            meter=self._meter,
         )
 
-    def _new_http_server(self, records: Records) -> HttpServer:
+    def _new_http_server(self, records: Records, certificates: Certificates | None) -> HttpServer:
         node = self._node
+        application = self.application
+        machine = application.machine  # a snapshot replaces its ledger
         site = Site(
             node.status,
-            node.meter,
-            node.users,
+            self._meter,
+            application.users,
             lambda: self._metrics.page(),
             records,
-            node.current_settings,
+            application.current_settings,
             node.submit,
             self.clients.asker_for,
             own_settings=node.settings,
-            board=lambda: node.fleet.board.latest,
-            lineage=lambda: node.parts.machine.ledger.lineage,
-            has_logins=lambda: node.parts.machine.ledger.logins.in_use,
-            has_owner_logins=lambda: node.parts.machine.ledger.logins.has_owners(),
+            board=lambda: application.board.latest,
+            lineage=lambda: machine.ledger.lineage,
+            has_logins=lambda: machine.ledger.logins.in_use,
+            has_owner_logins=lambda: machine.ledger.logins.has_owners(),
             problems=self.problems.current,
         )
         if warning := open_pages_warning(node.settings):
             log.warning("%s", warning)
-        self.ingress_watch = IngressWatch(site, lambda: node.parts.machine.ledger.pushes)
-        self.former_url_watch = FormerUrlWatch(site, lambda: node.parts.machine.ledger.pushes)
-        port = node.member.http_port
-        return HttpServer(site, self._host, port, node.on_fatal, certificates=self._client_certificates)
+        self.ingress_watch = IngressWatch(site, lambda: machine.ledger.pushes)
+        self.former_url_watch = FormerUrlWatch(site, lambda: machine.ledger.pushes)
+        return HttpServer(site, self._host, node.member.http_port, node.on_fatal, certificates=certificates)
+
+    def _build_watches(self, certificate_watch: CertificateWatch) -> None:
+        node = self._node
+        application = self.application
+        self.backups = AutomaticBackups(
+            node.parts, application.machine, application.current_settings, node.submit
+        )
+        self.heartbeat_url = HeartbeatUrl(application)
+        self.successor_watch = SuccessorWatch(
+            application,
+            self._directory,
+            WorkerAsker(node.submit),
+            lambda: self.ingress_watch.is_answered_by_another,
+            lambda: self.projector.successor_id,
+            lambda: self.projector.later_history,
+        )
+        application.first_commands = self.successor_watch.due_commands
+        self.monitor = Monitor(
+            node,
+            application,
+            self.clients,
+            certificate_watch,
+            self.problems,
+            self.ingress_watch,
+            self.heartbeat_url,
+            self.successor_watch,
+            self.backups,
+            ManagedFiles(application.current_settings, lambda: application.machine.ledger.pushes),
+        )
 
     @cached_property
     def _metrics(self) -> Metrics:
         from super_node.web.metrics import Metrics  # here, because it is loaded with the views
 
-        node = self._node
+        application = self.application
         return Metrics(
-            node.status,
-            node.meter,
-            node.users,
-            lambda: node.parts.machine.ledger,
+            self._node.status,
+            self._meter,
+            application.users,
+            lambda: application.machine.ledger,
             self._traffic,
-            lambda: node.fleet.board.latest,
+            lambda: application.board.latest,
         )
 
     def _traffic(self) -> dict[int, tuple[int, int]]:
-        statistics = self.network.peers.statistics()
-        return {peer: (each.bytes_in, each.bytes_out) for peer, each in statistics.items()}
+        statistics = self._node.network.peers.statistics()
+        return {peer: (counts.bytes_in, counts.bytes_out) for peer, counts in statistics.items()}
+
+
+def assembly_of(node: RaftNode) -> Assembly:
+    """Return the product's part of a node that runs the default application."""
+    assert isinstance(node.services, Assembly)
+    return node.services

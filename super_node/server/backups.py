@@ -16,9 +16,12 @@ from itertools import takewhile
 from pathlib import Path
 from queue import SimpleQueue
 
-from super_node.clients.request import BUSY, Request
+from super_node.clients.request import ClientRequest
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.state import Ledger
+from super_node.machine.machine import Machine
+from super_node.raft.failures import BUSY
+from super_node.raft.request import Request
 from super_node.raft.storage import retention
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DiskFullError, StorageError
@@ -54,11 +57,13 @@ class AutomaticBackups:
     def __init__(
         self,
         parts: Parts,
+        machine: Machine,
         settings: Callable[[], Settings],
         submit: Callable[[Request], bool],
         wall: Callable[[], float] = time.time,
     ) -> None:
         self._parts = parts
+        self._machine = machine
         self._settings = settings
         self._submit = submit
         self._wall = wall
@@ -88,7 +93,7 @@ class AutomaticBackups:
     def step(self) -> float:
         """Make a backup if one is due. Return the seconds until the next step."""
         # A superseded cluster's backup would look like the newest one, and would displace an older backup.
-        if not self._settings().backup.keep or self._parts.machine.ledger.lineage.successor is not None:
+        if not self._settings().backup.keep or self._machine.ledger.lineage.successor is not None:
             self._enabled_s = self._failure = None
             return CHECK_S
         self._enabled_s = self._enabled_s or self._wall()
@@ -164,7 +169,7 @@ class AutomaticBackups:
             return None
         if self.newest is None or self._daily is None or self._daily.at_s // DAY_S != self._wall() // DAY_S:
             return DAILY
-        if self._failure or has_changed(self._parts.machine.ledger, self.newest.entry):
+        if self._failure or has_changed(self._machine.ledger, self.newest.entry):
             return EXTRA
         return None
 
@@ -231,7 +236,7 @@ class AutomaticBackups:
     def _error_of(self, *words: bytes, writes: bool) -> str:
         """Have the worker run a command. Return its error, or "" if it succeeded."""
         replies: SimpleQueue[list[bytes]] = SimpleQueue()
-        request = Request([list(words)], writes, 2, replies.put)
+        request = ClientRequest([list(words)], writes, 2, replies.put)
         request.stays = True
         if not self._submit(request):
             return BUSY

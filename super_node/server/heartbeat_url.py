@@ -48,7 +48,7 @@ class HeartbeatUrl:
     def poll(self, now: float) -> None:
         """Make the request if it is due and all is well."""
         url, status = self._node.current_settings().notify.heartbeat_url, self._node.status()
-        machine = self._node.parts.machine
+        machine = self._node.machine
         last_lease, self._lease = self._lease, machine.ledger.notices.lease
         if not url or status.role != "leader" or (url == self._url and now < self._due_at):
             return

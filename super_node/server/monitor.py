@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import logging
 import os
-import threading
 import time
 
 from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
 from super_node.operations.diagnosis import disk_full, expiring_certificates
 from super_node.raft.meter import LOOK_S
-from super_node.raft.storage.confirmed import ConfirmedFile
-from super_node.raft.worker.parts import OwningNode, Parts
+from super_node.raft.node import RaftNode
 from super_node.server.advice import why_no_election
+from super_node.server.application import ServerApplication
 from super_node.server.backups import AutomaticBackups
 from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.server.managed import ManagedFiles
@@ -32,14 +31,13 @@ MOST_FILES = 5  # that are reported, because each pong carries their problems
 
 
 class Monitor:
-    """The body of the meter thread. It also saves small files, which keeps those writes off the worker."""
+    """Used by the meter thread. It also saves small files, which keeps those writes off the worker."""
 
     def __init__(
         self,
-        node: OwningNode,
-        parts: Parts,
+        node: RaftNode,
+        application: ServerApplication,
         clients: ClientServer,
-        confirmed: ConfirmedFile,
         certificate_watch: CertificateWatch,
         problems: ProblemList,
         ingress: IngressWatch,
@@ -49,9 +47,10 @@ class Monitor:
         managed_files: ManagedFiles,
     ) -> None:
         self._node = node
-        self._parts = parts
+        self._parts = node.parts
+        self._meter = application.server_meter
+        self._users = application.users
         self._clients = clients
-        self._confirmed = confirmed
         self._certificates = certificate_watch.certificates
         self._problems = problems
         self._certificate_watch = certificate_watch
@@ -64,25 +63,19 @@ class Monitor:
         self._samples_without_quorum = 0
         self._advice: str | None = None
 
-    def run(self, stopping: threading.Event) -> None:
-        """Take a sample every LOOK_S until the node stops."""
-        board = self._parts.board
-        while True:
-            status = board.current
-            self._check_quorum(status)
-            self._node.meter.look(time.monotonic(), self._sample(status))
-            self._node.meter.problems = self._problems.current()
-            self._managed_files.refresh(status)
-            stops = stopping.wait(LOOK_S)
-            self._confirmed.save(self._node.confirmations.marks, board.current.cluster_id)
-            if stops:
-                return
+    def measure(self) -> None:
+        """Take one sample. Call it every LOOK_S."""
+        status = self._parts.board.current
+        self._check_quorum(status)
+        self._meter.look(time.monotonic(), self._sample(status))
+        self._meter.problems = self._problems.current()
+        self._managed_files.refresh(status)
 
     def _check_quorum(self, status: NodeStatus) -> None:
         if not self._samples_without_quorum:
             # A quorum counts as lost once it has been missing for longer than an election takes.
             self._samples_until_lost = 2 + int(2 * status.timing.request_deadline_ms / 1000 / LOOK_S)
-        meter, state, limit = self._node.meter, self._parts.core.state, self._samples_until_lost
+        meter, state, limit = self._meter, self._parts.core.state, self._samples_until_lost
         reason = None if status.role == "removed" else why_no_quorum(status)
         if reason is None and self._samples_without_quorum >= limit:
             log.info("the quorum is restored: node %s leads term %d", status.leader_id, status.term)
@@ -103,12 +96,12 @@ class Monitor:
             disk_free_bytes=disk.f_bavail * disk.f_frsize,
             applied_index=status.applied_index,
             certificate_expires=int(self._certificates.expires_s) if self._certificates else 0,
-            users_digest=self._node.users.digest,
+            users_digest=self._users.digest,
             newest_rules=status.newest_rules,
             database_state=status.database_state,
             backup_at=self._backups.newest.at_s if self._backups.newest else 0,
             problems=self._own_problems(status),
-            problem_starts=tuple((each.key, each.since) for each in self._node.meter.problems),
+            problem_starts=tuple((each.key, each.since) for each in self._meter.problems),
         )
 
     def _own_problems(self, status: NodeStatus) -> tuple[Problem, ...]:

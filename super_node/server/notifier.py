@@ -27,12 +27,12 @@ import msgspec
 from super_node.clients.asker import AskerFor
 from super_node.commands import COMMANDS
 from super_node.ledger.notification.leases import Lease
+from super_node.machine.machine import Machine
 from super_node.operations import notifications
 from super_node.operations.notifications import Answer, Ask, LogLine, NodeView, NotifierSetup, Poll
 from super_node.operations.sender import CANNOT_SEND
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
-from super_node.raft.worker.parts import Parts
 from super_node.runtime.asking import Asker, ClusterError, OldRulesError
 from super_node.runtime.quiet_log import QuietLog
 from super_node.security.users import User
@@ -54,10 +54,11 @@ _decode = msgspec.json.Decoder(Ask | LogLine | Poll).decode
 
 
 class MailingNode(Protocol):
-    """What the supervisor and the heartbeat need from their RaftNode."""
+    """What the supervisor and the heartbeat need from their ServerApplication."""
 
     member: Member
-    parts: Parts
+    machine: Machine
+    saved_sites: dict[int, str]
 
     def current_settings(self) -> Settings: ...
 
@@ -85,7 +86,7 @@ class NotifierSupervisor:
         self._cached: _Cached | None = None
         with suppress(OSError, ValueError):
             self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Cached)
-            node.parts.board.saved_sites = self._cached.sites
+            node.saved_sites = self._cached.sites
         self._lease: Lease | None = None
         self._renewed_at = 0.0
         self._child: subprocess.Popen[bytes] | None = None
@@ -122,7 +123,7 @@ class NotifierSupervisor:
 
     def _setup(self) -> NotifierSetup:
         """Return the latest setup that this node has ever known."""
-        machine, cached = self._node.parts.machine, self._cached
+        machine, cached = self._node.machine, self._cached
         if cached is not None and machine.applied_index < cached.index:
             return cached.setup
         settings = self._node.current_settings()
@@ -149,7 +150,7 @@ class NotifierSupervisor:
 
     def _is_needed(self, setup: NotifierSetup) -> bool:
         """Without a quorum, or with a full disk, this node sees no renewals of the lease."""
-        machine, now = self._node.parts.machine, time.monotonic()
+        machine, now = self._node.machine, time.monotonic()
         lease, rank = machine.ledger.notices.lease, machine.ledger.notices.rank
         if lease != self._lease:
             self._lease, self._renewed_at = lease, now

@@ -6,7 +6,7 @@ import logging
 import time
 
 from super_node.operations.diagnosis import expiring_certificates
-from super_node.raft.worker.parts import OwningNode
+from super_node.raft.node import RaftNode
 from super_node.runtime.node_names import Sites, node_label
 from super_node.runtime.program import PROGRAM
 from super_node.security.renewal import ADMIN_FILE, RenewalError, renew
@@ -26,7 +26,7 @@ MAX_LOGGED_USERS = 20
 class CertificateWatch:
     """Keeps the certificates current. Used by the main thread. `certificates` is None without TLS."""
 
-    def __init__(self, node: OwningNode) -> None:
+    def __init__(self, node: RaftNode) -> None:
         """Load the certificates. Raises OSError."""
         settings = node.settings
         self._node = node

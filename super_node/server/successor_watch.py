@@ -143,7 +143,7 @@ class SuccessorWatch:
             return False
         if not facts.is_successor(history.as_successor().cluster_id):
             return False
-        machine = self._node.parts.machine
+        machine = self._node.machine
         return history.is_ahead_of(machine.applied_index, machine.ledger.outbox.projected_index)
 
     def problems(self) -> list[Problem]:
@@ -155,7 +155,7 @@ class SuccessorWatch:
         return [self._problem(successor, lineage.superseded_at)]
 
     def _problem(self, successor: Successor, since: int) -> Problem:
-        ledger = self._node.parts.machine.ledger
+        ledger = self._node.machine.ledger
         settings = self._node.current_settings()
         if successor.place == LATER_HISTORY:
             node_id = self._node.status().node_id
@@ -204,7 +204,7 @@ class SuccessorWatch:
         return None
 
     def _facts(self) -> _Facts:
-        machine = self._node.parts.machine
+        machine = self._node.machine
         index = machine.applied_index
         cached = self._cached
         if cached is not None and index < cached.index:

@@ -18,12 +18,12 @@ from flask import Flask, Response, request
 from flask.templating import Environment
 from werkzeug.exceptions import HTTPException, MethodNotAllowed
 
-from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
 from super_node.operations import effects
 from super_node.operations.repayments import PAID_AGAIN
 from super_node.pay.currency_units import display
 from super_node.pay.explanation import rough_duration
+from super_node.raft.failures import BUSY
 from super_node.runtime.asking import ClusterError, OldRulesError
 from super_node.runtime.bidi import isolated_html
 from super_node.runtime.formatting import capitalized, counted, figure, short_duration

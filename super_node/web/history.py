@@ -11,7 +11,6 @@ from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple, TypeVar
 
-from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
 from super_node.database.documents import to_date
 from super_node.database.report import (
@@ -31,6 +30,7 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import observations
 from super_node.ledger.measurement.daily import DAYS
 from super_node.ledger.measurement.uptime import percent
+from super_node.raft.failures import BUSY
 from super_node.runtime.node_names import Sites
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.threads import DaemonThreads

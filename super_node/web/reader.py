@@ -9,10 +9,12 @@ from typing import Any
 
 import hiredis
 
-from super_node.clients.request import BUSY, Request
+from super_node.clients.request import ClientRequest
 from super_node.commands import INTERNAL, READ, Error, RefusedError, Words, lookup, unwrapped
 from super_node.ledger_client import LedgerClient
 from super_node.machine.logins import FROM_PAGES
+from super_node.raft.failures import BUSY
+from super_node.raft.request import Request
 from super_node.runtime.asking import OldRulesError, is_unknown_command
 from super_node.web.lanes import aside
 
@@ -42,7 +44,7 @@ class WorkerAsker:
         if not writes and not _is_read(words):
             raise RefusedError(_NEEDS_USER)
         replies: SimpleQueue[list[bytes]] = SimpleQueue()
-        if not self._submit(Request([words], writes, 3, replies.put)):
+        if not self._submit(ClientRequest([words], writes, 3, replies.put)):
             raise RefusedError(BUSY)
         try:
             with aside():

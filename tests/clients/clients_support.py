@@ -11,10 +11,11 @@ from typing import Any
 import redis
 
 from super_node.clients.mailbox import Mailbox
-from super_node.clients.request import BUSY, Request
 from super_node.clients.server import ClientServer
 from super_node.commands import LEADER, NODE, Command, Error, Words, lookup
 from super_node.machine.machine import Machine
+from super_node.raft.failures import BUSY
+from super_node.raft.request import Request
 from super_node.runtime.rules import NEWEST
 from super_node.runtime.sockets import Poller, Stream
 from super_node.security.tls import Certificates

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-import super_node.raft.node  # noqa: F401  # all commands are known
+import super_node.server.assembly  # noqa: F401  # all commands are known
 from super_node.clients.command_docs import Argument, arguments
 from super_node.commands import ANY, COMMANDS, NO_KEY, Command
 from tests.clients.clients_support import Harness, Wire, resp

@@ -8,11 +8,12 @@ from typing import Any
 import pytest
 import redis
 
-import super_node.raft.node  # noqa: F401  # describes all commands
+import super_node.server.assembly  # noqa: F401  # describes all commands
 from super_node.clients import costs, subscriptions
 from super_node.clients.bulk_queue import BulkQueue
-from super_node.clients.request import UNKNOWN, Request
+from super_node.clients.request import ClientRequest
 from super_node.commands import COMMANDS, MOST_EFFORT, OK, Error
+from super_node.raft.failures import INDETERMINATE
 from super_node.security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
 from tests.support.examples import sample
@@ -125,7 +126,9 @@ def test_a_node_that_cannot_catch_up_does_not_judge_by_its_old_data(
 def test_a_waiting_transaction_is_judged_when_its_turn_comes() -> None:
     queue, errors = BulkQueue(lambda: None), [None]
     answers: list[list[bytes]] = []
-    queue.waiting.extend((Request([[b"~EXEC"]], True, 2, answers.append), lambda: errors[-1]) for _ in "ab")
+    queue.waiting.extend(
+        (ClientRequest([[b"~EXEC"]], True, 2, answers.append), lambda: errors[-1]) for _ in "ab"
+    )
     (first,) = queue.take()
     errors.append(Error("EXECABORT"))
     first.answer([OK])
@@ -170,8 +173,8 @@ def test_bulk_commands_of_several_clients_take_turns(harness: Harness, backend: 
 def test_without_a_leader_all_waiting_bulk_requests_are_refused_together() -> None:
     queue = BulkQueue(lambda: None)
     answers: list[list[bytes]] = []
-    queue.waiting.extend((Request([[b"~EXEC"]], True, 2, answers.append), None) for _ in range(5))
-    for reply in (OK, UNKNOWN, Error("CLUSTERDOWN no leader")):
+    queue.waiting.extend((ClientRequest([[b"~EXEC"]], True, 2, answers.append), None) for _ in range(5))
+    for reply in (OK, INDETERMINATE, Error("CLUSTERDOWN no leader")):
         (request,) = queue.take()
         assert queue.take() == []
         request.answer([reply])

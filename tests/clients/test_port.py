@@ -12,8 +12,9 @@ import pytest
 from super_node.clients.connection import Connection, ServerState
 from super_node.clients.handler import Handler
 from super_node.clients.port import ClientPort
-from super_node.clients.request import BUSY, Request
 from super_node.commands import Error
+from super_node.raft.failures import BUSY
+from super_node.raft.request import Request
 from super_node.runtime.sockets import Poller
 from super_node.security.users import Users
 from super_node.settings import LimitSettings, Settings

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.clients.request import MAX_ANSWERS_BYTES, Request
+from super_node.clients.request import MAX_ANSWERS_BYTES, ClientRequest
 from super_node.commands import OK, Error
+from super_node.raft.request import Request
 
 
 def make(done: list[list[bytes]], count: int = 3) -> Request:
-    return Request([[b"GET", b"%d" % n] for n in range(count)], False, 2, done.append)
+    return ClientRequest([[b"GET", b"%d" % n] for n in range(count)], False, 2, done.append)
 
 
 def test_it_is_answered_once() -> None:

@@ -13,7 +13,7 @@ import redis
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-import super_node.raft.node  # noqa: F401  # has commands that are refused here
+import super_node.server.assembly  # noqa: F401  # has commands that are refused here
 from super_node.clients import handler, transactions
 from super_node.commands import Error
 from tests.clients.clients_support import DEADLINE_S, Backend, Harness, Wire, resp

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from super_node.clients.request import Request
+from super_node.clients.request import ClientRequest
 from super_node.fleet.board import SCANNED, BoardScan
 from super_node.ledger.measurement.uptime import Totals
 from super_node.runtime.rules import Rules
@@ -103,6 +103,6 @@ def test_a_scan_takes_one_batch_at_a_time_and_answers_every_request() -> None:
     assert not scan.advance() and scan.latest is None
     for more in (True, True, False):
         assert not answers
-        scan.take(Request([[b"~BOARD"]], True, 3, answers.append), 0.0)
+        scan.take(ClientRequest([[b"~BOARD"]], True, 3, answers.append), 0.0)
         assert scan.advance() is more
     assert len(answers) == 3 and scan.latest is not None and len(scan.latest.rows) == 2 * SCANNED

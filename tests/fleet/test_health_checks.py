@@ -9,14 +9,15 @@ import pytest
 
 from super_node.checks.rounds import Round
 from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
+from super_node.fleet.messages import Found
 from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.raft.batch import encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind
-from super_node.raft.peers.messages import Found, Ping, Pong
+from super_node.raft.peers.messages import Ping, Pong
 from super_node.runtime.rules import Rules
 from tests.fleet.test_intervals import open_interval, run_interval, system
-from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, following
+from tests.server.product_bench import INTERVAL_MS, ProductBench, following
 from tests.support.policy import members_json, policy_json
 
 UP, DOWN = pack(FindingCode.STATUS, 200, 10, 84), pack(FindingCode.WRONG_STATUS, 500, 10, 84)
@@ -34,9 +35,9 @@ class Rounds:
         self.begun.append(tests)
 
 
-def leader(rounds: Rounds, rules: Rules = Rules.HEALTH_CHECKS) -> Bench:
+def leader(rounds: Rounds, rules: Rules = Rules.HEALTH_CHECKS) -> ProductBench:
     """Its open interval has a turn for `web`."""
-    bench = Bench(newest_rules=rules, tester=rounds)
+    bench = ProductBench(newest_rules=rules, tester=rounds)
     bench.network.releases = {2: rules, 3: rules}
     bench.lead()
     bench.turn()
@@ -48,7 +49,7 @@ def leader(rounds: Rounds, rules: Rules = Rules.HEALTH_CHECKS) -> Bench:
     return bench
 
 
-def follower(rounds: Rounds, **options: object) -> Bench:
+def follower(rounds: Rounds, **options: object) -> ProductBench:
     """Node 2 leads, and has opened interval 1 with a turn for `web`."""
     bench = following(newest_rules=Rules.HEALTH_CHECKS, tester=rounds, **options)
     policy, members = bench.policy.encode(), members_json("node-1", "node-2", "node-3")
@@ -57,12 +58,12 @@ def follower(rounds: Rounds, **options: object) -> Bench:
     return bench
 
 
-def told(bench: Bench, peer: int) -> dict[str, FindingCode]:
+def told(bench: ProductBench, peer: int) -> dict[str, FindingCode]:
     messages = bench.network.take(Found, peer)
     return {name: FindingCode(finding[0]) for each in messages for name, finding in each.findings.items()}
 
 
-def outcome(bench: Bench, name: str) -> str:
+def outcome(bench: ProductBench, name: str) -> str:
     return bench.machine.ledger.known(name).latest_outcomes(1)[0].outcome
 
 
@@ -166,7 +167,7 @@ def test_the_leader_closes_with_what_the_voters_have_found(own: bytes, second: b
     assert outcome(bench, "web") == wanted
 
 
-def new_leader(rounds: Rounds, own: bytes = UP) -> Bench:
+def new_leader(rounds: Rounds, own: bytes = UP) -> ProductBench:
     """Node 1 has its own finding for interval 1, and has won an election after that interval was due."""
     bench = follower(rounds)
     rounds.found.append((1, {"web": own}))
@@ -177,7 +178,7 @@ def new_leader(rounds: Rounds, own: bytes = UP) -> Bench:
     return bench
 
 
-def pass_time(bench: Bench, ms: int) -> None:
+def pass_time(bench: ProductBench, ms: int) -> None:
     for _ in range(ms // 50):
         bench.clock.now += 50
         bench.ack(3)

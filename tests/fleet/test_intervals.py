@@ -12,10 +12,11 @@ from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.peers.messages import Pong
 from super_node.raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES
-from tests.raft.worker.runtime_support import INTERVAL_MS, TIMEOUT_MIN, Bench, leading, passed_on
+from tests.raft.worker.runtime_support import TIMEOUT_MIN, passed_on
+from tests.server.product_bench import INTERVAL_MS, ProductBench, leading
 
 
-def system(bench: Bench) -> list[tuple[bytes, ...]]:
+def system(bench: ProductBench) -> list[tuple[bytes, ...]]:
     """The leader's own commands in the log, without JSON."""
     return [
         tuple(word for word in command if not word.startswith((b"{", b"[")))
@@ -25,7 +26,7 @@ def system(bench: Bench) -> list[tuple[bytes, ...]]:
     ]
 
 
-def run_interval(bench: Bench, *, pongs: tuple[int, ...] = (2, 3), step_ms: float = 50) -> None:
+def run_interval(bench: ProductBench, *, pongs: tuple[int, ...] = (2, 3), step_ms: float = 50) -> None:
     """Time passes until an interval is closed; the peers acknowledge, and answer pings if named."""
     before = len(closes(bench))
     for _ in range(int(INTERVAL_MS / step_ms) + 5):
@@ -37,18 +38,18 @@ def run_interval(bench: Bench, *, pongs: tuple[int, ...] = (2, 3), step_ms: floa
     raise AssertionError("the interval was not closed")
 
 
-def open_interval(bench: Bench) -> int | None:
+def open_interval(bench: ProductBench) -> int | None:
     """Its number."""
     interval = bench.machine.ledger.intervals.open
     return None if interval is None else interval.number
 
 
-def closes(bench: Bench) -> list[tuple[bytes, ...]]:
+def closes(bench: ProductBench) -> list[tuple[bytes, ...]]:
     return [command for command in system(bench) if command[0] == b"~CLOSE"]
 
 
 def test_term_is_the_first_command_of_every_leadership() -> None:
-    bench = Bench()
+    bench = ProductBench()
     bench.submit([b"SET", b"a", b"1"])
     bench.win()
     assert bench.logged()[0][0][0] == b"~TERM"
@@ -61,7 +62,7 @@ def test_term_is_the_first_command_of_every_leadership() -> None:
 
 @pytest.mark.parametrize("size", [1, MAX_ENTRY_BYTES])
 def test_term_comes_before_a_command_forwarded_in_the_turn_of_the_election(size: int) -> None:
-    bench = Bench()
+    bench = ProductBench()
     bench.win((3, passed_on(7, [b"SET", b"a", b"v" * size])))
     bench.turn(after_ms=GATHER_MS)
     names = [command[0] for commands in bench.written() for command in commands]
@@ -71,7 +72,7 @@ def test_term_comes_before_a_command_forwarded_in_the_turn_of_the_election(size:
 
 
 def test_nothing_is_opened_before_term_is_applied() -> None:
-    bench = Bench()
+    bench = ProductBench()
     bench.win()
     for _ in range(5):
         bench.turn()
@@ -82,7 +83,7 @@ def test_nothing_is_opened_before_term_is_applied() -> None:
 
 
 def test_intervals_follow_each_other_and_name_who_answered() -> None:
-    bench = Bench()
+    bench = ProductBench()
     bench.lead()
     run_interval(bench)
     run_interval(bench, pongs=(2,))
@@ -141,7 +142,7 @@ def test_a_lost_quorum_excuses_the_interval() -> None:
 
 
 def test_a_new_leader_excuses_what_is_open() -> None:
-    bench = Bench()
+    bench = ProductBench()
     bench.lead()
     bench.ask([b"FOLLOWER", b"JOIN", b"idle", b"1.0"])
     bench.settle()
@@ -162,7 +163,7 @@ def test_a_new_leader_excuses_what_is_open() -> None:
 
 
 def test_keys_expire_through_the_log() -> None:
-    bench = Bench()
+    bench = ProductBench()
     bench.lead()
     bench.ask([b"SET", b"a", b"1", b"PX", b"500"])
     bench.settle()
@@ -183,7 +184,7 @@ def test_the_worker_sleeps_until_something_is_due() -> None:
     assert bench.node.wait_s() == pytest.approx(0.1, abs=0.002)
 
 
-def closed_after_ms(bench: Bench) -> float:
+def closed_after_ms(bench: ProductBench) -> float:
     """How long it takes until an interval is closed."""
     began = bench.clock.now
     run_interval(bench, step_ms=10)
@@ -210,7 +211,7 @@ def test_a_new_leader_closes_what_is_open_when_the_rest_of_it_has_passed(jump_ms
     assert closed_after_ms(bench) == pytest.approx(left_ms, abs=50)
 
 
-def members_of(bench: Bench, name: bytes) -> list[str]:
+def members_of(bench: ProductBench, name: bytes) -> list[str]:
     """The members that the latest command of that name tells of."""
     found = [command for commands in bench.logged() for command in commands if command[0] == name]
     return [member["id"] for member in json.loads(found[-1][-1])]
@@ -222,11 +223,11 @@ MORE = (Server(1, "h", 1, 11, 21), Server(2, "h", 2, 12, 22), Server(4, "other",
 def test_members_that_changed_are_told_to_the_ledger() -> None:
     bench = leading()
     opened = system(bench)[-1]
-    bench.node.fleet.intervals.members_changed(MORE[:2])
-    bench.node.fleet.intervals.members_changed(MORE)
+    bench.node.application.intervals.members_changed(MORE[:2])
+    bench.node.application.intervals.members_changed(MORE)
     assert bench.node.wait_s() * 1000 <= HOUSEKEEPING_MS
     bench.turn()
-    assert not bench.node.fleet.intervals.established, "it is in flight"
+    assert not bench.node.application.intervals.established, "it is in flight"
     bench.settle()
     assert system(bench)[-2:] == [opened, (b"~MEMBERS",)], "once, and nothing is opened or closed"
     assert members_of(bench, b"~MEMBERS") == ["node-1", "node-2", "node-4"]
@@ -240,9 +241,9 @@ def test_members_that_changed_are_told_to_the_ledger() -> None:
 
 
 def test_members_that_change_while_something_is_in_flight_wait() -> None:
-    bench = Bench()
+    bench = ProductBench()
     bench.win()
-    bench.node.fleet.intervals.members_changed(MORE)
+    bench.node.application.intervals.members_changed(MORE)
     for _ in range(3):
         bench.turn()
     assert [command[0] for command in system(bench)] == [b"~TERM"]
@@ -252,9 +253,9 @@ def test_members_that_change_while_something_is_in_flight_wait() -> None:
 
 
 def test_a_new_term_tells_the_members_of_its_time_and_nothing_older() -> None:
-    bench = Bench()
+    bench = ProductBench()
     bench.lead()
-    bench.node.fleet.intervals.members_changed(MORE)
+    bench.node.application.intervals.members_changed(MORE)
     bench.follow(2, term=bench.state.term + 1)
     changed = encode_configuration(Configuration((1, 2), servers=MORE[:2]))
     entry = Entry(bench.state.log.last_index + 1, bench.state.term, EntryKind.CONFIGURATION, changed)
@@ -267,7 +268,7 @@ def test_a_new_term_tells_the_members_of_its_time_and_nothing_older() -> None:
 
 
 def test_a_leader_alone_opens_and_closes_too() -> None:
-    bench = Bench(voters=1)
+    bench = ProductBench(voters=1)
     bench.win()
     for _ in range(60):
         bench.turn(after_ms=50)
@@ -277,7 +278,7 @@ def test_a_leader_alone_opens_and_closes_too() -> None:
 # --- the rules: runtime/rules.py ---
 
 
-def raised(bench: Bench) -> list[tuple[bytes, ...]]:
+def raised(bench: ProductBench) -> list[tuple[bytes, ...]]:
     return [command for command in system(bench) if command[0] == b"~RULES"]
 
 

@@ -10,7 +10,7 @@ import pytest
 from super_node.fleet.projector_feed import MAX_IMPORT_WAIT_MS, ProjectorFeed
 from super_node.ledger.outbox import ProjectionBatch
 from tests.ledger.ledger_driver import Driver
-from tests.raft.worker.runtime_support import Bench, following, leading
+from tests.server.product_bench import ProductBench, following, leading
 
 DEADLINE_S = 10.0
 
@@ -18,7 +18,7 @@ DEADLINE_S = 10.0
 class Projector:
     """The other thread: one call at a time, whose end the test waits for."""
 
-    def __init__(self, bench: Bench) -> None:
+    def __init__(self, bench: ProductBench) -> None:
         self.bench = bench
         self.batches: list[ProjectionBatch | None] = []
         self.thread: threading.Thread | None = None
@@ -42,19 +42,19 @@ class Projector:
 
 
 @pytest.fixture
-def bench() -> Bench:
-    bench = Bench()
+def bench() -> ProductBench:
+    bench = ProductBench()
     bench.lead()
     bench.ask([b"FOLLOWER", b"JOIN", b"f", b"1.0"])
     bench.settle()
     return bench
 
 
-def projected(bench: Bench) -> list[list[bytes]]:
+def projected(bench: ProductBench) -> list[list[bytes]]:
     return [c for commands in bench.logged() for c in commands if c[0] == b"~PROJECTED"]
 
 
-def test_a_leader_hands_out_what_is_pending_and_logs_what_is_written(bench: Bench) -> None:
+def test_a_leader_hands_out_what_is_pending_and_logs_what_is_written(bench: ProductBench) -> None:
     projector = Projector(bench)
     projector.pull()
     batch = projector.result(bench.turn)
@@ -69,7 +69,7 @@ def test_a_leader_hands_out_what_is_pending_and_logs_what_is_written(bench: Benc
     assert bench.feed.projected_index() == batch.upto_index
 
 
-def test_the_same_rows_are_not_handed_out_twice_while_their_report_is_in_the_log(bench: Bench) -> None:
+def test_the_same_rows_are_not_handed_out_twice_while_their_report_is_in_the_log(bench: ProductBench) -> None:
     projector = Projector(bench)
     projector.pull()
     batch = projector.result(bench.turn)
@@ -85,7 +85,7 @@ def test_the_same_rows_are_not_handed_out_twice_while_their_report_is_in_the_log
     assert second is not None and [row.id for row in second.rewards] == ["g"]
 
 
-def test_the_whole_register_comes_whatever_was_written(bench: Bench) -> None:
+def test_the_whole_register_comes_whatever_was_written(bench: ProductBench) -> None:
     projector = Projector(bench)
     projector.pull()
     batch = projector.result(bench.turn)
@@ -108,7 +108,7 @@ def test_a_node_that_does_not_lead_gives_nothing() -> None:
     assert bench.feed.applied_index() is None
 
 
-def test_a_leader_without_a_quorum_is_no_writer(bench: Bench) -> None:
+def test_a_leader_without_a_quorum_is_no_writer(bench: ProductBench) -> None:
     bench.turn()
     assert bench.feed.applied_index() is not None
     for _ in range(4):
@@ -116,7 +116,7 @@ def test_a_leader_without_a_quorum_is_no_writer(bench: Bench) -> None:
     assert bench.feed.applied_index() is None
 
 
-def test_the_end_of_the_leadership_voids_what_was_handed_out_and_reported(bench: Bench) -> None:
+def test_the_end_of_the_leadership_voids_what_was_handed_out_and_reported(bench: ProductBench) -> None:
     bench.feed.written(3)
     bench.follow(2, term=bench.state.term + 1)
     assert bench.feed.applied_index() is None
@@ -124,7 +124,7 @@ def test_the_end_of_the_leadership_voids_what_was_handed_out_and_reported(bench:
     assert projected(bench) == []
 
 
-def test_a_batch_that_nobody_fetched_before_the_end_is_not_delivered(bench: Bench) -> None:
+def test_a_batch_that_nobody_fetched_before_the_end_is_not_delivered(bench: ProductBench) -> None:
     """The projector's wait sees only what is there when it wakes."""
     bench.feed._wanted = True
     bench.feed.serve(bench.machine.ledger, 5, "a")
@@ -133,13 +133,13 @@ def test_a_batch_that_nobody_fetched_before_the_end_is_not_delivered(bench: Benc
     assert bench.feed._batch is None
 
 
-def test_an_impatient_projector_leaves_no_wish_behind(bench: Bench) -> None:
+def test_an_impatient_projector_leaves_no_wish_behind(bench: ProductBench) -> None:
     assert bench.feed.pull(None, 0.0) is None
     bench.turn()
     assert bench.feed._batch is None
 
 
-def test_closing_lets_the_projector_go(bench: Bench) -> None:
+def test_closing_lets_the_projector_go(bench: ProductBench) -> None:
     projector = Projector(bench)
     projector.pull()
     assert projector.result(bench.feed.close) is None

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from super_node.clients.request import Request
+from super_node.clients.request import ClientRequest
 from super_node.fleet.summary import MIN_SCANNED, SHOWN, LedgerSummary
 from super_node.machine.machine import Machine
 from tests.ledger.findings_support import allow_maintenance, check
@@ -41,7 +41,7 @@ def asked(summary: LedgerSummary) -> list[Any]:
     def done(replies: list[bytes]) -> None:
         answers.append(json.loads(replies[0].split(b"\r\n", 1)[1]))
 
-    summary.take(Request([[b"~LEDGER"]], True, 3, done), 0.0)
+    summary.take(ClientRequest([[b"~LEDGER"]], True, 3, done), 0.0)
     return answers
 
 

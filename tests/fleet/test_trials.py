@@ -8,12 +8,13 @@ import pytest
 
 from super_node.checks.rounds import MOST_TRIALS, Trial, Tried
 from super_node.commands import COMMANDS
+from super_node.fleet.messages import TrialReply, TrialRequest
 from super_node.fleet.trials import LIMIT_S
 from super_node.ledger.measurement.findings import FindingCode, pack
-from super_node.raft.peers.messages import TrialReply, TrialRequest
 from super_node.runtime.rules import NEWEST
 from tests.fleet.test_health_checks import Rounds, leader
-from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, is_error
+from tests.raft.worker.runtime_support import is_error
+from tests.server.product_bench import INTERVAL_MS, ProductBench
 
 URL = b"http://web.example/"
 
@@ -46,7 +47,7 @@ def test_a_follower_is_probed_with_its_secrets_and_nothing_is_logged() -> None:
 
 
 def test_trials_are_limited_in_number_and_time_and_need_no_leader() -> None:
-    bench = Bench(tester=(tester := Trying()))
+    bench = ProductBench(tester=(tester := Trying()))
     *taken, refused = [bench.submit([b"FLEET", b"TEST", URL]) for _ in range(MOST_TRIALS + 1)]
     bench.turn()
     assert is_error(refused.answer, "BUSY") and len(tester.trials) == MOST_TRIALS

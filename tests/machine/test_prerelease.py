@@ -13,9 +13,11 @@ from super_node.commands import RefusedError
 from super_node.ledger.projection import next_batch
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
-from super_node.machine.prerelease import load, wrote_entry, wrote_state
-from super_node.machine.snapshot import MAGIC, SnapshotFormatError
+from super_node.machine.prerelease import load
+from super_node.machine.prerelease_marks import wrote_entry, wrote_state
+from super_node.machine.snapshot import MAGIC
 from super_node.raft.batch import encode_batch
+from super_node.raft.storage.errors import SnapshotFormatError
 from tests.released.kept import CLUSTER, state_of_74e8c6b
 
 

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 from super_node.machine.machine import Machine
-from super_node.machine.snapshot import CHUNK, SnapshotFormatError, SnapshotVersionError
+from super_node.machine.snapshot import CHUNK, SnapshotVersionError
+from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.runtime.rules import NEWEST
 from tests.machine.machine_support import Driver
 from tests.support.policy import START_MS, members_json, policy_json

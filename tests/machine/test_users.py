@@ -9,11 +9,11 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import super_node.machine.users as users_module
-import super_node.raft.node  # noqa: F401  # all commands are known
+import super_node.server.assembly  # noqa: F401  # all commands are known
+from super_node.clients.loggable import may_be_logged
 from super_node.commands import COMMANDS, Error
 from super_node.machine.machine import Machine
 from super_node.machine.users import CHANGED, MAX_USER_BYTES, MAX_WORDS, TOO_LARGE, TOO_LONG
-from super_node.raft.worker.forwarding import may_be_logged
 from super_node.security.rights import mark_of
 from super_node.security.users import User, checked_rule, hash_of, permitted
 from tests.machine.machine_support import Driver, RealRedis

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-import super_node.raft.node  # noqa: F401  # registers all commands
+import super_node.server.assembly  # noqa: F401  # registers all commands
 from super_node.commands import COMMANDS, INTERNAL, READ, WRITE
 from super_node.machine.script_table import KNOWN
 from super_node.runtime.rules import FIRST, NEWEST

@@ -56,9 +56,10 @@ from super_node.operations.sender import Sender
 from super_node.raft.batch import CommandBatch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers import frames, handshake
-from super_node.raft.peers.messages import PeerMessage
+from super_node.raft.peers.messages import RaftMessage
 from super_node.raft.storage import confirmed, hard_state, identity, record, snapshot_format
 from super_node.runtime.rules import FIRST, NEWEST
+from super_node.server.application import MESSAGE_TYPES
 from super_node.server.caddy_site import CaddySite
 
 FILE = Path(__file__).with_name("formats.yaml")
@@ -214,7 +215,9 @@ def grows() -> dict[str, Fields]:
                 "ms": "int | None",
             },
         },
-        f"messages between nodes {handshake.PROTOCOL_VERSION}": structs([PeerMessage, *hello], defaults=True),
+        f"messages between nodes {handshake.PROTOCOL_VERSION}": structs(
+            [RaftMessage, *MESSAGE_TYPES, *hello], defaults=True
+        ),
         confirmed.NAME: structs([confirmed.Confirmed], defaults=True),
         "setup.json and site.json": structs([SetupProgress, CaddySite], defaults=True),
         f"token and messages of join {joining.PREFIX}": structs(

@@ -6,7 +6,7 @@ import tarfile
 from functools import cache
 from pathlib import Path
 
-from super_node.machine.prerelease import NAME as PRERELEASE
+from super_node.machine.prerelease_marks import NAME as PRERELEASE
 from super_node.raft.storage.snapshot_format import read_chunks
 
 HERE = Path(__file__).parent

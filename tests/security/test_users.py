@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from redis.lock import Lock
 
-import super_node.raft.node  # noqa: F401  # all commands are known
+import super_node.server.assembly  # noqa: F401  # all commands are known
 from super_node.commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach, compile_glob
 from super_node.machine.script_table import sha_of
 from super_node.security.users import (

@@ -12,7 +12,7 @@ from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
 from super_node.raft.core.messages import Entry
 from super_node.raft.storage.node_storage import NodeStorage
-from super_node.raft.worker.writes import apply_stored
+from super_node.raft.worker.applier import apply_stored
 from tests.support.cluster import Cluster
 from tests.support.waiting import eventually
 

@@ -21,9 +21,9 @@ from unittest import mock
 import msgspec
 import time_machine
 
-import super_node.raft.node  # noqa: F401 - defines the commands that only a node answers
+import super_node.server.assembly  # noqa: F401 - defines the commands that only a node answers
 from super_node.clients.mailbox import Mailbox
-from super_node.clients.request import Request
+from super_node.clients.request import ClientRequest
 from super_node.clients.server import ClientServer
 from super_node.commands import Error
 from super_node.fleet.board import BoardScan
@@ -43,7 +43,7 @@ from super_node.notify.marks import Marks
 from super_node.notify.notifier import Notifier
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.settings import NodeSettings
-from super_node.raft.worker.admin import worker_command
+from super_node.raft.request import Request
 from super_node.remote.cluster import ClusterClient
 from super_node.remote.link import client_address
 from super_node.runtime.rules import Rules
@@ -160,7 +160,7 @@ class _RegularVisitor(Visitor):
 
 
 class _Node:
-    """What the two ports need from a RaftNode. fatal: the exceptions that have ended a thread."""
+    """What the two ports need from a node. fatal: the exceptions that have ended a thread."""
 
     def __init__(self, cluster: LocalCluster, settings: Settings) -> None:
         self.mailbox = Mailbox()
@@ -278,13 +278,12 @@ class _Node:
         except Exception as error:  # noqa: BLE001 - local_network() fails the test
             self._on_fatal("local-worker", error)
 
-    def _submit(self, request: Request) -> bool:
+    def _submit(self, request: ClientRequest) -> bool:
         cluster = self._cluster
         with cluster.lock:
             self._lead()  # the test may have changed the state
-            command = worker_command(request) if request.writes else None
-            if command is not None:
-                self._scan(command.on, request)
+            if request.command is not None:
+                self._scan(request.command.on, request)
             elif request.writes:
                 replies = cluster.apply(request.commands)
                 self._lead()

@@ -11,7 +11,7 @@ from unittest import mock
 
 from msgspec.structs import replace
 
-from super_node.clients.request import Request
+from super_node.clients.request import ClientRequest
 from super_node.commands import OK, Reply, Words
 from super_node.database.report import Records
 from super_node.fleet.board import BoardScan
@@ -65,7 +65,7 @@ def scanned(book: Driver) -> Board:
     machine = book.machine()
     machine.kv.advance(book.at_ms, book.index)
     scan = BoardScan(machine)
-    scan.take(Request([[b"~BOARD"]], True, 3, lambda _replies: None), 0.0)
+    scan.take(ClientRequest([[b"~BOARD"]], True, 3, lambda _replies: None), 0.0)
     while scan.advance():
         pass
     assert scan.latest is not None

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from super_node.clients.request import Request
 from super_node.commands import COMMANDS, READ
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
+from super_node.raft.request import Request
 from super_node.security.users import User
 from super_node.settings import Settings, WebSettings
 from super_node.web import app

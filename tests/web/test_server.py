@@ -18,8 +18,8 @@ from queue import Queue
 
 import pytest
 
-from super_node.clients.request import Request
 from super_node.commands import Error, Reply
+from super_node.raft.request import Request
 from super_node.security.tls import client_name
 from super_node.security.users import Users
 from super_node.web import app

@@ -5,8 +5,8 @@ from __future__ import annotations
 import http.client
 from collections.abc import Callable
 
-from super_node.clients.request import Request
 from super_node.commands import Reply, Words
+from super_node.raft.request import Request
 from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.web.app import Application

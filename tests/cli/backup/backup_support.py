@@ -8,11 +8,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from super_node.clients.request import Request
+from super_node.raft.worker.admin import Backups
+
+from super_node.clients.request import ClientRequest
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.admin import Backups
 from super_node.restore.verification import load_file
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, fake_cluster
 from tests.support.local_cluster import Result
@@ -109,7 +110,7 @@ class SnapshotNode:
 
     def _backup(self, words: tuple[str, ...]) -> Encoded:
         answers: list[bytes] = []
-        request = Request([[word.encode() for word in words]], True, 2, answers.extend)
+        request = ClientRequest([[word.encode() for word in words]], True, 2, answers.extend)
         self.backups.take(request, 0.0)
         return Encoded(answers[0])
 

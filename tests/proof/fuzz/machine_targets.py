@@ -9,6 +9,7 @@ import bson
 import hiredis
 import msgspec
 
+from super_node.clients.loggable import may_be_logged
 from super_node.clients.resp import encode_reply
 from super_node.commands import INTERNAL, Reply
 from super_node.database.documents import row_document
@@ -16,7 +17,6 @@ from super_node.ledger.points.policy import Policy
 from super_node.ledger.projection import next_batch
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
-from super_node.machine.snapshot import SnapshotFormatError
 from super_node.machine.transactions import decode_transaction, encode_transaction
 from super_node.raft.batch import (
     BatchFormatError,
@@ -26,7 +26,7 @@ from super_node.raft.batch import (
     encode_commands,
 )
 from super_node.raft.sessions import pack, unpack
-from super_node.raft.worker.forwarding import may_be_logged
+from super_node.raft.storage.errors import SnapshotFormatError
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.mutation import WORDS
 from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check

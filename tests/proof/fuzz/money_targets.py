@@ -9,6 +9,7 @@ from functools import cache
 
 import msgspec
 
+from super_node.clients.loggable import may_be_logged
 from super_node.commands import INTERNAL, READ, Command, Error, lookup
 from super_node.ledger.money import journal
 from super_node.ledger.money.bank_lines import BankLine
@@ -20,7 +21,6 @@ from super_node.machine.machine import Machine
 from super_node.pay import bank_archives, bank_encodings, bank_replies, record
 from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import file_of, in_words, plan_of
-from super_node.raft.worker.forwarding import may_be_logged
 from super_node.runtime.rules import NEWEST
 from super_node.settings import ConfigError, settings_from
 from tests.ledger.findings_support import judge

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from super_node.commands import COMMANDS, Kind
+from super_node.fleet.messages import Found
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.machine.machine import Machine
 from super_node.machine.transactions import encode_transaction
@@ -23,18 +24,9 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
     TimeoutNow,
 )
-from super_node.raft.peers.messages import (
-    Delivered,
-    DigestReport,
-    Forward,
-    ForwardReply,
-    Found,
-    PeerMessage,
-    Ping,
-    Pong,
-    Published,
-)
+from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
 from super_node.runtime.rules import NEWEST
+from super_node.server.relay import Delivered, Published
 from tests.support.policy import START_MS
 
 POLICY = (

@@ -10,7 +10,7 @@ from typing import TypeVar
 import h11
 import msgspec
 
-from super_node.clients.request import Request
+from super_node.clients.request import ClientRequest
 from super_node.commands import OK, Error, RefusedError, Reply, Words
 from super_node.fleet.board import BoardScan
 from super_node.fleet.summary import summary
@@ -144,7 +144,7 @@ def _replied(words: Words) -> Reply:
     if words == [b"~LEDGER"]:
         return summary(ledger, ledger.followers.in_order, [], Counter())
     if words == [b"~BOARD"]:
-        SCAN.take(Request([words], True, 3, lambda _replies: None), 0.0)
+        SCAN.take(ClientRequest([words], True, 3, lambda _replies: None), 0.0)
         SCAN.advance()
         return OK
     return MACHINE.read(words, samples.START_MS)

@@ -15,7 +15,7 @@ import pytest
 import yaml
 from redis.lock import Lock
 
-import super_node.raft.node  # noqa: F401  # with it all commands are known
+import super_node.server.assembly  # noqa: F401  # with it all commands are known
 from super_node.commands import COMMANDS, Kind
 from super_node.runtime.rules import NEWEST
 from tests.support.asking import LIMIT_S, REFUSED, ask_all, connect, pack, read_replies, word

@@ -10,7 +10,7 @@ import random
 from collections.abc import Callable
 
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from super_node.raft.peers.messages import NodeMessage, PeerMessage
+from super_node.raft.peers.messages import ApplicationMessage, NodeMessage, PeerMessage
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import Faults
 from tests.proof.simulation.sites import RETRANSMIT_MS, Sites
@@ -56,7 +56,8 @@ class Network:
 
         What is not Raft's rests on a promise of the transport that Raft does without: nothing arrives twice.
         Else a Forward that was refused could still be carried out."""
-        self._send(sender, receiver, message, may_double=not isinstance(message, NodeMessage))
+        may_double = not isinstance(message, NodeMessage | ApplicationMessage)
+        self._send(sender, receiver, message, may_double=may_double)
         return not (self.faults.ordered and (sender, receiver) in self.blocked)
 
     def _send(self, sender: int, receiver: int, message: PeerMessage, *, may_double: bool) -> None:

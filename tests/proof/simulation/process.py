@@ -24,18 +24,20 @@ from super_node.checks.rounds import Tester
 from super_node.fleet.projector_feed import ProjectorFeed
 from super_node.ledger.events import Events
 from super_node.machine.machine import Machine
+from super_node.raft.application import Application
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.effects import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
 from super_node.raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse
 from super_node.raft.core.state import Role
 from super_node.raft.node import RaftNode
-from super_node.raft.peers.messages import Forward, NodeMessage, PeerMessage
+from super_node.raft.peers.messages import ApplicationMessage, Forward, NodeMessage, PeerMessage
 from super_node.raft.storage.errors import DiskFullError
 from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker.applier import Applier
 from super_node.raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
-from super_node.raft.worker.writes import Applier
 from super_node.runtime.rules import NEWEST, OtherReleaseError
+from super_node.server.application import ServerApplication
 from super_node.settings import (
     ClusterSettings,
     LimitSettings,
@@ -224,14 +226,17 @@ class SimulatedNode:
         self.load_job = self.loaded = self.child = None
         self.compact_to = 0
         self.connections = Connections(self)
-        process = RaftNode(self.node_id, settings=self.settings, clock=Clock(self), rng=rng)
+        process = RaftNode(
+            self.node_id, settings=self.settings, clock=Clock(self), rng=rng, application=ServerApplication
+        )
         tester = self.outside.tester()
-        process.build(StoppingStorage(self), self.connections, self.founding, self._published, tester)
+        process.build(StoppingStorage(self), self.connections, self.founding)
+        process.application.attach(self._published, tester)
         process.core.state.options = self.options
         process.core.state.log.cache_bytes = self.disk.options.cache_bytes
         process.machine.newest_rules = self.newest_rules
         self._refuse_unknown_rules(process.machine)
-        process.fleet.feed = SimulatedFeed(self.connections.wake)
+        process.application.feed = SimulatedFeed(self.connections.wake)
         process.parts.snapshot_receiver = SimulatedReceiver(self, process)
         process.parts.snapshot_sender.repeat_ms = REPEAT_MS
         # A child process cannot write to the simulated disk, so an erasure only seals the log.
@@ -304,7 +309,7 @@ class SimulatedNode:
         if self.node_id in self.scenario.service.pass_reads_on and self.turns % 2:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
             process.router.pass_reads_on = True
-            process.housekeeping_ms = float("inf")
+            process.housekeeping.due_ms = float("inf")
         self.turn = Turn(lambda: process.iterate(self._looking_between(received)), stops)
         return self.turn
 
@@ -324,8 +329,8 @@ class SimulatedNode:
         process, self.turn = self.process, None
         assert process is not None
         self.longest_round_trip_ms = max(self.longest_round_trip_ms, process.core.state.options.round_trip_ms)
-        if process.housekeeping_ms == float("inf"):
-            process.housekeeping_ms = 0.0
+        if process.housekeeping.due_ms == float("inf"):
+            process.housekeeping.due_ms = 0.0
         if self.connections.woken:
             return 0.0
         # The election and the heartbeat thread wake the worker at the core's next deadline.
@@ -413,7 +418,7 @@ class SimulatedNode:
         if job is not None:
             job()
 
-    def load(self, pieces: Iterable[bytes]) -> Machine:
+    def load_machine(self, pieces: Iterable[bytes], source: str, on_progress: None) -> Machine:
         """The machine in a snapshot that has arrived."""
         data = list(pieces)
         self.loaded = self.disk.library.snapshot_of(data)
@@ -428,27 +433,20 @@ class SimulatedNode:
         if machine.rules > self.newest_rules:
             raise OtherReleaseError(f"a state of version {machine.rules} of the rules")
 
-    def become(self, machine: Machine) -> None:
+    def install(self, machine: Machine, configuration: bytes) -> None:
         """The core says that the snapshot counts: the machine is what was loaded."""
         assert self.loaded is not None and self.process is not None
         snapshot, self.loaded = self.loaded, None
         self.disk.note_newest()
         self.observer.loading(self, snapshot)
         self.applied, self.applied_configuration = list(snapshot.applied), snapshot.configuration
-        self.process.machine.become(machine)
+        if configuration != snapshot.configuration:
+            raise AssertionError(
+                f"the snapshot's header has {configuration!r}, not {snapshot.configuration!r}"
+            )
+        self.process.parts.applier.install(machine, configuration)
         self._watch_machine(self.process.machine)
         self.watcher.loaded(self, self.process.machine)
-
-    @property
-    def configuration(self) -> bytes:
-        return self.applied_configuration
-
-    @configuration.setter
-    def configuration(self, data: bytes) -> None:
-        assert self.process is not None
-        if data != self.applied_configuration:
-            raise AssertionError(f"the snapshot's header says {data!r}, not {self.applied_configuration!r}")
-        self.process.parts.applier.configuration = data
 
     def abort_snapshot(self) -> int:
         """Forget a snapshot that comes in. Returns how much of it had come."""
@@ -461,22 +459,20 @@ class SimulatedNode:
 
 class SimulatedReceiver(SnapshotReceiver):
     """Its thread is a job that the simulation runs when it likes, and the node hears what is installed: see
-    SimulatedNode.become and configuration."""
+    SimulatedNode.load_machine and install."""
 
     def __init__(self, node: SimulatedNode, process: RaftNode) -> None:
-        machine, applier = cast(Machine, node), cast(Applier, node)
-        super().__init__(process.core, machine, applier, process.parts.storage, process.parts.network)
+        application = cast(Application, node)
+        applier = cast(Applier, node)
+        super().__init__(process.core, application, applier, process.parts.storage, process.parts.network)
         self.node = node
 
     def _start_loading(self, incoming: Incoming) -> None:
         self.node.load_job = lambda: self._load(incoming)
 
-    def _machine_of(self, pieces: Iterator[bytes]) -> Machine:
-        return self.node.load(pieces)
-
 
 class WatchedEvents(Events):
-    """Events as they are; `applied` is told after every entry, when the applier takes them."""
+    """Events as they are; `applied` is told after every entry, when the application takes them."""
 
     def __init__(self, applied: Callable[[Happenings], None]) -> None:
         super().__init__()
@@ -545,7 +541,7 @@ class Connections:
         """Send it at once: a process may die between any two messages."""
         node = self.node
         node.pause("message")
-        if isinstance(message, NodeMessage):
+        if isinstance(message, NodeMessage | ApplicationMessage):
             if isinstance(message, Forward) and any(words[0] in READS for words in message.commands):
                 node.passed_reads_in = node.turns
         else:
@@ -556,6 +552,10 @@ class Connections:
         """See PeerNetwork."""
         self.woken = True
         self.node.outside.wake()
+
+    def wait(self, timeout_s: float) -> list[tuple[int, int]]:
+        """No socket is ever ready: clients submit their requests."""
+        return []
 
     def heard_identities(self) -> dict[int, str]:
         """An operator does it (tests/proof/simulation/members.py)."""

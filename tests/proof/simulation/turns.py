@@ -6,7 +6,8 @@ import random
 from collections.abc import Callable
 from functools import partial
 
-from super_node.raft.peers.messages import Found, PeerMessage, Pong
+from super_node.fleet.messages import Found
+from super_node.raft.peers.messages import PeerMessage, Pong
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.worker.disk_writer import RETRY_S
 from super_node.runtime.rules import NEWEST, OtherReleaseError

@@ -14,8 +14,7 @@ from typing import Any, Protocol
 
 import hiredis
 
-from super_node.clients.request import ExpiryBy
-from super_node.clients.request import Request as ClientRequest
+from super_node.clients.request import ClientRequest, ExpiryBy
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.clients import Client
 from tests.proof.simulation.faults import Scenario

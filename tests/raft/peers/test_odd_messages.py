@@ -18,7 +18,8 @@ from super_node.raft.core.messages import (
 )
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import Forward
-from super_node.raft.worker.forwarding import MAX_FORWARD_BYTES, acceptable
+from super_node.raft.worker.forwarded import MAX_FORWARD_BYTES
+from super_node.raft.worker.forwarding import acceptable
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.wire_targets import Node
 

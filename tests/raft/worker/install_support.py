@@ -13,6 +13,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from super_node.machine.machine import Machine
+from super_node.machine.prerelease_marks import refuse_state
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
@@ -94,10 +95,19 @@ class Follower:
             Machine(CLUSTER) if info is None else Machine.load(CLUSTER, self.store.open_chunks(info))
         )
         self.state = SimpleNamespace(role=Role.FOLLOWER, term=0, commit_index=self.machine.applied_index)
-        self.applier: Any = SimpleNamespace(configuration=b"")
+        self.configuration = b""
         storage: Any = SimpleNamespace(snapshots=self.store, hard_state=HardState(99))
-        core: Any = self
-        self.receiver = SnapshotReceiver(core, self.machine, self.applier, storage, self.network)
+        node: Any = self
+        self.receiver = SnapshotReceiver(
+            node, node, SimpleNamespace(install=self._replace), storage, self.network
+        )
+
+    def load_machine(self, chunks: Iterable[bytes], source: str, on_progress: None) -> Machine:
+        return Machine.load(CLUSTER, refuse_state(chunks, source))
+
+    def _replace(self, machine: Machine, configuration: bytes) -> None:
+        self.machine.become(machine)
+        self.configuration = configuration
 
     def snapshot_installed(self, index: int, term: int, configuration: Configuration, _now: float) -> bool:
         info = self.store.latest()

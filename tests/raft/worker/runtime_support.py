@@ -1,7 +1,8 @@
 """A node on a bench: all of it is real but disk, network and clock, which are the test's.
 
 Nothing happens by itself and nothing sleeps: the test moves `clock`, hands in messages and calls turn().
-Node 1 is the one under test; 2 and 3 are played by the test.
+Node 1 is the one under test; 2 and 3 are played by the test. It replicates tests/raft/tiny.py, and
+tests/server/product_bench.py has the same with the product.
 """
 
 from __future__ import annotations
@@ -13,8 +14,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, TypeVar
 
-from super_node.clients.request import Request
-from super_node.fleet.intervals import policy
+from super_node.raft.application import Application
 from super_node.raft.batch import decode_batch, decode_commands, encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.effects import HardState
@@ -30,8 +30,8 @@ from super_node.raft.node import RaftNode
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.handshake import PeerAddress
 from super_node.raft.peers.messages import Forward, PeerMessage, Ping, Pong
+from super_node.raft.request import OnDone, Request
 from super_node.raft.storage.node_storage import NodeStorage
-from super_node.raft.worker.admin import Backups
 from super_node.raft.worker.child import take_snapshot
 from super_node.raft.worker.snapshots import Fork
 from super_node.raft.worker.startup import servers_of
@@ -41,15 +41,14 @@ from super_node.settings import (
     LimitSettings,
     Member,
     RaftSettings,
-    RewardSettings,
     Settings,
     StorageSettings,
 )
+from tests.raft.tiny import TinyApplication, TinyRequest
 from tests.support.policy import START_MS
 
 Kind = TypeVar("Kind")
 TIMEOUT_MIN, TIMEOUT_MAX, HEARTBEAT = 300.0, 600.0, 60.0
-INTERVAL_MS = 2000
 
 
 class FakeClock:
@@ -197,6 +196,9 @@ class FakeNetwork:
     def receive(self, events: list[tuple[int, int]]) -> list[tuple[int, PeerMessage]]:
         return []
 
+    def wait(self, timeout_s: float) -> list[tuple[int, int]]:
+        return []
+
     def wake(self) -> None:
         self.wakes += 1
 
@@ -235,9 +237,6 @@ class Waiter:
         return only
 
 
-WRITES = {b"RAFT", b"ONCE", b"SET", b"DEL", b"INCR", b"APPEND", b"FLUSHALL", b"FOLLOWER", b"FLEET"}
-
-
 benches: list[Bench] = []  # of the test under way: conftest.py closes them
 
 
@@ -260,18 +259,17 @@ class Bench:
         every_entries: int = 10**9,
         fork: Fork = take_snapshot,
         digest_interval_s: float = 0,
-        backups: Any = None,
         newest_rules: int = FIRST,
         leave_out_ms: float = 0,
-        tester: Any = None,
         managed: bool = False,
-        interval_ms: int = INTERVAL_MS,
+        application: Callable[[RaftNode], Application] = TinyApplication,
+        **sections: Any,
     ) -> None:
         """founding: other members than so many voters. identity: node 1's. directory: a real data directory
-        instead of none, with its log, term and snapshots. newest_rules: that node 1 can apply."""
+        instead of none, with its log, term and snapshots. newest_rules: that node 1 can apply. sections: of
+        the settings."""
         self.clock = FakeClock()
         self.events: list[str] = []
-        self.published: list[tuple[str, str]] = []
         self.storage: Any = MemoryStorage(self.events, log or [], HardState(term), identity)
         if directory is not None:
             self.storage = NodeStorage.open(directory, "bench", 1, segment_bytes=4096, prepare_ahead=False)
@@ -290,29 +288,26 @@ class Bench:
                 lease_reads=lease_reads,
                 digest_interval_s=digest_interval_s,  # type: ignore[arg-type]
             ),
-            rewards=RewardSettings(interval_ms=interval_ms),
             limits=LimitSettings(max_pending_requests=max_pending),
             storage=StorageSettings(snapshot_every_entries=every_entries),
+            **sections,
         )
-        self.node = RaftNode(1, settings=settings, clock=self.clock, rng=random.Random(1))
+        self.node = RaftNode(
+            1, settings=settings, clock=self.clock, rng=random.Random(1), application=application
+        )
+        self.application: Any = self.node.application
         self.founding = founding or Configuration(tuple(range(1, voters + 1)), servers=servers_of(members))
-        self.node.build(
-            self.storage, self.network, self.founding, lambda *news: self.published.append(news), tester
-        )
+        self.node.build(self.storage, self.network, self.founding)
         self.node.core.state.options = replace(self.node.core.state.options, leave_out_ms=leave_out_ms)
         self.node.parts.snapshots.fork = fork
         self.node.machine.newest_rules = newest_rules
-        self.core, self.machine, self.router = self.node.core, self.node.machine, self.node.router
-        if backups is not None:
-            self.router.backups = Backups(backups)
-            self.router.takers[Backups] = self.router.backups.take
-        self.applier, self.snapshots = self.node.parts.applier, self.node.parts.snapshots
-        self.pings, self.feed, self.digests = (
-            self.node.parts.pings,
-            self.node.fleet.feed,
-            self.node.parts.digests,
-        )
-        self.policy = policy(settings)
+        self.core = self.node.core
+        self.machine: Any = self.node.machine
+        self.router = self.node.router
+        self.applier = self.node.parts.applier
+        self.snapshots = self.node.parts.snapshots
+        self.pings = self.node.parts.pings
+        self.digests = self.node.parts.digests
         self.waiters: list[Waiter] = []
         benches.append(self)
 
@@ -320,7 +315,6 @@ class Bench:
         """The node ends. Each request has been answered, once, and counts no longer."""
         benches.remove(self)
         self.router.requests.close()
-        self.router.backups.close()
         assert self.router.requests.pending() == 0
         assert all(waiter.times <= 1 for waiter in self.waiters)
         self.snapshots.close()
@@ -340,7 +334,7 @@ class Bench:
     def turn(self, *received: tuple[int, PeerMessage], after_ms: float = 1.0) -> None:
         """Let time pass, then one turn."""
         self.clock.now += after_ms
-        self.node.housekeeping_ms = 0.0
+        self.node.housekeeping.due_ms = 0.0
         self.node.iterate(received)
 
     def next_deadline(self) -> float:
@@ -348,11 +342,13 @@ class Bench:
         return min(self.router.requests.next_deadline(), self.router.forwarding.next_deadline())
 
     def client(self, *commands: list[bytes], protocol: int = 2) -> Waiter:
-        """A request built as the client port builds it; not submitted."""
-        writes = any(command[0] in WRITES for command in commands)
-        waiter = Waiter(lambda done: Request(list(commands), writes, protocol, done))
+        """A client's request that is not submitted yet."""
+        waiter = Waiter(lambda done: self.new_request(list(commands), protocol, done))
         self.waiters.append(waiter)
         return waiter
+
+    def new_request(self, commands: list[list[bytes]], protocol: int, on_done: OnDone) -> Request:
+        return TinyRequest(commands, protocol, on_done)
 
     def submit(self, *commands: list[bytes]) -> Waiter:
         """A client sends these commands; they wait for the next turn."""
@@ -378,10 +374,9 @@ class Bench:
         self.turn(*answers)
 
     def lead(self) -> None:
-        """Node 1 wins an election and its ~TERM is applied."""
+        """Node 1 wins an election, and its first entry is applied."""
         self.win()
         self.settle()
-        assert self.node.fleet.intervals.established
 
     def win(self, *with_last_vote: tuple[int, PeerMessage]) -> None:
         """Node 1 wins an election; these messages come in the same turn as the deciding vote."""
@@ -441,7 +436,7 @@ class Bench:
 
 
 def leading(**options: Any) -> Bench:
-    """It leads, its first interval is open, and nothing is on its way."""
+    """It leads, and nothing is in flight."""
     bench = Bench(**options)
     bench.lead()
     bench.turn()

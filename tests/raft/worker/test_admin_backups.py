@@ -9,14 +9,15 @@ from typing import Any
 
 import hiredis
 import pytest
+from super_node.raft.worker.admin import Backups
 
-from super_node.clients.request import Request
+from super_node.clients.request import ClientRequest
 from super_node.raft.core.state import Role
 from super_node.raft.node import raft_node_worker
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import PIECE_BYTES, SnapshotInfo, SnapshotStore
-from super_node.raft.worker.admin import FORGET_MS, MAX_OPEN, Backups
+from super_node.server.snapshot_streams import FORGET_MS, MAX_OPEN
 from tests.raft.worker.runtime_support import Bench, Waiter
 
 Ask = Callable[..., Any]
@@ -55,7 +56,7 @@ def ask(backups: Backups) -> Ask:
     """ask(words…, now=ms): the decoded answer of Backups."""
 
     def ask(*words: str | int, now: float = 0.0) -> Any:
-        waiter = Waiter(lambda done: Request([words_of(words)], True, 2, done))
+        waiter = Waiter(lambda done: ClientRequest([words_of(words)], True, 2, done))
         backups.take(waiter.request, now)
         return decoded(waiter.answer)
 
@@ -190,7 +191,7 @@ def test_a_disk_that_fails_stops_the_node(store: SnapshotStore, ask: Ask) -> Non
 
 def local(bench: Bench, *words: str | int) -> Any:
     """Sent as a handler sends it: alone, counted as a write; answered within one turn."""
-    waiter = Waiter(lambda done: Request([words_of(words)], True, 2, done))
+    waiter = Waiter(lambda done: ClientRequest([words_of(words)], True, 2, done))
     assert bench.router.requests.submit(waiter.request)
     bench.turn()
     return decoded(waiter.answer)

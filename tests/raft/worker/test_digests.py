@@ -17,6 +17,7 @@ from super_node.raft.core.state import Role
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.messages import DigestReport, Ping
 from super_node.raft.worker import digests as digesting_module
+from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome
 from super_node.raft.worker.digests import (
     INLINE_BYTES,
@@ -28,7 +29,6 @@ from super_node.raft.worker.digests import (
     Taken,
     fork,
 )
-from super_node.raft.worker.writes import apply_stored
 from tests.raft.worker.runtime_support import Bench, following, leading
 from tests.support.policy import policy_json
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from super_node.raft.core.messages import AppendEntriesResponse
+from super_node.raft.failures import NO_SPACE
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.worker.requests import NO_SPACE
 from super_node.raft.worker.writes import GATHER_MS
 from tests.raft.worker.runtime_support import INTERVAL_MS, TIMEOUT_MAX, Bench, Waiter
 
@@ -89,7 +89,7 @@ def test_a_leader_without_space_sleeps_also_when_an_interval_is_due() -> None:
         full(bench, 2, 3)
         bench.turn(after_ms=INTERVAL_MS / 10)
     assert bench.node.parts.full_disk.blocked
-    assert bench.node.fleet.intervals.next_due_ms(bench.node.now, bench.node.at_ms) < bench.clock.now
+    assert bench.node.application.intervals.next_due_ms(bench.node.now, bench.node.at_ms) < bench.clock.now
     bench.turn()
     assert bench.node.wait_s() > 0.005
     last = bench.state.log.last_index

@@ -7,7 +7,8 @@ import pytest
 from super_node.commands import Error
 from super_node.raft.peers.frames import MAX_PAYLOAD_BYTES
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.worker.forwarding import MAX_COMMANDS, MAX_REPLY_BYTES, TOO_LARGE, within_a_frame
+from super_node.raft.worker.forwarded import MAX_COMMANDS, MAX_REPLY_BYTES, within_a_frame
+from super_node.raft.worker.forwarding import TOO_LARGE
 from tests.raft.worker.runtime_support import (
     TIMEOUT_MAX,
     Bench,

@@ -6,15 +6,14 @@ import random
 
 import pytest
 
-from super_node.clients.request import BUSY, UNKNOWN
 from super_node.machine.machine import Machine
 from super_node.raft.batch import encode_commands
 from super_node.raft.core.messages import RequestVoteResponse
 from super_node.raft.core.state import Role
+from super_node.raft.failures import BUSY, INDETERMINATE, NOT_LEADER, NOT_TAKEN, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.sessions import KEPT
 from super_node.raft.worker.forwarding import MAX_JOINED_BYTES, RETRY_MS, SESSIONS
-from super_node.raft.worker.requests import NOT_LEADER, NOT_TAKEN, UNKNOWN_COMMAND
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
 from tests.support.examples import examples
 
@@ -240,7 +239,7 @@ def test_a_leader_that_lost_its_office_leaves_the_copy_open_and_is_asked_again()
     bench = following()
     waiter = bench.ask(INCR)
     first = sent(bench)
-    refuse(bench, first, str(UNKNOWN))
+    refuse(bench, first, str(INDETERMINATE))
     bench.turn((2, bench.heartbeat()), after_ms=RETRY_MS + 1)
     again = sent(bench)
     assert (again.session, again.number) == (first.session, first.number)

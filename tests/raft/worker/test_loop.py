@@ -21,21 +21,13 @@ from super_node.raft.core.messages import (
 from super_node.raft.core.state import Role
 from super_node.raft.housekeeping import HOUSEKEEPING_MS, MAX_WAIT_MS
 from super_node.raft.node import MAX_POSTED, raft_node_worker
-from super_node.raft.peers.messages import (
-    Delivered,
-    DigestReport,
-    Forward,
-    ForwardReply,
-    PeerMessage,
-    Ping,
-    Pong,
-    Published,
-)
+from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.worker.clock_check import CONFIRM_MS
 from super_node.raft.worker.disk_writer import RETRY_S as DISK_FULL_RETRY_S
 from super_node.raft.worker.forwarding import RETRY_MS
 from super_node.raft.worker.writes import GATHER_MS
+from super_node.server.relay import Delivered, Published
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, following, is_error, leading, passed_on
 from tests.support.examples import sample
 

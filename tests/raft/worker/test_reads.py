@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
+from super_node.raft.worker.admin import worker_command
 
-from super_node.clients.request import BriefRead, Request
+from super_node.clients.request import BriefRead, ClientRequest
 from super_node.commands import COMMANDS, LEADER, NODE
 from super_node.raft.core.messages import ReadIndexRequest, ReadIndexResponse
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.worker.admin import worker_command
-from super_node.raft.worker.reads import READS_PER_TURN, is_slow
+from super_node.raft.worker.reads import READS_PER_ITERATION, is_slow
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, TIMEOUT_MIN, Bench, Waiter, following, is_error
 
 GET = [b"GET", b"a"]
@@ -260,7 +260,7 @@ SLOW = (
 @pytest.mark.parametrize("words", SLOW)
 def test_slow_reads_are_answered_one_a_turn_so_that_heartbeats_come_between(words: list[bytes]) -> None:
     bench = leader()
-    waiters = [Waiter(lambda done: Request([words], False, 2, done)) for _ in range(3)]
+    waiters = [Waiter(lambda done: ClientRequest([words], False, 2, done)) for _ in range(3)]
     assert all(bench.router.requests.submit(waiter.request) for waiter in waiters)
     plain = bench.submit(GET)
     bench.turn()
@@ -278,7 +278,7 @@ def test_slow_reads_are_answered_one_a_turn_so_that_heartbeats_come_between(word
 
 def test_a_turn_answers_a_bounded_number_of_reads() -> None:
     bench = leader()
-    waiters = [bench.submit(*[GET] * (READS_PER_TURN // 2)) for _ in range(3)]
+    waiters = [bench.submit(*[GET] * (READS_PER_ITERATION // 2)) for _ in range(3)]
     bench.turn()
     bench.ack(3)
     assert [waiter.times for waiter in waiters] == [1, 1, 0] and bench.node.wait_s() == 0
@@ -290,10 +290,10 @@ def test_slow_reads_and_commands_for_the_worker_are_known_in_any_case() -> None:
     done: list[list[bytes]] = []
     for words in SLOW:
         for args in (words, [word.lower() for word in words], [word.title() for word in words]):
-            assert is_slow(Request([args], False, 2, done.append))
+            assert is_slow(ClientRequest([args], False, 2, done.append))
     for spec in COMMANDS.values():
         words = spec.name.split()
         words += [b"1"] * (spec.fewest - len(words))
         for args in (words, [word.lower() for word in words]):
-            found = worker_command(Request([args], True, 2, done.append))
+            found = worker_command(ClientRequest([args], True, 2, done.append))
             assert found is (spec if spec.kind in (LEADER, NODE) else None)

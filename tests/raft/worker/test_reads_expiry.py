@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from super_node.raft.core.messages import AppendEntriesResponse, ReadIndexRequest, ReadIndexResponse
+from super_node.raft.failures import NO_SPACE
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.worker.requests import NO_SPACE
 from tests.raft.worker.runtime_support import Bench, following, leading, passed_on
 
 LOCK, GET = [b"SET", b"lock", b"me", b"NX", b"PX", b"50"], [b"GET", b"lock"]

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from super_node.clients.request import Request
+from super_node.clients.request import ClientRequest
 from super_node.commands import OK
+from super_node.raft.request import Request
 from super_node.raft.worker.requests import Requests
 from tests.raft.worker.runtime_support import Bench, is_error
 
@@ -11,7 +12,7 @@ Answers = list[list[bytes]]
 
 
 def request(answers: Answers, count: int = 1) -> Request:
-    return Request([[b"SET", b"k", b"v"]] * count, True, 2, answers.append)
+    return ClientRequest([[b"SET", b"k", b"v"]] * count, True, 2, answers.append)
 
 
 def ten_places() -> Requests:

@@ -12,9 +12,10 @@ from super_node.machine.transactions import encode_transaction
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVoteResponse
 from super_node.raft.core.state import Role
+from super_node.raft.failures import NOT_LEADER, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.forwarding import RETRY_MS
-from super_node.raft.worker.requests import NOT_LEADER, STARTING_MS, UNKNOWN_COMMAND
+from super_node.raft.worker.requests import STARTING_MS
 from super_node.raft.worker.writes import MAX_ENTRY_BYTES
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
 from tests.support.examples import examples

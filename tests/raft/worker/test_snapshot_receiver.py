@@ -12,12 +12,11 @@ from typing import Any
 import pytest
 
 from super_node.machine.machine import Machine
-from super_node.machine.snapshot import SnapshotFormatError
 from super_node.raft.core.configuration import ConfigurationFormatError, encode_configuration
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
 from super_node.raft.core.state import Role
 from super_node.raft.storage.disk import Disk
-from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.errors import SnapshotFormatError, StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker import snapshot_receiver as install_receive
 from super_node.raft.worker.snapshot_receiver import DISK_FULL_PAUSE_MS, LONGEST_PAUSE_MS, REFUSED_PAUSE_MS

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from super_node.clients.request import FOLLOWER_WEIGHT, Request
+from super_node.clients.request import FOLLOWER_WEIGHT, ClientRequest
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.machine.machine import Machine
 from super_node.raft.batch import BatchFormatError, encode_batch
@@ -19,14 +19,8 @@ from super_node.raft.core.messages import (
 )
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker import writes as proposals_module
-from super_node.raft.worker.writes import (
-    COMMANDS_PER_TURN,
-    GATHER_MS,
-    MAX_ENTRY_BYTES,
-    MAX_ENTRY_COMMANDS,
-    UnknownEntryError,
-    apply_stored,
-)
+from super_node.raft.worker.applier import COMMANDS_PER_ITERATION, UnknownEntryError, apply_stored
+from super_node.raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES, MAX_ENTRY_COMMANDS
 from super_node.runtime.rules import OtherReleaseError
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading, passed_on
 from tests.support.examples import examples, sample
@@ -78,7 +72,7 @@ def test_an_entry_or_a_forward_gathers_fewer_commands_of_followers_than_of_keys(
     first = leader.state.log.last_index + 1
     for bench in (leader, peer):
         for _ in range(4):
-            assert bench.router.requests.submit(Request(joins, True, 2, lambda _answers: None))
+            assert bench.router.requests.submit(ClientRequest(joins, True, 2, lambda _answers: None))
         bench.turn()
 
     forwards = peer.network.take(Forward, 2)
@@ -272,7 +266,7 @@ def test_a_restarted_node_applies_a_bounded_piece_per_turn(entries: int, command
         bench.turn((2, beat))
         applied = bench.machine.applied_index - before
         assert applied
-        assert applied * commands <= 2 * COMMANDS_PER_TURN
+        assert applied * commands <= 2 * COMMANDS_PER_ITERATION
         assert applied == 1 or applied * size <= 1 << 20
         before += applied
         turns += 1

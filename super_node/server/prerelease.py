@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from super_node.machine.prerelease import PrereleaseError, wrote_entry, wrote_state
+from super_node.machine.prerelease_marks import PrereleaseError, wrote_entry, wrote_state
 from super_node.raft.core.messages import EntryKind
 from super_node.raft.storage import segments, snapshot_format
 from super_node.raft.storage.disk import Disk, read_part

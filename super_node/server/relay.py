@@ -17,10 +17,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from super_node.clients.mailbox import Mailbox, Parcel, weight, why_unfit
-from super_node.clients.request import NEVER
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.state import CoreState
-from super_node.raft.peers.messages import Delivered, Published
+from super_node.raft.peers.messages import ApplicationMessage
+from super_node.raft.request import NEVER
 from super_node.raft.worker.interfaces import Network
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import Rules
@@ -29,6 +29,19 @@ WINDOW = 256 * 1024
 PARCEL = 32 * 1024  # of one Published; the message that passes it is its last
 PATIENCE_MS = 1000.0
 MAX_INCOMING = 32 * 1024 * 1024  # windows keep it far below this, unless connections break again and again
+
+
+class Published(ApplicationMessage, frozen=True, tag="pu"):
+    """What the sender's clients have published. A node from before rules version 7 would disconnect."""
+
+    position: int  # for Delivered to name
+    messages: list[tuple[bytes, bytes, bool]]  # channel, payload, and whether the channel is sharded
+
+
+class Delivered(ApplicationMessage, frozen=True, tag="pud", gc=False):
+    """The response to Published: the sender's subscribers have got everything up to this position."""
+
+    position: int
 
 
 @dataclass(slots=True)

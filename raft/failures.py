@@ -1,0 +1,40 @@
+"""Why a request has failed. The first word of an error is its code:
+
+    CLUSTERDOWN, BUSY   nothing was executed, so a retry is safe
+    INDETERMINATE       the commands may have been executed
+    ERR                 a retry does not help
+
+These texts are a part of the protocol between nodes: they travel in ForwardReply, and released nodes compare
+some of them as a whole.
+"""
+
+from __future__ import annotations
+
+from super_node.runtime.replies import Error
+
+NO_LEADER = Error("CLUSTERDOWN no leader is known and none was elected in time; the command was not executed")
+NOT_TAKEN = Error("CLUSTERDOWN the leader did not take the command in time; it was not executed")
+NOT_APPLIED = Error(
+    "CLUSTERDOWN this node still has to apply its log, ask another one; the command was not executed"
+)
+NOT_LEADER = Error("CLUSTERDOWN this node is not the leader any more; the command was not executed")
+NOT_A_MEMBER = Error("CLUSTERDOWN this node is not a member of the cluster; the command was not executed")
+NO_SPACE = Error(
+    "CLUSTERDOWN the disk of the leader, or of a majority of the nodes, is full; the command was not executed"
+)
+STOPPING = Error("CLUSTERDOWN this node is shutting down; the command was not executed")
+RULES_PENDING = Error(
+    "CLUSTERDOWN the cluster is starting, and takes this command once all members have connected and agreed "
+    "on a rules version; the command was not executed"
+)
+BUSY = Error("BUSY too many requests are pending on this node; the command was not executed, try again")
+INDETERMINATE = Error(
+    "INDETERMINATE the leader was lost after it took the command; it may or may not have been executed"
+)
+UNKNOWN_COMMAND = Error(
+    "ERR the cluster does not know a command yet that this node knows: update the nodes that run an older "
+    "release, and start those that are down. Nothing was executed"
+)
+REPLY_TOO_LARGE = Error(
+    "ERR the command was executed, but its answer is too large to pass on: ask the leader"
+)

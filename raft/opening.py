@@ -1,0 +1,54 @@
+"""Opens a node's data directory, and creates its network, as the settings describe them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from super_node.raft.peers.network import PeerNetwork
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.identity import Identity
+from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.worker.parts import OwningNode
+from super_node.raft.worker.startup import servers_of
+from super_node.security.tls import Certificates
+from super_node.settings import Settings
+
+
+def open_storage(settings: Settings, node_id: int, disk: Disk) -> NodeStorage:
+    """Open the node's data directory, or create it. Raises StorageError and IdentityError."""
+    return NodeStorage.open(
+        settings.storage.node_dir(node_id),
+        settings.cluster.name,
+        node_id,
+        founding=servers_of(settings.cluster.nodes),
+        fsync=settings.storage.fsync,
+        segment_bytes=settings.storage.segment_bytes,
+        disk=disk,
+    )
+
+
+def new_network(
+    node: OwningNode,
+    identity: Identity,
+    certificates: Certificates | None,
+    on_fatal: Callable[[str, BaseException], None],
+) -> PeerNetwork:
+    """Return the node's network. It neither listens nor dials before its start()."""
+    cluster = node.settings.cluster
+    member = node.settings.member(node.node_id)
+    return PeerNetwork(
+        node.node_id,
+        cluster.name,
+        {},
+        member.host,
+        member.raft_port,
+        on_fatal,
+        run_id=node.run_id,
+        identity=identity.identity,
+        restored=bool(identity.cluster_id),
+        listen_on=cluster.listen or member.host,
+        certificates=certificates,
+        listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},
+        confirmations=node.confirmations,
+        message_types=node.application.message_types,
+    )

@@ -1,0 +1,94 @@
+"""A request: commands that are answered together, such as one client's pipeline.
+
+Every request ends exactly once, with one encoded reply for each command. A reply that arrives after the
+request was given up is ignored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum, auto
+from typing import Final
+
+from super_node.raft.failures import INDETERMINATE
+from super_node.runtime.compiling import mypyc_attr
+from super_node.runtime.replies import Error, Reply
+
+NEVER: Final[float] = float("inf")
+
+OnDone = Callable[[list[bytes]], None]
+
+
+class Target(Enum):
+    """Who answers a request."""
+
+    MACHINE = auto()  # the replicated machine: through the log if the request writes, else after a ReadIndex
+    NODE = auto()  # Application.execute on this node
+    LEADER = auto()  # Application.execute on the leader
+    # Like LEADER, but the request succeeds once another node leads, because the old leader may never reply.
+    TRANSFER = auto()
+
+
+def ignore_replies(_replies: list[bytes]) -> None:
+    """The `on_done` of a request for which nobody waits."""
+
+
+@mypyc_attr(allow_interpreted_subclasses=True)
+class Request:
+    """An application's subclass implements encode(), and may override the four methods after it."""
+
+    def __init__(
+        self, commands: list[list[bytes]], writes: bool, protocol: int, on_done: OnDone = ignore_replies
+    ) -> None:
+        self.commands = commands  # at least one
+        self.writes = writes  # False only if every command is a read of the machine
+        self.protocol = protocol  # tells the application on the leader how to encode the replies
+        self.on_done = on_done
+        self.target = Target.MACHINE
+        self.is_brief = False  # a read that its client can do without, so it waits for no election
+
+        # The worker's bookkeeping. Times are monotonic ms.
+        self.count = len(commands)  # towards limits.max_pending_requests
+        self.done = False
+        self.may_have_run = False  # its writes are in the log, or were sent to a leader
+        self.held_until = 0.0  # how long it may wait for a leader
+        self.deadline = NEVER  # when it is given up
+        self.lacking_rules = 0  # the rules version that was found to lack one of its commands
+
+    def encode(self, replies: list[Reply]) -> list[bytes]:
+        """Return the bytes of each reply."""
+        raise NotImplementedError
+
+    def weight(self) -> int:
+        """Return for how many commands the request counts in a log entry."""
+        return len(self.commands)
+
+    def is_slow(self) -> bool:
+        """Return whether these reads take so long that they end an iteration."""
+        return False
+
+    def may_forward_reads(self) -> bool:
+        """Return whether a node that lags behind may forward these reads. The leader then logs them."""
+        return False
+
+    def may_be_logged(self, rules: int) -> bool:
+        """Return whether every node that supports this rules version can apply the commands."""
+        return True
+
+    def answer(self, replies: list[Reply]) -> None:
+        """End the request with one reply for each command."""
+        self.end(self.encode(replies))
+
+    def end(self, encoded_replies: list[bytes]) -> None:
+        """End the request with replies that are already encoded."""
+        if not self.done:
+            self.done = True
+            self.on_done(encoded_replies)
+
+    def fail(self, error: Error) -> None:
+        """Answer every command with the error."""
+        self.answer([error] * len(self.commands))
+
+    def give_up(self, refusal: Error) -> None:
+        """Fail with `refusal`, which says that nothing was executed, or with INDETERMINATE if it may be."""
+        self.fail(INDETERMINATE if self.may_have_run else refusal)

@@ -1,0 +1,139 @@
+"""Applies committed entries in order (paper figure 2, lastApplied), and answers their requests.
+
+An iteration applies a bounded amount, because a restarted node may have a million entries to apply and must
+still respond to heartbeats.
+"""
+
+from __future__ import annotations
+
+from super_node.raft.application import Application, ReplicatedMachine
+from super_node.raft.batch import decode_batch
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.messages import Entry, EntryKind
+from super_node.raft.worker.clock import Clock
+from super_node.raft.worker.digests import DigestComparison
+from super_node.raft.worker.writes import InFlight, Proposals
+
+COMMANDS_PER_ITERATION = 4096
+BYTES_PER_COMMAND = 16  # a stored entry's commands are estimated from its size
+BYTES_PER_READ = COMMANDS_PER_ITERATION * BYTES_PER_COMMAND
+LIVE_ENTRIES = 1000  # a node that is further behind the commit index is catching up
+
+
+class UnknownEntryError(Exception):
+    """An entry of a kind that this release does not know. The node must stop, not guess."""
+
+
+def apply_stored(machine: ReplicatedMachine, entry: Entry) -> None:
+    """Apply an entry from the log, for whose replies nobody waits.
+
+    Raises UnknownEntryError, BatchFormatError and what the machine raises. All of them are fatal."""
+    if entry.kind == EntryKind.COMMANDS:
+        batch = decode_batch(entry.data)
+        machine.apply_commands(entry.index, entry.term, batch.at_ms, batch.commands, want_replies=False)
+    elif entry.kind in (EntryKind.NOOP, EntryKind.CONFIGURATION):
+        machine.apply_commands(entry.index, entry.term, machine.at_ms, [])  # only advances its index
+    else:
+        raise UnknownEntryError(f"entry {entry.index} is of the unknown kind {entry.kind}")
+
+
+class Applier:
+    """Owned by the worker."""
+
+    def __init__(
+        self,
+        core: RaftCore,
+        machine: ReplicatedMachine,
+        application: Application,
+        proposals: Proposals,
+        digests: DigestComparison,
+        clock: Clock,
+        configuration: bytes,
+        replay_index: int,
+    ) -> None:
+        self.configuration = configuration  # the applied one, encoded, for the next snapshot
+        self.replay_index = replay_index  # an earlier run may have applied the log up to here
+        # What this process has applied, as a measure of how long a replay would take.
+        self.spent_ms = 0.0
+        self.applied_bytes = 0
+        self._extra_cost = 0  # that after_apply() has reported in this iteration, in commands
+        self._state = core.state
+        self._machine = machine
+        self._application = application
+        self._proposals = proposals
+        self._digests = digests
+        self._clock = clock
+
+    def begin_iteration(self, *, may_apply: bool) -> None:
+        """Renew the bound on what advance() applies."""
+        self._extra_cost = 0 if may_apply else COMMANDS_PER_ITERATION
+
+    def was_slow(self) -> bool:
+        """Return whether unusually slow entries have used at least half of this iteration's bound."""
+        return self._extra_cost >= COMMANDS_PER_ITERATION // 2
+
+    def advance(self) -> bool:
+        """Apply committed entries up to the bound. Return whether more are left."""
+        machine = self._machine
+        inflight = self._proposals.inflight
+        cost = self._extra_cost
+        while machine.applied_index < self._state.commit_index and cost < COMMANDS_PER_ITERATION:
+            if not inflight or inflight[0].index > machine.applied_index + 1:
+                cost += self._apply_from_log()
+                continue
+            entry = inflight.popleft()
+            cost += self._apply_and_answer(entry)
+            if not inflight:
+                self._proposals.answered(entry.requests)
+        return machine.applied_index < self._state.commit_index
+
+    def install(self, machine: ReplicatedMachine, configuration: bytes) -> None:
+        """Replace the state with that of a snapshot from the leader."""
+        self._machine.become(machine)
+        self.configuration = configuration
+        self._application.after_apply()
+
+    def _apply_and_answer(self, entry: InFlight) -> int:
+        """Apply an entry that this leader has proposed, so it needs no decoding. Return its cost."""
+        began_ms = self._clock.monotonic_ms()
+        replies = self._machine.apply_commands(entry.index, entry.term, entry.at_ms, entry.commands)
+        extra_cost = self._finish_entry(began_ms, entry.size)
+
+        first = 0
+        for request in entry.requests:
+            end = first + len(request.commands)
+            request.answer(replies[first:end])
+            first = end
+        return len(entry.commands) + extra_cost
+
+    def _apply_from_log(self) -> int:
+        """Apply the next entries for which no request waits on this node. Return their cost."""
+        first = self._machine.applied_index + 1
+        end = self._state.commit_index + 1
+        if self._proposals.inflight:
+            end = min(end, self._proposals.inflight[0].index)
+
+        cost = 0
+        for entry in self._state.log.entries(first, end, BYTES_PER_READ):
+            began_ms = self._clock.monotonic_ms()
+            apply_stored(self._machine, entry)
+            if entry.kind == EntryKind.CONFIGURATION:
+                self.configuration = entry.data
+            cost += 1 + len(entry.data) // BYTES_PER_COMMAND + self._finish_entry(began_ms, len(entry.data))
+            if cost >= COMMANDS_PER_ITERATION:
+                break
+        return cost
+
+    def _finish_entry(self, began_ms: float, size: int) -> int:
+        """Do what follows each entry before the next one. Return the cost that the application reports."""
+        self.spent_ms += self._clock.monotonic_ms() - began_ms
+        self.applied_bytes += size
+        extra_cost = self._application.after_apply()  # it can still see digest_due
+        self._extra_cost += extra_cost
+
+        machine = self._machine
+        if machine.digest_due:
+            machine.digest_due = False
+            is_new = machine.applied_index > self.replay_index
+            self._digests.applied(is_new and self._state.commit_index - machine.applied_index <= LIVE_ENTRIES)
+        return extra_cost

@@ -1,0 +1,97 @@
+"""The leader's side of forwarding: checks a Forward, turns it into a request, and sends the ForwardReply."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from super_node.raft.application import Application
+from super_node.raft.batch import encode_commands
+from super_node.raft.failures import REPLY_TOO_LARGE
+from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.request import Request, Target
+from super_node.raft.sessions import is_node_session
+from super_node.raft.worker.writes import WORD_BYTES
+from super_node.runtime.replies import Error, Reply
+
+MAX_COMMANDS = 4096  # in one Forward: nodes of older releases join so many
+MAX_FORWARD_BYTES = 14 << 20  # as an entry, which must fit into a frame behind other entries
+MAX_REPLY_BYTES = 8 << 20  # of one Forward; a frame carries twice as much
+_LARGEST_NUMBER = 2**63 - 1
+
+SendReply = Callable[[ForwardReply], object]
+
+
+def request_in(message: Forward, application: Application, send_reply: SendReply) -> Request | None:
+    """Return a request whose replies go to the sender, or None if no correct node sends this message."""
+    commands = message.commands
+    if not 0 < len(commands) <= MAX_COMMANDS or not all(commands):
+        return None
+    size = sum([sum(map(len, command)) + WORD_BYTES * len(command) for command in commands])
+    if size > MAX_FORWARD_BYTES:
+        return None
+
+    request = application.new_request(commands, message.protocol)
+    if request is not None:
+        (too_large,) = request.encode([REPLY_TOO_LARGE])
+        request.on_done = partial(_send_replies, send_reply, message.request_id, too_large)
+    return request
+
+
+def may_accept(message: Forward, request: Request, rules: int) -> bool:
+    """Return whether the leader may take the request. A command that a member cannot apply would stop it."""
+    if not message.session:
+        return request.count == 1 and request.target in (Target.LEADER, Target.TRANSFER)
+    if not is_node_session(message.session) or not 0 < message.number <= _LARGEST_NUMBER:
+        return False
+    return request.target is Target.MACHINE and request.may_be_logged(rules)
+
+
+class OnceRequest(Request):
+    """Logs a forwarded request as one ~ONCE command, so that a second copy is not executed again."""
+
+    def __init__(self, message: Forward, inner: Request, send_reply: SendReply) -> None:
+        once = [b"~ONCE", message.session, b"%d" % message.number, encode_commands(inner.commands)]
+        super().__init__([once], True, inner.protocol, inner.on_done)
+        self.count = inner.count
+        self._inner = inner
+        self._request_id = message.request_id
+        self._send_reply = send_reply
+
+    def weight(self) -> int:
+        """Return the weight of the commands inside."""
+        return self._inner.weight()
+
+    def answer(self, replies: list[Reply]) -> None:
+        """Pass on the reply to ~ONCE: the list of its commands' replies, or why the session is unusable."""
+        reply = replies[0]
+        if isinstance(reply, list):
+            self.end(self._inner.encode(reply))
+        else:
+            self.fail(Error(f"SESSION {reply!s}"))
+
+    def fail(self, error: Error) -> None:
+        """Fail the Forward as a whole, so that its sender can decide whether to send it again."""
+        if not self.done:
+            self.done = True
+            self._send_reply(ForwardReply(self._request_id, [], str(error)))
+
+
+def _send_replies(send_reply: SendReply, request_id: int, too_large: bytes, replies: list[bytes]) -> None:
+    send_reply(ForwardReply(request_id, within_a_frame(replies, too_large)))
+
+
+def within_a_frame(replies: list[bytes], too_large: bytes) -> list[bytes]:
+    """Return the replies, with `too_large` in place of those that would not fit into a frame."""
+    room = MAX_REPLY_BYTES - len(replies) * len(too_large)
+    if sum(map(len, replies)) <= room:
+        return replies
+
+    fitting: list[bytes] = []
+    for reply in replies:
+        if len(reply) <= room:
+            room -= len(reply)
+            fitting.append(reply)
+        else:
+            fitting.append(too_large)
+    return fitting

@@ -1,0 +1,254 @@
+"""The leader adds, promotes and removes members, one change at a time (thesis chapter 4).
+
+It also records each member's *identity*, which is the random name of its data directory. A server that later
+appears under the same id with another directory is then known to have lost its votes and entries. And it
+records the new addresses of a member that has moved.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from super_node.raft.core.configuration import Configuration, Server
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.reconfiguration import caught_up, is_promotion_due, may_vote, refuse_removal
+from super_node.raft.core.state import CoreState, Role
+from super_node.raft.failures import NO_SPACE, NOT_LEADER
+from super_node.raft.request import NEVER, Request
+from super_node.raft.worker.interfaces import Members
+from super_node.raft.worker.requests import Requests
+from super_node.runtime.replies import OK, Error, RefusedError
+
+log = logging.getLogger(__name__)
+
+MAX_MEMBERS = 32
+MAX_WAITING = 16
+
+
+class _NotYetError(RefusedError):
+    """A member's next response may allow the change: it has just started, or the leader is new."""
+
+
+class _Change(NamedTuple):
+    """A change that waits for those before it."""
+
+    request: Request
+    # Returns the configuration to append, or None if the change is in force already. Raises RefusedError.
+    configuration: Callable[[], Configuration | None]
+
+
+class Membership:
+    """Owned by the worker. Call add(), promote() and remove() on the leader, which answers the request with
+    OK once the change is committed.
+
+    new_cluster_id: the id of a new cluster if this node is its first leader. is_managed: the leader promotes
+    learners by itself, as is_promotion_due allows.
+    """
+
+    def __init__(
+        self,
+        core: RaftCore,
+        peers: Members,
+        requests: Requests,
+        new_cluster_id: str,
+        *,
+        is_managed: bool = False,
+    ) -> None:
+        self._core = core
+        self._state = core.state
+        self._peers = peers
+        self._requests = requests
+        self._new_cluster_id = new_cluster_id
+        self._is_managed = is_managed
+        self._waiting: deque[_Change] = deque()
+        self._moved: dict[int, Server] = {}  # not recorded yet
+        self._under_way: tuple[int, Request] | None = None  # the entry's index, and the request for it
+
+    def add(self, server: Server, request: Request, now: float, *, promote: bool) -> None:
+        """Add a learner. `promote`: it becomes a voter once it has caught up."""
+        self._queue(_Change(request, partial(_with_learner, self._state, server, promote)), now)
+
+    def promote(self, node_id: int, request: Request, now: float) -> None:
+        """Make a learner that has caught up a voter."""
+        self._queue(_Change(request, partial(_with_voter, self._state, node_id)), now)
+
+    def remove(self, node_id: int, request: Request, now: float) -> None:
+        """Remove a voter or a learner."""
+        self._queue(_Change(request, partial(_without, self._state, node_id)), now)
+
+    def moved(self, server: Server | None) -> None:
+        """Note the new addresses of a member. The member repeats them until the log has them."""
+        state = self._state
+        if server is not None and state.role is Role.LEADER and state.configuration.has(server.id):
+            self._moved[server.id] = server
+
+    def answer_committed(self) -> None:
+        """Answer the change that is under way if it is committed."""
+        if self._under_way is None:
+            return
+        index, request = self._under_way
+        if self._state.commit_index >= index:
+            self._under_way = None
+            request.answer([OK])
+
+    def advance(self, now: float) -> None:
+        """Begin the next change if the previous one is committed. Cheap when none waits."""
+        state = self._state
+        if state.role is not Role.LEADER:
+            return
+        self.answer_committed()
+        is_changing = state.configuration_index > state.commit_index or state.departing
+        if is_changing or state.commit_index < state.term_first_index or state.transfer_target is not None:
+            return
+        if self._record_identities(now) or self._record_addresses(now) or self._promote_when_due(now):
+            return
+
+        while self._waiting and self._under_way is None:
+            change = self._waiting[0]
+            try:
+                if not change.request.done:  # else it was given up
+                    self._begin(change, now)
+            except _NotYetError as refused:
+                # A change has two request deadlines. It waits during the first, so that the reason for a
+                # refusal still reaches a client of another node.
+                if now < change.request.deadline - self._requests.hold_ms:
+                    return
+                change.request.fail(refused.error)
+            except RefusedError as refused:
+                change.request.fail(refused.error)
+            self._waiting.popleft()
+
+    def give_up(self) -> None:
+        """Stop waiting for the change that is in the log, which may yet be committed."""
+        self.answer_committed()  # this leader may have removed itself
+        if self._under_way is not None:
+            self._under_way[1].give_up(NOT_LEADER)
+            self._under_way = None
+
+    def leadership_lost(self) -> None:
+        """Give up the change that is in the log, and hold the others for the next leader."""
+        self.give_up()
+        self._moved.clear()
+        waiting = self._waiting
+        self._waiting = deque()
+        for change in waiting:
+            self._requests.hold(change.request)
+
+    # --- requested changes ----------------------------------------------------------------------------
+
+    def _queue(self, change: _Change, now: float) -> None:
+        self._waiting = deque([earlier for earlier in self._waiting if not earlier.request.done])
+        if len(self._waiting) >= MAX_WAITING:
+            change.request.fail(Error("BUSY too many changes of the members are waiting"))
+            return
+        self._waiting.append(change)
+        self.advance(now)
+
+    def _begin(self, change: _Change, now: float) -> None:
+        """Append the change, unless it is in force already. Raises RefusedError."""
+        request = change.request
+        configuration = change.configuration()
+        if configuration is None:
+            request.answer([OK])
+            return
+        if not self._has_room(configuration):
+            raise RefusedError(NO_SPACE)
+
+        index_or_refusal = self._core.change_configuration(configuration, now)
+        if isinstance(index_or_refusal, str):
+            raise RefusedError(f"ERR {index_or_refusal}")
+        request.may_have_run = True
+        request.deadline = NEVER
+        self._under_way = (index_or_refusal, request)
+
+    def _has_room(self, configuration: Configuration) -> bool:
+        """Return whether this leader, and a majority of those voters, have space on their disks."""
+        return not self._state.log.low and self._state.quorum_has_room(configuration)
+
+    # --- the leader's own changes: each returns whether it has appended one ---------------------------
+
+    def _record_identities(self, now: float) -> bool:
+        configuration = self._state.configuration
+        if configuration.cluster_id and all(server.identity for server in configuration.servers):
+            return False
+        identities = {**self._peers.heard_identities(), self._state.node_id: self._state.identity}
+        changed = configuration.with_identities(identities, self._new_cluster_id)
+        return changed != configuration and isinstance(self._core.change_configuration(changed, now), int)
+
+    def _record_addresses(self, now: float) -> bool:
+        if not self._moved:
+            return False
+        before = self._state.configuration
+        changed = before.with_addresses(self._moved.values())
+        self._moved.clear()
+        if changed == before or not self._has_room(changed):
+            return False
+        if isinstance(self._core.change_configuration(changed, now), str):
+            return False
+
+        for server in changed.servers:
+            if server not in before.servers:
+                log.info("node %d has moved: recording it at %s", server.id, _address(server))
+        return True
+
+    def _promote_when_due(self, now: float) -> bool:
+        if not self._is_managed:
+            return False
+        state = self._state
+        learners = state.configuration.learners
+        ready = [learner for learner in learners if caught_up(state, learner) and may_vote(state, learner)]
+        if not is_promotion_due(len(state.configuration.voters), len(ready)):
+            return False
+        changed = state.configuration.with_voter(ready[0])
+        return self._has_room(changed) and isinstance(self._core.change_configuration(changed, now), int)
+
+
+def _with_learner(state: CoreState, server: Server, promote: bool) -> Configuration | None:
+    configuration = state.configuration
+    known = configuration.server(server.id)
+    if known is not None:
+        if replace(known, identity="") == server:
+            return None
+        raise RefusedError(f"ERR node {server.id} is a member already, at {_address(known)}")
+    for other in configuration.servers:
+        if _address(other) == _address(server):
+            raise RefusedError(f"ERR {_address(other)} is the address of node {other.id}")
+    if len(configuration.servers) >= MAX_MEMBERS:
+        raise RefusedError(f"ERR a cluster has at most {MAX_MEMBERS} members")
+    return configuration.with_learner(server, promote=promote)
+
+
+def _with_voter(state: CoreState, node_id: int) -> Configuration | None:
+    _require_member(state, node_id)
+    configuration = state.configuration
+    if node_id in configuration.voters:
+        return None
+    if not configuration.identity_of(node_id) or not caught_up(state, node_id):
+        behind = state.log.last_index - state.progress[node_id].match_index
+        raise _NotYetError(
+            f"ERR node {node_id} has not caught up: it lacks {behind} entries; try again later"
+        )
+    return configuration.with_voter(node_id)
+
+
+def _without(state: CoreState, node_id: int) -> Configuration:
+    _require_member(state, node_id)
+    changed = state.configuration.without(node_id)
+    if refusal := refuse_removal(state, node_id):
+        raise _NotYetError(f"ERR {refusal}") if changed.voters else RefusedError(f"ERR {refusal}")
+    return changed
+
+
+def _require_member(state: CoreState, node_id: int) -> None:
+    if not state.configuration.has(node_id):
+        raise RefusedError(f"ERR node {node_id} is not a member: see RAFT MEMBERS")
+
+
+def _address(server: Server) -> str:
+    return f"{server.host}:{server.raft_port}"

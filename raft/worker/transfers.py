@@ -1,0 +1,42 @@
+"""Transfers the leadership on request (thesis 3.10), and answers the request once the outcome is known."""
+
+from __future__ import annotations
+
+from super_node.raft.core.core import RaftCore
+from super_node.raft.core.state import Role
+from super_node.raft.request import Request
+from super_node.runtime.replies import OK, Error
+
+_NOT_TAKEN_OVER = Error("ERR the other node did not take over in time; the leader has not changed")
+
+
+class Transfers:
+    """Owned by the worker."""
+
+    def __init__(self, core: RaftCore) -> None:
+        self._core = core
+        self._request: Request | None = None  # for the transfer that is under way
+
+    @property
+    def requested(self) -> bool:
+        """Whether a client asked for the transfer that is under way."""
+        return self._request is not None
+
+    def begin(self, target: int | None, request: Request, now: float) -> None:
+        """Transfer this node's leadership to the target, or else to the most up-to-date voter."""
+        refusal = self._core.transfer(target, now)
+        if refusal is not None:
+            request.fail(Error(f"ERR {refusal}"))
+            return
+        request.may_have_run = True
+        self._request = request
+
+    def advance(self) -> None:
+        """Answer the request if another node leads, or if the transfer has timed out."""
+        state = self._core.state
+        request = self._request
+        if request is None or state.leader_id is None or state.transfer_target is not None:
+            return
+        self._request = None
+        # Another node than the target may have won an election, which is as good.
+        request.answer([_NOT_TAKEN_OVER if state.role is Role.LEADER else OK])

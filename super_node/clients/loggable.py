@@ -1,0 +1,53 @@
+"""Which commands the leader may log. A command that a node does not know would stop that node for good."""
+
+from __future__ import annotations
+
+from super_node.commands import INTERNAL, PLAIN, READ, WRITE, Command, Reach, Words, lookup
+from super_node.machine.logins import FROM_PAGES
+from super_node.machine.transactions import decode_transaction
+from super_node.raft.batch import BatchFormatError
+from super_node.runtime.rules import NEWEST
+
+
+def may_be_logged(words: Words, rules: int = NEWEST) -> bool:
+    """Return whether every node that supports this rules version can apply a client's command."""
+    if not words:
+        return False
+    name = words[0]
+    row = PLAIN.get(name) if rules == NEWEST else None
+    if row is not None and row[0] <= len(words) <= row[1]:  # nearly always
+        return True
+
+    if name == b"~EXEC":
+        return len(words) == 2 and _is_transaction(words[1], rules)
+    if name == b"~AS":
+        return rules >= INTERNAL[name].rules and words[3:4] != [b"~AS"] and may_be_logged(words[3:], rules)
+    if name == b"~BY":
+        is_plain = words[3:4] not in ([b"~AS"], [b"~BY"])
+        return rules >= INTERNAL[name].rules and is_plain and may_be_logged(words[3:], rules)
+    if name in FROM_PAGES:
+        return rules >= INTERNAL[name].rules
+
+    command = lookup(words)
+    if not isinstance(command, Command) or command.kind not in (READ, WRITE) or command.rules > rules:
+        return False
+    if command.kind is READ and not command.nested:
+        return False
+    if command.reach is Reach.COMMAND and not may_be_logged(words[3:], rules):
+        return False
+    return command.check is None or command.check(words) is None
+
+
+def _is_transaction(data: bytes, rules: int) -> bool:
+    try:
+        transaction = decode_transaction(data)
+    except BatchFormatError:
+        return False
+
+    for words in transaction.commands:
+        command = lookup(words)
+        if not isinstance(command, Command) or command.kind not in (READ, WRITE):
+            return False
+        if not command.nested or command.rules > rules:
+            return False
+    return True

@@ -1,0 +1,312 @@
+"""The product as the Raft's worker sees it: keys and ledger, Redis clients, pub/sub and scoring.
+
+raft/application.py says when the worker calls each method. server/assembly.py has the ports and the threads.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Final, cast
+
+from msgspec.structs import replace
+
+from super_node.checks.rounds import Tester
+from super_node.clients.mailbox import Mailbox
+from super_node.clients.port import ClientPort
+from super_node.clients.request import ClientRequest
+from super_node.commands import PLAIN, READ, Command, RefusedError, Words, lookup
+from super_node.fleet.board import BoardScan
+from super_node.fleet.config_files import ConfigFiles
+from super_node.fleet.health_checks import HealthChecks
+from super_node.fleet.intervals import IntervalKeeper
+from super_node.fleet.messages import Configured, Found, TrialReply, TrialRequest
+from super_node.fleet.projector_feed import ProjectorFeed
+from super_node.fleet.summary import LedgerSummary
+from super_node.fleet.trials import Trials
+from super_node.machine.machine import Machine
+from super_node.machine.prerelease_marks import refuse_state
+from super_node.operations.settings import NodeSettings
+from super_node.raft.application import Application
+from super_node.raft.core.state import Role
+from super_node.raft.node import RaftNode
+from super_node.raft.peers.messages import ApplicationMessage, Pong
+from super_node.raft.request import NEVER, Request
+from super_node.raft.status import NodeStatus
+from super_node.security.users import Users
+from super_node.server import raft_commands  # noqa: F401  # defines the RAFT commands
+from super_node.server.key_reads import KeyReads
+from super_node.server.page_copier import PageCopier
+from super_node.server.relay import Delivered, Published, Relay
+from super_node.server.snapshot_streams import SnapshotStreams
+from super_node.settings import Settings
+from super_node.status.meter import Meter
+
+MESSAGE_TYPES = (Published, Delivered, Found, Configured, TrialRequest, TrialReply)
+COMMANDS_PER_FOLLOWER: Final = (
+    20  # the cost of work on a follower: one piece of an interval fills an iteration
+)
+NEWS_PER_ITERATION = 2000  # published events: under older rules, one entry scores all turns of an interval
+STALL_SHARE = 0.01  # of an interval: a pause of the process can go unnoticed for that much longer
+
+Publish = Callable[[str, str], None]  # sends a payload to this node's subscribers of a channel
+
+
+class ServerApplication(Application):
+    """Owned by the worker, except where a method says otherwise. Raises ValueError for a bad users file."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self.server_meter = Meter()
+        super().__init__(self.server_meter)
+        self.message_types = MESSAGE_TYPES
+        self.stall_tolerance_ms = STALL_SHARE * node.settings.rewards.interval_ms
+        self.member = node.member
+        self.users = Users(node.settings.security.users_file)
+        self.mailbox = Mailbox()
+        self.client_port: ClientPort | None = None
+        self.saved_sites: dict[int, str] = {}  # for a node that cannot apply its log: server/notifier.py
+        self.first_commands: Callable[[], list[Words]] = list  # of a leadership: server/successor_watch.py
+        self._node = node
+        self._settings = NodeSettings(node.settings)
+        self._news: deque[tuple[str, str]] = deque()  # channel and payload of the events to publish
+
+    def attach(self, publish: Publish, tester: Tester | None) -> None:
+        """Build on the parts of the node, after RaftNode.build. Without a tester, nothing is probed."""
+        node = self._node
+        parts = node.parts
+        machine = cast(Machine, parts.machine)
+        self.machine = machine
+        self._parts = parts
+        self._state = parts.core.state
+        self._publish = publish
+        self.users.follow(machine.users.lines)
+
+        first_position = int(node.run_id[:12], 16) << 14
+        self.relay = Relay(self._state, parts.network, self.mailbox, first_position, node.clock.monotonic_ms)
+        self.snapshot_streams = SnapshotStreams(parts.storage.snapshots)
+        self._key_reads = KeyReads(machine, parts.router)
+        self._page_copier = PageCopier(machine)
+
+        ping = node.send_ping_request
+        self.health_checks = HealthChecks(parts, machine, tester, ping)
+        self._config_files = ConfigFiles(node.settings, parts, machine)
+        self.intervals = IntervalKeeper(
+            node.settings, parts, machine, self.health_checks, self._config_files, ping
+        )
+        self.feed = ProjectorFeed(node.wake)
+        self.board = BoardScan(machine)
+        self._summary = LedgerSummary(machine)
+        self._trials = Trials(parts, machine, tester, node.settings.rewards.interval_ms)
+
+        raft_parts = (parts.router.transfers, parts.router.membership, parts.snapshots)
+        own_parts = (self.snapshot_streams, self.board, self._summary, self._trials)
+        # By the class that a command's description names as its `on`.
+        self.executors: dict[type, object] = {type(part): part for part in (*raft_parts, *own_parts)}
+
+    # --- the machine ----------------------------------------------------------------------------------
+
+    def new_machine(self) -> Machine:
+        return Machine(self._node.settings.cluster.name)
+
+    def load_machine(
+        self, chunks: Iterable[bytes], source: str, on_progress: Callable[[int, int], None] | None
+    ) -> Machine:
+        return Machine.load(self._node.settings.cluster.name, refuse_state(chunks, source), on_progress)
+
+    def after_apply(self) -> int:
+        """Queue the ledger's events, put changed users in force, and return the cost of the followers."""
+        machine = self.machine
+        events = machine.ledger.events
+        replay_index = self._parts.applier.replay_index
+        news = events.take()
+        if machine.applied_index > replay_index:
+            self._news.extend(news)
+        elif machine.applied_index == replay_index:
+            events.forget_counts()  # an earlier run has counted the entries that were applied again
+
+        if self.users.replicated is not machine.users.lines:  # a snapshot was installed
+            self.users.follow(machine.users.lines)
+        elif machine.users.changed:
+            self.users.follow(machine.users.lines, machine.users.changed)
+            machine.users.changed.clear()
+
+        followers = events.worked_on
+        events.worked_on = 0
+        if machine.digest_due:  # the digest's fork comes next
+            followers += len(machine.ledger.followers.in_order)
+        return followers * COMMANDS_PER_FOLLOWER
+
+    # --- clients --------------------------------------------------------------------------------------
+
+    def read_clients(self, events: list[tuple[int, int]]) -> list[Request]:
+        return [] if self.client_port is None else self.client_port.receive(events)
+
+    def disconnect_clients(self) -> None:
+        if self.client_port is not None:
+            self.client_port.close()
+
+    def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
+        if protocol not in (2, 3):
+            return None
+        writes = not all(_is_read(words) for words in commands)
+        return ClientRequest(commands, writes, protocol)
+
+    def read(self, request: Request, at_ms: int) -> None:
+        assert isinstance(request, ClientRequest)
+        self._key_reads.answer(request, at_ms)
+
+    def execute(self, request: Request, now: float) -> None:
+        assert isinstance(request, ClientRequest) and request.command is not None
+        try:
+            request.command.function(self.executors[request.command.on], request, now)
+        except RefusedError as refused:
+            request.fail(refused.error)
+
+    def flush(self, now: float) -> float:
+        """Publish the ledger's events, and exchange the clients' messages with the other nodes."""
+        if self._news:
+            for _ in range(min(len(self._news), NEWS_PER_ITERATION)):
+                self._publish(*self._news.popleft())
+        if self._key_reads.met_expired:
+            self._key_reads.flush()
+        if self.snapshot_streams.open:
+            self.snapshot_streams.expire(now)
+
+        due_ms = NEVER
+        if self.mailbox.outgoing or self.mailbox.delivered:
+            self.relay.advance(now)
+            due_ms = self.relay.next_deadline()
+        return now if self._news else due_ms
+
+    # --- periodic work --------------------------------------------------------------------------------
+
+    def leader_tick(self, now: float, at_ms: int) -> bool:
+        """Open and close intervals, and pass the ledger's rows to the projector."""
+        was_established = self.intervals.established
+        has_quorum = self._state.quorum_is_near()
+        if self._parts.full_disk.blocked or not has_quorum:
+            self.intervals.excuse()
+        if not self._may_propose():
+            return was_established
+
+        self.intervals.advance(now, at_ms)  # may propose every time, so the feed must not wait for a gap
+        projected = self.feed.serve(
+            self.machine.ledger,
+            self.machine.applied_index if has_quorum else None,
+            self._state.committed_configuration.cluster_id,
+            now,
+        )
+        if projected is not None:
+            self._parts.router.proposals.add_system([b"~PROJECTED", b"%d" % projected])
+        return was_established
+
+    def tick(self, now: float, at_ms: int) -> bool:
+        """Probe the services, and continue the scans for the pages."""
+        parts = self._parts
+        parts.snapshots.erased_index = self.machine.ledger.erased_index
+        children = (parts.snapshots.child, parts.digests.child)
+        self._page_copier.advance([child for child in children if child is not None])
+
+        self.health_checks.advance(now, at_ms)
+        self._trials.advance(now)
+        self._config_files.compare(now)
+        return self._summary.advance() | self.board.advance()
+
+    def next_deadline(self, now: float, at_ms: int) -> float:
+        due_ms = min(self.health_checks.next_deadline(), self._trials.next_deadline())
+        if self._state.role is Role.LEADER and self._may_propose():
+            return min(due_ms, self.intervals.next_due_ms(now, at_ms))
+        return due_ms
+
+    def _may_propose(self) -> bool:
+        """Return whether this leader has disk space, and its previous command has been applied."""
+        return self.intervals.established and not self._parts.full_disk.blocked
+
+    # --- the cluster's events -------------------------------------------------------------------------
+
+    def leader_elected(self, now: float, at_ms: int) -> None:
+        """Announce the leader to subscribers. The leader proposes ~TERM, before any client's command."""
+        state = self._state
+        if state.role is Role.LEADER:
+            self.intervals.begin_leadership(now, at_ms, self.first_commands())
+        self._publish("cluster", f"leader {state.leader_id} term {state.term}")
+
+    def stepped_down(self) -> None:
+        self.feed.reset()
+
+    def members_changed(self) -> None:
+        self.intervals.members_changed(self._state.configuration.servers)
+
+    def stalled(self) -> None:
+        self.intervals.excuse()  # the followers may have been unable to report
+
+    def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:
+        if isinstance(message, Pong):
+            self.relay.ask_again(sender)
+            self.server_meter.allow_for_distance(self._state.options.round_trip_ms)
+        elif isinstance(message, Published):
+            self.relay.on_published(sender, message)
+        elif isinstance(message, Delivered):
+            self.relay.on_delivered(sender, message, now)
+        elif isinstance(message, Found):
+            self.health_checks.on_found(sender, message)
+        elif isinstance(message, Configured):
+            self._config_files.receive(sender, message)
+        elif isinstance(message, TrialRequest | TrialReply):
+            self._trials.receive(sender, message, now)
+
+    def disconnected(self, peer: int) -> None:
+        self.relay.disconnected(peer)
+        self.health_checks.disconnected(peer)
+        self._trials.disconnected(peer)
+
+    # --- status ---------------------------------------------------------------------------------------
+
+    def status_fields(self) -> dict[str, object]:
+        ledger = cast(Machine, self._node.machine).ledger  # the first status is published before attach()
+        return {
+            "sites": self.saved_sites | ledger.sites,
+            "database_lag": ledger.outbox.lag(),
+            "database_state": self.server_meter.database_state,
+            "unmeasured": ledger.notices.lasting_unmeasured(),
+            "excused_intervals": ledger.notices.excused,
+        }
+
+    def current_status(self, published: NodeStatus) -> NodeStatus:
+        """Count the keys now, because a client whose SET was acknowledged must find it in INFO."""
+        kv = self.machine.kv
+        return replace(
+            published, keys=len(kv.values), keys_with_expiry=len(kv.expiries), expired_keys=kv.expired
+        )
+
+    # --- what the client port and the product's threads ask -------------------------------------------
+
+    def status(self) -> NodeStatus:
+        """Return the node's status. Any thread."""
+        return self._node.status()
+
+    def current_settings(self) -> Settings:
+        """Return the settings, with the cluster's shared settings in place of the file's. Any thread.
+
+        The result is the same object until a setting changes."""
+        return self._settings.current(self.machine.ledger)
+
+    def known_rules(self) -> int:
+        """Return the newest rules version that this node and all connected members support."""
+        return self._parts.versions.of_connected_members()
+
+    def rules_in_force(self) -> int:
+        """Return the rules version as far as this node has applied the log."""
+        return self.machine.rules
+
+    def is_member(self) -> bool:
+        """Return whether this node is in its own latest configuration."""
+        return self._state.configuration.has(self._state.node_id)
+
+
+def _is_read(words: Words) -> bool:
+    row = PLAIN.get(words[0])
+    if row is not None and row[2]:  # a plain write, nearly always
+        return False
+    command = lookup(words)
+    return isinstance(command, Command) and command.kind is READ

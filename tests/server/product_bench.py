@@ -1,0 +1,57 @@
+"""A Bench whose node runs the product: keys, ledger, pub/sub and the scoring of the fleet."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from super_node.clients.request import ClientRequest
+from super_node.fleet.intervals import policy
+from super_node.raft.request import OnDone, Request
+from super_node.server.application import ServerApplication
+from super_node.settings import RewardSettings
+from tests.raft.worker.runtime_support import Bench
+
+INTERVAL_MS = 2000
+WRITES = {b"RAFT", b"ONCE", b"SET", b"DEL", b"INCR", b"APPEND", b"FLUSHALL", b"FOLLOWER", b"FLEET"}
+
+
+class ProductBench(Bench):
+    """published: what this node's subscribers have got."""
+
+    def __init__(self, *, tester: Any = None, interval_ms: int = INTERVAL_MS, **options: Any) -> None:
+        self.published: list[tuple[str, str]] = []
+        super().__init__(
+            application=ServerApplication, rewards=RewardSettings(interval_ms=interval_ms), **options
+        )
+        self.application.attach(lambda *news: self.published.append(news), tester)
+        self.feed = self.application.feed
+        self.policy = policy(self.node.settings)
+
+    def close(self) -> None:
+        self.application.snapshot_streams.close()
+        super().close()
+
+    def new_request(self, commands: list[list[bytes]], protocol: int, on_done: OnDone) -> Request:
+        writes = any(command[0] in WRITES for command in commands)
+        return ClientRequest(commands, writes, protocol, on_done)
+
+    def lead(self) -> None:
+        """Node 1 wins an election, and its ~TERM is applied."""
+        super().lead()
+        assert self.application.intervals.established
+
+
+def leading(**options: Any) -> ProductBench:
+    """It leads, its first interval is open, and nothing is in flight."""
+    bench = ProductBench(**options)
+    bench.lead()
+    bench.turn()
+    bench.settle()
+    return bench
+
+
+def following(leader: int = 2, **options: Any) -> ProductBench:
+    """It has just received a heartbeat of its leader, in term 1."""
+    bench = ProductBench(**options)
+    bench.follow(leader, term=1)
+    return bench

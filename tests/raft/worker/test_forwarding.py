@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.commands import Error
 from super_node.raft.peers.frames import MAX_PAYLOAD_BYTES
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.worker.forwarded import MAX_COMMANDS, MAX_REPLY_BYTES, within_a_frame
-from super_node.raft.worker.forwarding import TOO_LARGE
+from super_node.raft.worker.forwarded import MAX_COMMANDS, MAX_FORWARD_BYTES, MAX_REPLY_BYTES, within_a_frame
+from super_node.runtime.replies import Error
 from tests.raft.worker.runtime_support import (
     TIMEOUT_MAX,
     Bench,
@@ -20,6 +19,7 @@ from tests.raft.worker.runtime_support import (
 )
 
 SET = [b"SET", b"a", b"1"]
+TOO_LARGE = b"-ERR the command was executed, but its answer is too large to pass on: ask the leader\r\n"
 
 
 def give_up(bench: Bench, waiter: Waiter) -> None:
@@ -37,19 +37,11 @@ def give_up(bench: Bench, waiter: Waiter) -> None:
         pytest.param(2, [], id="no command"),
         pytest.param(2, [[]], id="an empty command"),
         pytest.param(2, [SET, [b"NOSUCH", b"a"]], id="unknown here"),
-        pytest.param(2, [SET, [b"REWARD", b"NOSUCH"]], id="unknown subcommand"),
-        pytest.param(2, [[b"REWARD"]], id="a container alone"),
-        pytest.param(2, [[b"SET", b"a"]], id="too few words"),
-        pytest.param(2, [[b"~OPEN", b"1", b"1", b"1", b"{}"]], id="a leader's own command"),
-        pytest.param(2, [[b"PING"]], id="nothing for the machine"),
-        pytest.param(2, [[b"MULTI"]], id="not supported yet"),
-        pytest.param(2, [[b"RAFT", b"TRANSFER"]], id="for the leader itself"),
-        pytest.param(2, [SET, [b"RAFT", b"DIGEST"]], id="what goes alone"),
-        pytest.param(
-            2, [[b"~ONCE", b"~2.peer.2", b"1", b"\x91\x91\xc4\x04PING"]], id="a node session in another"
-        ),
-        pytest.param(2, [[b"ONCE", b"~2.peer.2", b"1", *SET]], id="a node's session as a client's"),
-        pytest.param(2, [[b"~EXEC", b"rubbish"]], id="no transaction"),
+        pytest.param(2, [[b"NEW"]], id="of newer rules"),
+        pytest.param(2, [[b"~DIGEST"]], id="a leader's own command"),
+        pytest.param(2, [[b"TRANSFER"]], id="for the leader itself"),
+        pytest.param(2, [[b"SNAPSHOT"]], id="for any node"),
+        pytest.param(2, [[b"SET", b"a", b"v" * MAX_FORWARD_BYTES]], id="too large"),
         pytest.param(7, [SET], id="another protocol"),
         pytest.param(2, [SET] * (MAX_COMMANDS + 1), id="too many"),
     ],
@@ -71,14 +63,11 @@ def test_what_the_machine_does_not_know_never_gets_into_the_log(
 def test_the_leader_answers_in_the_clients_protocol(protocol: int) -> None:
     bench = Bench()
     bench.lead()
-    bench.turn(
-        (2, passed_on(5, SET, [b"get", b"nothing"], [b"fOLLOWER", b"info", b"node-1"], protocol=protocol))
-    )
+    bench.turn((2, passed_on(5, SET, [b"GET", b"nothing"], protocol=protocol)))
     bench.settle()
     (reply,) = bench.network.take(ForwardReply, 2)
     assert reply.replies[0] == b"+OK\r\n"
     assert reply.replies[1] == (b"$-1\r\n" if protocol == 2 else b"_\r\n")
-    assert reply.replies[2][:1] == (b"*" if protocol == 2 else b"%")
 
 
 def test_a_busy_leader_says_so() -> None:
@@ -94,8 +83,8 @@ def test_busy_and_other_refusals_reach_the_client() -> None:
     bench = following()
     waiter = bench.ask(SET, SET)
     (forward,) = bench.network.take(Forward, 2)
-    bench.turn((2, ForwardReply(forward.request_id, [], "BUSY for\r\nnow")))
-    assert waiter.answers == [b"-BUSY for  now\r\n"] * 2
+    bench.turn((2, ForwardReply(forward.request_id, [], "BUSY for now")))
+    assert waiter.answers == [b"-BUSY for now\r\n"] * 2
     assert bench.router.requests.pending() == 0
 
 
@@ -148,7 +137,7 @@ def test_a_forwarded_command_fails_with_the_leadership_that_took_it() -> None:
 @pytest.mark.parametrize("size", [0, 5, MAX_REPLY_BYTES // 1000, MAX_REPLY_BYTES + 1])
 def test_answers_fit_into_a_frame(count: int, size: int) -> None:
     reply = b"x" * size
-    replies = within_a_frame([reply] * count)
+    replies = within_a_frame([reply] * count, TOO_LARGE)
     assert len(replies) == count
     assert sum(len(reply) + 5 for reply in replies) < MAX_PAYLOAD_BYTES - 1024
     assert all(each is reply or each is TOO_LARGE for each in replies)
@@ -157,7 +146,7 @@ def test_answers_fit_into_a_frame(count: int, size: int) -> None:
 
 
 def test_a_small_answer_behind_a_large_one_still_fits() -> None:
-    assert within_a_frame([b"a", b"x" * MAX_REPLY_BYTES, b"b"]) == [b"a", TOO_LARGE, b"b"]
+    assert within_a_frame([b"a", b"x" * MAX_REPLY_BYTES, b"b"], TOO_LARGE) == [b"a", TOO_LARGE, b"b"]
 
 
 def test_a_huge_answer_is_passed_on_as_an_error() -> None:
@@ -165,7 +154,29 @@ def test_a_huge_answer_is_passed_on_as_an_error() -> None:
     bench.lead()
     for _ in range(6):
         bench.ask([b"APPEND", b"a", b"x" * (3 << 20)])
-    bench.turn((2, passed_on(5, [b"GETDEL", b"a"])))
+    bench.turn((2, passed_on(5, [b"GET", b"a"])))
     bench.settle()
     assert bench.network.take(ForwardReply, 2) == [ForwardReply(5, [TOO_LARGE])]
     assert Error(TOO_LARGE.decode()[1:]).startswith("ERR the command was executed")
+
+
+@pytest.mark.parametrize(
+    ("commands", "session", "number"),
+    [
+        pytest.param([SET], b"", 0, id="a write without a session"),
+        pytest.param([[b"SNAPSHOT"]], b"", 0, id="not for the leader"),
+        pytest.param([[b"TRANSFER"], SET], b"", 0, id="a control command that is not alone"),
+        pytest.param([SET], b"session", 1, id="a client's session"),
+        pytest.param([SET], b"~2.peer.1", 0, id="number too small"),
+        pytest.param([SET], b"~2.peer.1", 2**63, id="number too large"),
+    ],
+)
+def test_a_forward_with_an_invalid_session_is_refused(
+    commands: list[list[bytes]], session: bytes, number: int
+) -> None:
+    bench = leading()
+    bench.turn((2, Forward(5, 2, commands, session, number)))
+    (reply,) = bench.network.take(ForwardReply, 2)
+    assert reply.error is not None and reply.error.startswith("ERR ")
+    assert bench.logged() == [] and bench.state.transfer_target is None
+    assert bench.router.requests.pending() == 0

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from super_node.machine.machine import Machine
+from super_node.raft.application import ReplicatedMachine
 from super_node.raft.batch import encode_commands
 from super_node.raft.core.messages import RequestVoteResponse
 from super_node.raft.core.state import Role
@@ -14,6 +14,7 @@ from super_node.raft.failures import BUSY, INDETERMINATE, NOT_LEADER, NOT_TAKEN,
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.sessions import KEPT
 from super_node.raft.worker.forwarding import MAX_JOINED_BYTES, RETRY_MS, SESSIONS
+from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
 from tests.support.examples import examples
 
@@ -184,7 +185,7 @@ def test_the_node_that_passed_it_on_may_be_the_next_leader(in_the_log: bool) -> 
     assert waiter.answers is None
     bench.settle()
     assert waiter.answers == [b":41\r\n", b"$2\r\n41\r\n"]
-    assert bench.machine.kv.values[b"n"] == b"41"
+    assert bench.machine.values[b"n"] == b"41"
     assert sum(logged(forward) in commands for commands in bench.logged()) == 1 + in_the_log
 
 
@@ -199,7 +200,7 @@ def test_a_repeat_whose_first_copy_is_in_the_same_log_is_proposed_again_and_both
     assert [reply.replies for reply in bench.network.take(ForwardReply, 2)] == [
         [b":1\r\n"], [b":2\r\n"], [b":1\r\n"], [b":1\r\n"],
     ]  # fmt: skip
-    assert bench.machine.kv.values[b"n"] == b"2"
+    assert bench.machine.values[b"n"] == b"2"
 
 
 def test_leadership_that_comes_and_goes_leaves_it_open_until_the_deadline() -> None:
@@ -296,7 +297,7 @@ def test_the_table_of_the_leader_really_expires_a_node_session() -> None:
     first, second = bench.network.take(ForwardReply, 2)
     assert first.replies == [b":1\r\n"]
     assert second.error is not None and second.error.startswith("SESSION ERR")
-    assert bench.machine.kv.values[b"n"] == b"1"
+    assert bench.machine.values[b"n"] == b"1"
 
 
 # --- exactly once, through anything -------------------------------------------------------------------
@@ -306,10 +307,10 @@ class Peers:
     """Nodes 2 and 3 as one log and one machine: whoever leads appends what it is passed, and answers, loses
     the answer, or is lost itself before or after."""
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, bench: Bench, machine: ReplicatedMachine) -> None:
         self.rng = random.Random(seed)
-        self.bench = following()
-        self.machine = Machine("peers")
+        self.bench = bench
+        self.machine = machine
         self.leader, self.index, self.at_ms = 2, 0, 0
         self.late: list[tuple[int, Forward]] = []  # copies that are still on their way
         self.keys: list[bytes] = []
@@ -348,11 +349,12 @@ class Peers:
         else:
             refuse(self.bench, forward, f"SESSION {replies!s}", peer)
 
-    def check(self) -> None:
+    def check(self, values: dict[bytes, bytes]) -> None:
+        """Compare the replies with the machine's values."""
         self.bench.router.requests.close()
         answered = 0
         for key in self.keys:
-            value, answer = self.machine.kv.values.get(key), self.waiters[key].answer
+            value, answer = values.get(key), self.waiters[key].answer
             assert value in (None, b"1"), f"{key!r} ran {value!r} times"
             if answer == b":1\r\n":
                 answered += 1
@@ -368,9 +370,10 @@ class Peers:
 
 @pytest.mark.parametrize("seed", range(examples(30)))
 def test_no_command_runs_twice_whatever_happens_to_leaders_and_answers(seed: int) -> None:
-    peers = Peers(seed)
+    machine = TinyMachine()
+    peers = Peers(seed, following(), machine)
     peers.run()
-    peers.check()
+    peers.check(machine.values)
 
 
 def test_two_nodes_that_take_each_other_for_the_leader_do_not_send_for_ever() -> None:

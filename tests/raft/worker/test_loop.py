@@ -1,4 +1,4 @@
-"""The worker's loop: the order of effects, changes of role, a full disk, and invalid messages."""
+"""The worker's loop: the order of effects, roles, a full disk, invalid messages, the application's hooks."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any, cast
 
 import pytest
 
+from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
@@ -20,18 +21,48 @@ from super_node.raft.core.messages import (
 )
 from super_node.raft.core.state import Role
 from super_node.raft.housekeeping import HOUSEKEEPING_MS, MAX_WAIT_MS
-from super_node.raft.node import MAX_POSTED, raft_node_worker
-from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
+from super_node.raft.node import MAX_POSTED, RaftNode, raft_node_worker
+from super_node.raft.peers.messages import (
+    ApplicationMessage,
+    DigestReport,
+    Forward,
+    ForwardReply,
+    PeerMessage,
+    Ping,
+    Pong,
+)
+from super_node.raft.request import NEVER
 from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.worker.applier import COMMANDS_PER_ITERATION
 from super_node.raft.worker.clock_check import CONFIRM_MS
 from super_node.raft.worker.disk_writer import RETRY_S as DISK_FULL_RETRY_S
 from super_node.raft.worker.forwarding import RETRY_MS
 from super_node.raft.worker.writes import GATHER_MS
-from super_node.server.relay import Delivered, Published
-from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, following, is_error, leading, passed_on
+from tests.raft.tiny import TinyApplication
+from tests.raft.worker.runtime_support import (
+    TIMEOUT_MAX,
+    TIMEOUT_MIN,
+    Bench,
+    following,
+    is_error,
+    leading,
+    passed_on,
+)
 from tests.support.examples import sample
 
 SET = [b"SET", b"a", b"1"]
+
+
+def record(bench: Bench, hook: str) -> list[tuple[Any, ...]]:
+    """Replace a hook of the application that returns nothing. Return the arguments of its calls."""
+    calls: list[tuple[Any, ...]] = []
+    setattr(bench.application, hook, lambda *arguments: calls.append(arguments))
+    return calls
+
+
+def propose_when_elected(bench: Bench) -> None:
+    """Let the application begin each leadership with an INCR."""
+    bench.application.leader_elected = lambda *_: bench.router.proposals.add_system([b"INCR", b"terms"])
 
 
 # --- the order of effects (raft/core/effects.py) ------------------------------------------------------
@@ -122,8 +153,9 @@ def test_a_single_node_answers_after_its_fsync() -> None:
 
 def test_leadership_lost_and_regained_within_one_turn() -> None:
     """A single voter hears of a higher term and is elected again at once: what the old leadership took is
-    answered, ~TERM comes again, nothing is proposed twice."""
+    answered, the application's first command comes again, nothing is proposed twice."""
     bench = Bench(voters=1)
+    propose_when_elected(bench)
     bench.win()
     bench.turn()
     waiter = bench.submit(SET)
@@ -136,8 +168,8 @@ def test_leadership_lost_and_regained_within_one_turn() -> None:
     assert waiter.answer == b"+OK\r\n"
     assert waiter.times == 1
     names = [command[0] for commands in bench.logged() for command in commands]
-    assert names.count(b"SET") == 1 and names.count(b"~TERM") == 2
-    assert names.index(b"SET") > len(names) - 1 - names[::-1].index(b"~TERM")
+    assert names.count(b"SET") == 1 and names.count(b"INCR") == 2
+    assert names.index(b"SET") > len(names) - 1 - names[::-1].index(b"INCR")
 
 
 def test_lost_and_regained_before_the_worker_looks() -> None:
@@ -145,6 +177,7 @@ def test_lost_and_regained_before_the_worker_looks() -> None:
     bench.win()
     bench.turn()
     old_term = bench.state.term
+    stepped_down, elected = record(bench, "stepped_down"), record(bench, "leader_elected")
 
     def lose_and_win(now: float) -> None:
         bench.core.receive(9, AppendEntriesResponse(old_term + 1, False, 0), now)
@@ -158,11 +191,13 @@ def test_lost_and_regained_before_the_worker_looks() -> None:
     waiter = bench.submit(SET)
     bench.turn()
     assert bench.state.role is Role.LEADER and bench.state.term == old_term + 2
-    assert gathered.answer is None, "nothing of it is in the log: the new leadership takes it"
-    assert [b"SET", b"b", b"1"] not in [c for commands in bench.logged() for c in commands]
     bench.turn(after_ms=RETRY_MS)
     bench.turn(after_ms=GATHER_MS)
     assert waiter.answer == gathered.answer == b"+OK\r\n"
+    assert len(stepped_down) == len(elected) == 1
+    terms = [entry.term for entry in bench.storage.log.stored if entry.kind == EntryKind.COMMANDS]
+    assert set(terms) == {old_term + 2}, "the new leadership takes what the old one has gathered"
+    assert sorted(command[1] for commands in bench.logged() for command in commands) == [b"a", b"b"]
 
 
 def test_a_leader_without_a_quorum_steps_down_and_says_what_is_unknown() -> None:
@@ -225,7 +260,7 @@ def test_a_full_disk_is_waited_out_and_nothing_is_lost() -> None:
     FullDisk(bench, tries=2)
     waiter = bench.ask(SET)
     assert waiter.answer == b"+OK\r\n"
-    assert bench.machine.kv.values == {b"a": b"1"}
+    assert bench.machine.values == {b"a": b"1"}
 
 
 def test_who_gathers_does_not_hang_while_the_disk_is_full() -> None:
@@ -285,7 +320,7 @@ def test_an_entry_whose_clients_were_told_still_applies() -> None:
     FullDisk(bench, tries=20)
     waiter = bench.ask(SET)
     assert is_error(waiter.answer, "INDETERMINATE")
-    assert bench.machine.kv.values == {b"a": b"1"}
+    assert bench.machine.values == {b"a": b"1"}
     assert bench.ask([b"GET", b"a"]).answer == b"$1\r\n1\r\n"
 
 
@@ -331,6 +366,11 @@ def test_other_disk_errors_end_the_worker_at_once() -> None:
 
 # --- odd messages -------------------------------------------------------------------------------------
 
+
+class Note(ApplicationMessage, frozen=True, tag="note"):
+    number: int
+
+
 ODD: list[PeerMessage] = [
     AppendEntries(9, 3, 0, 0, (), 0),  # in the name of another
     AppendEntries(9, 2, 5, 1, (), 99),
@@ -353,25 +393,28 @@ ODD: list[PeerMessage] = [
     Forward(1, 2, [[b"SET", b"k", b"v"]], b"~session", 0),
     Forward(1, 2, [[b"SET", b"k", b"v"]], b"~session" * 100, 1),
     Forward(1, 2, [[b"SET", b"k", b"v"]], b"~session", 2**63),
-    Forward(1, 2, [[b"RAFT", b"TRANSFER"]], b"~session", 1),
-    Forward(1, 2, [[b"RAFT", b"DIGEST"]], b"~session", 1),
+    Forward(1, 2, [[b"TRANSFER"]], b"~session", 1),
+    Forward(1, 2, [[b"SNAPSHOT"]], b"~session", 1),
     Forward(2**63, 2, [[b""]]),
-    Forward(1, 3, [[b"SET", b"k", b"v"], [b"~TERM", b"1"]]),
+    Forward(1, 3, [[b"SET", b"k", b"v"], [b"~DIGEST"]]),
     ForwardReply(0, [b"+OK\r\n"] * 5),
     ForwardReply(0, [], ""),
     Ping(2**63, -1),
     Pong(-1, 2**63),
     Pong(10**15, 0),
     DigestReport(-1, "a" * 64, wanted=True),
-    Published(-1, [(b"turns", b"", False)]),
-    Delivered(2**63),
+    Note(-1),
 ]
 
 
 @pytest.mark.parametrize("message", sample(ODD), ids=lambda m: f"{type(m).__name__}{ODD.index(m)}")
 @pytest.mark.parametrize("role", ["leader", "follower", "candidate"])
 def test_no_odd_message_ends_the_worker(role: str, message: PeerMessage) -> None:
-    bench = Bench()
+    check_odd_message(Bench(), role, message)
+
+
+def check_odd_message(bench: Bench, role: str, message: PeerMessage) -> None:
+    """Check that a node in this role survives the message, and answers each request once."""
     if role == "leader":
         bench.lead()
     elif role == "follower":
@@ -575,8 +618,8 @@ def beat(bench: Bench, *, replies: bool = True) -> None:
         acknowledge(bench, 2)
 
 
-def resting(leads: bool) -> Bench:
-    bench = Bench()
+def resting(leads: bool, bench: Bench | None = None) -> Bench:
+    bench = bench or Bench()
     if leads:
         bench.lead()
     else:
@@ -609,8 +652,13 @@ def wake_ups(bench: Bench, duration_ms: float) -> int:
     return count
 
 
-def lone_leader(interval_ms: int = 60_000) -> Bench:
-    bench = Bench(voters=1, interval_ms=interval_ms)
+def lone_leader(stall_tolerance_ms: float = NEVER) -> Bench:
+    def application(node: RaftNode) -> TinyApplication:
+        tiny = TinyApplication(node)
+        tiny.stall_tolerance_ms = stall_tolerance_ms
+        return tiny
+
+    bench = Bench(voters=1, application=application)
     wake_ups(bench, 2000)
     assert bench.state.role is Role.LEADER
     return bench
@@ -621,14 +669,12 @@ def test_a_lone_leader_wakes_only_for_housekeeping() -> None:
 
 
 @pytest.mark.parametrize(
-    ("interval_ms", "pause_ms"), [(60_000, MAX_WAIT_MS + TIMEOUT_MAX), (1000, TIMEOUT_MAX)]
+    ("tolerance_ms", "pause_ms"), [(NEVER, MAX_WAIT_MS + TIMEOUT_MAX), (10, TIMEOUT_MAX)]
 )
-def test_a_lone_leader_tells_its_rest_from_a_stall(
-    interval_ms: int, pause_ms: float, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    bench, stalls = lone_leader(interval_ms), []
-    monkeypatch.setattr(bench.node.fleet, "stalled", lambda: stalls.append(bench.clock.now))
-    wake_ups(bench, 2.5 * interval_ms)
+def test_a_lone_leader_tells_its_rest_from_a_stall(tolerance_ms: float, pause_ms: float) -> None:
+    bench = lone_leader(tolerance_ms)
+    stalls = record(bench, "stalled")
+    wake_ups(bench, 5000)
     assert not stalls
     bench.turn(after_ms=pause_ms)
     assert stalls
@@ -636,7 +682,7 @@ def test_a_lone_leader_tells_its_rest_from_a_stall(
 
 def test_a_lone_leader_resumes_its_heartbeats_for_a_new_member() -> None:
     bench = lone_leader()
-    bench.ask([b"RAFT", b"ADD", b"2", b"127.0.0.1", b"7102", b"7202", b"7302"])
+    bench.ask([b"ADD", b"2"])
     wake_ups(bench, 1000)
     assert 2 in bench.state.progress
     assert wake_ups(bench, 10_000) >= 10_000 / bench.state.options.heartbeat_interval_ms
@@ -686,3 +732,124 @@ def test_another_thread_leaves_the_election_to_the_worker() -> None:
     assert bench.state.role is Role.FOLLOWER
     bench.turn()
     assert bench.state.role is Role.PRE_CANDIDATE
+
+
+# --- the application's hooks (raft/application.py) ----------------------------------------------------
+
+
+def test_a_new_leader_calls_leader_elected_before_it_routes_a_request() -> None:
+    bench = Bench()
+    propose_when_elected(bench)
+    bench.turn(after_ms=TIMEOUT_MAX + 1)
+    bench.ask([b"SET", b"held", b"1"])
+    bench.turn((2, RequestVoteResponse(1, True, True)))
+    bench.submit([b"SET", b"new", b"1"])
+    bench.turn((2, RequestVoteResponse(1, True)), (2, passed_on(1, [b"SET", b"forwarded", b"1"])))
+    bench.settle()
+    first, *others = [command[1] for commands in bench.written() for command in commands]
+    assert first == b"terms" and sorted(others) == [b"forwarded", b"held", b"new"]
+
+
+def test_a_follower_calls_leader_elected_once_for_each_leader_before_it_forwards() -> None:
+    bench, calls = Bench(), []
+    bench.application.leader_elected = lambda *times: calls.append((*times, bench.network.take(Forward)))
+    bench.ask(SET)
+    assert not calls
+    for leader in (2, 3):
+        bench.follow(leader)
+        assert calls.pop() == (bench.clock.now, bench.at_ms, [])
+        bench.follow(leader)
+        assert not calls and bench.network.take(Forward, leader)
+
+
+def test_stepped_down_is_called_only_when_this_nodes_leadership_ends() -> None:
+    bench = following()
+    calls = record(bench, "stepped_down")
+    bench.follow(3)
+    bench.lead()
+    assert not calls
+    bench.follow(2)
+    assert len(calls) == 1
+    bench.follow(3)
+    assert len(calls) == 1
+
+
+def test_stalled_is_called_after_a_pause_longer_than_an_election_timeout() -> None:
+    bench = following()
+    calls = record(bench, "stalled")
+    bench.turn((2, bench.heartbeat()), after_ms=TIMEOUT_MIN)
+    assert not calls
+    bench.turn((2, bench.heartbeat()), after_ms=TIMEOUT_MIN + 1)
+    bench.turn()
+    assert len(calls) == 1
+
+
+@pytest.mark.parametrize(("cost", "applied"), [(0, 5), (COMMANDS_PER_ITERATION // 2, 2)])
+def test_the_cost_from_after_apply_limits_the_entries_of_an_iteration(cost: int, applied: int) -> None:
+    bench, seen = following(), []
+
+    def after_apply() -> int:
+        seen.append(bench.machine.applied_index)
+        return cost
+
+    bench.application.after_apply = after_apply
+    bench.turn((2, bench.heartbeat(2, None, *[bench.entry(index, SET) for index in range(1, 6)])))
+    assert seen == list(range(1, applied + 1))
+
+
+def test_slow_entries_alternate_with_housekeeping() -> None:
+    bench = following()
+    bench.application.after_apply = lambda: COMMANDS_PER_ITERATION
+    bench.turn((2, bench.heartbeat(2, None, *[bench.entry(index, SET) for index in (1, 2, 3)])))
+    for index in (1, 2, 3):
+        assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index - 1)
+        assert bench.node.wait_s() == 0
+        bench.turn()
+        assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index)
+        bench.turn()
+
+
+def test_flush_is_called_without_housekeeping_and_the_worker_wakes_at_its_deadline() -> None:
+    bench = resting(leads=False)
+    assert bench.node.wait_s() > 0.003
+    bench.application.flush = lambda now: now + 3
+    beat(bench)
+    assert bench.node.wait_s() == 0.003
+    bench.application.flush = lambda _now: NEVER
+    beat(bench)
+    assert bench.node.wait_s() > 0.003
+
+
+def test_on_peer_message_gets_the_applications_messages_and_pongs() -> None:
+    bench = following()
+    calls = record(bench, "on_peer_message")
+    pong = Pong(bench.pings.sent(3, bench.clock.now), 0)
+    bench.turn((2, Note(7)), (2, bench.heartbeat()), (2, Ping(1, 0)), (3, pong))
+    assert calls == [(2, Note(7), bench.clock.now), (3, pong, bench.clock.now)]
+
+
+def test_a_violation_in_on_peer_message_drops_only_that_message(caplog: pytest.LogCaptureFixture) -> None:
+    def refuse(*_: object) -> None:
+        raise ProtocolViolation("an invalid note")
+
+    bench = following()
+    bench.application.on_peer_message = refuse
+    bench.turn((2, Note(7)), (2, Ping(1, 0)))
+    assert "an invalid note" in caplog.text and bench.network.take(Pong, 2)
+
+
+def test_disconnected_is_called_once_for_each_broken_connection() -> None:
+    bench = following()
+    calls = record(bench, "disconnected")
+    bench.network.broken = [3, 2]
+    bench.turn()
+    bench.turn()
+    assert calls == [(3,), (2,)]
+
+
+def test_a_change_of_the_status_fields_alone_is_published() -> None:
+    bench = following()
+    for lag in (7, 8):
+        bench.application.status_fields = {"database_lag": lag}.copy
+        bench.turn()
+        assert bench.node.status().database_lag == lag

@@ -5,15 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-from super_node.raft.worker.admin import worker_command
 
-from super_node.clients.request import BriefRead, ClientRequest
-from super_node.commands import COMMANDS, LEADER, NODE
-from super_node.raft.core.messages import ReadIndexRequest, ReadIndexResponse
+from super_node.raft.core.messages import AppendEntriesResponse, ReadIndexRequest, ReadIndexResponse
 from super_node.raft.core.state import Role
+from super_node.raft.failures import NO_SPACE
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.worker.reads import READS_PER_ITERATION, is_slow
-from tests.raft.worker.runtime_support import TIMEOUT_MAX, TIMEOUT_MIN, Bench, Waiter, following, is_error
+from super_node.raft.worker.reads import READS_PER_ITERATION
+from tests.raft.worker.runtime_support import (
+    TIMEOUT_MAX,
+    TIMEOUT_MIN,
+    Bench,
+    Waiter,
+    following,
+    is_error,
+    passed_on,
+)
 
 GET = [b"GET", b"a"]
 
@@ -70,7 +76,8 @@ def test_a_follower_waits_until_it_has_applied_the_read_index() -> None:
 
 
 def brief_read(bench: Bench) -> Waiter:
-    waiter = Waiter(lambda done: BriefRead([[b"~VERSION"]], False, 2, done))
+    waiter = bench.client(GET)
+    waiter.request.is_brief = True
     assert bench.router.requests.submit(waiter.request)
     bench.turn()
     return waiter
@@ -122,7 +129,7 @@ def test_a_follower_whose_machine_has_far_to_go_passes_reads_on_until_it_is_ther
 
 def test_a_follower_whose_machine_has_far_to_go_refuses_in_time_what_only_it_may_answer() -> None:
     bench = Bench()
-    (waiter,) = far_behind(bench, [b"KEYS", b"*"])
+    (waiter,) = far_behind(bench, [b"KEYS"])
     assert waiter.answer is None
     bench.turn((2, bench.heartbeat()), after_ms=TIMEOUT_MAX / 2)
     assert is_error(waiter.answer, "CLUSTERDOWN this node still has to apply")
@@ -206,7 +213,7 @@ def test_a_leader_that_has_left_does_not_answer_by_its_lease() -> None:
     """It has told its successor to campaign at once: after a pause that one may have newer values."""
     bench = leader(lease_reads=True)
     bench.ack(3)
-    bench.ask([b"RAFT", b"REMOVE", b"1"])
+    bench.ask([b"REMOVE", b"1"])
     bench.ack(2)
     bench.ack(3)
     waiter = bench.ask(GET)
@@ -247,21 +254,9 @@ def test_a_quorum_confirms_reads_when_its_round_trip_is_longer_than_the_lease() 
     assert waiter.answer == b"$1\r\n1\r\n"
 
 
-SLOW = (
-    [b"KEYS", b"*"],
-    [b"RAFT", b"DIGEST"],
-    [b"REWARD", b"TOP"],
-    [b"SCAN", b"0", b"COUNT", b"100000"],
-    [b"FOLLOWER", b"LIST", b"0", b"COUNT", b"10000"],
-    [b"FOLLOWER", b"LIST", b"0", b"STATE", b"left"],
-)
-
-
-@pytest.mark.parametrize("words", SLOW)
-def test_slow_reads_are_answered_one_a_turn_so_that_heartbeats_come_between(words: list[bytes]) -> None:
+def test_slow_reads_are_answered_one_a_turn_so_that_heartbeats_come_between() -> None:
     bench = leader()
-    waiters = [Waiter(lambda done: ClientRequest([words], False, 2, done)) for _ in range(3)]
-    assert all(bench.router.requests.submit(waiter.request) for waiter in waiters)
+    waiters = [bench.submit([b"KEYS"]) for _ in range(3)]
     plain = bench.submit(GET)
     bench.turn()
     bench.ack(3)
@@ -286,14 +281,30 @@ def test_a_turn_answers_a_bounded_number_of_reads() -> None:
     assert waiters[2].times == 1
 
 
-def test_slow_reads_and_commands_for_the_worker_are_known_in_any_case() -> None:
-    done: list[list[bytes]] = []
-    for words in SLOW:
-        for args in (words, [word.lower() for word in words], [word.title() for word in words]):
-            assert is_slow(ClientRequest([args], False, 2, done.append))
-    for spec in COMMANDS.values():
-        words = spec.name.split()
-        words += [b"1"] * (spec.fewest - len(words))
-        for args in (words, [word.lower() for word in words]):
-            found = worker_command(ClientRequest([args], True, 2, done.append))
-            assert found is (spec if spec.kind in (LEADER, NODE) else None)
+def test_a_read_that_the_application_repeats_waits_for_a_new_read_index() -> None:
+    bench = leader()
+    bench.application.read = lambda request, _at_ms: bench.router.reads.repeat(request)
+    waiter = bench.ask(GET)
+    bench.ack()
+    assert bench.node.wait_s() == 0
+    del bench.application.read
+    bench.turn()
+    assert waiter.answer is None
+    bench.ack()
+    assert waiter.answer == b"$1\r\n1\r\n"
+
+
+def test_with_full_disks_the_leader_answers_forwarded_reads_and_refuses_forwarded_writes() -> None:
+    bench = leader()
+
+    def confirm() -> None:
+        state = bench.state
+        for _ in range(5):
+            response = AppendEntriesResponse(state.term, True, state.commit_index, state.round, full=True)
+            bench.turn((2, response), (3, response))
+
+    confirm()
+    bench.turn((2, passed_on(7, GET)), (2, passed_on(8, GET, [b"SET", b"a", b"2"])))
+    assert bench.network.take(ForwardReply) == [ForwardReply(8, [], NO_SPACE)], "reads wait for a quorum"
+    confirm()
+    assert bench.network.take(ForwardReply) == [ForwardReply(7, [b"$1\r\n1\r\n"])]

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from super_node.clients.request import ClientRequest
-from super_node.commands import OK
 from super_node.raft.request import Request
 from super_node.raft.worker.requests import Requests
+from super_node.runtime.replies import OK
+from tests.raft.tiny import TinyRequest
 from tests.raft.worker.runtime_support import Bench, is_error
 
 Answers = list[list[bytes]]
 
 
 def request(answers: Answers, count: int = 1) -> Request:
-    return ClientRequest([[b"SET", b"k", b"v"]] * count, True, 2, answers.append)
+    return TinyRequest([[b"SET", b"k", b"v"]] * count, 2, answers.append)
 
 
 def ten_places() -> Requests:

@@ -7,8 +7,6 @@ import random
 
 import pytest
 
-from super_node.commands import COMMANDS
-from super_node.machine.transactions import encode_transaction
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVoteResponse
 from super_node.raft.core.state import Role
@@ -19,6 +17,8 @@ from super_node.raft.worker.requests import STARTING_MS
 from super_node.raft.worker.writes import MAX_ENTRY_BYTES
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
 from tests.support.examples import examples
+
+NEW = [b"NEW"]  # needs rules version 2
 
 
 def wait(bench: Bench, ms: float) -> None:
@@ -32,10 +32,10 @@ def wait(bench: Bench, ms: float) -> None:
 def test_the_stamp_of_a_large_forwarded_command_is_this_turns() -> None:
     bench = Bench()
     bench.lead()
-    bench.turn((2, passed_on(7, [b"SET", b"k", b"v" * MAX_ENTRY_BYTES, b"PX", b"5000"])), after_ms=200)
+    bench.turn((2, passed_on(7, [b"SET", b"k", b"v" * MAX_ENTRY_BYTES])), after_ms=200)
     stamped_at = bench.at_ms
     bench.settle()
-    assert bench.machine.next_expiry_ms() == stamped_at + 5000
+    assert bench.machine.at_ms == stamped_at and b"k" in bench.machine.values
 
 
 @pytest.mark.parametrize("command", [[b"SET", b"a", b"1"], [b"GET", b"a"]])
@@ -250,50 +250,37 @@ def test_a_removed_node_sends_its_clients_elsewhere_at_once(command: list[bytes]
     assert is_error(bench.ask(command).answer, "CLUSTERDOWN this node is not a member")
 
 
-@pytest.mark.parametrize(
-    "words",
-    [
-        [b"APPEND", b"k", b"v"],
-        [b"ONCE", b"s", b"1", b"APPEND", b"k", b"v"],
-        [b"~EXEC", encode_transaction([], [[b"APPEND", b"k", b"v"]])],
-    ],
-)
-def test_a_new_command_waits_for_the_rules_that_brought_it(
-    words: list[bytes], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """In the log it would end every node of the release before."""
-    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
+def test_a_new_command_waits_for_the_rules_that_brought_it() -> None:
+    """In the log it would stop every node of the previous release."""
     bench = Bench(newest_rules=2)
     bench.lead()
-    client = bench.submit([b"SET", b"a", b"1"], words)
-    bench.turn((2, passed_on(7, words)))
+    client = bench.submit([b"SET", b"a", b"1"], NEW)
+    bench.turn((2, passed_on(7, NEW)))
     bench.network.releases = {2: 2, 3: 1}
     wait(bench, TIMEOUT_MAX)
-    assert client.answers is not None
-    assert all(is_error(answer, "ERR") and b"update the nodes" in answer for answer in client.answers)
-    (reply,) = bench.network.take(ForwardReply)
-    assert "Nothing was executed" in reply.error
+    assert client.answers == client.request.encode([UNKNOWN_COMMAND] * 2)
+    assert bench.network.take(ForwardReply) == [ForwardReply(7, [], UNKNOWN_COMMAND)]
     bench.settle()
-    assert not bench.machine.kv.values
+    assert bench.written() == []
 
-    bench.ask([b"SET", b"a", b"1"])  # all others go on
+    bench.ask([b"SET", b"a", b"1"])  # all other commands are accepted
     bench.machine.rules = 2
-    bench.turn((2, passed_on(8, words)))
+    bench.turn((2, passed_on(8, NEW)))
     bench.settle()
-    assert bench.machine.kv.values == {b"a": b"1", b"k": b"v"}
+    assert bench.written() == [[[b"SET", b"a", b"1"]], [NEW]]
 
 
-def test_a_new_command_is_taken_if_its_rules_come_soon(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_new_command_is_taken_if_its_rules_come_soon() -> None:
     """As in the first moments of a new cluster."""
-    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
     bench = Bench(newest_rules=2)
     bench.lead()
-    client = bench.ask([b"APPEND", b"k", b"v"])
+    client = bench.ask(NEW)
     wait(bench, TIMEOUT_MAX * 0.8)
-    bench.network.releases = {2: 2, 3: 2}
+    assert client.answer is None
+    bench.router.proposals.add_system([b"RULES", b"2"])
     bench.settle()
     wait(bench, 3 * RETRY_MS)
-    assert client.answer == b":1\r\n"
+    assert client.answer == b"+OK\r\n"
 
 
 @pytest.mark.parametrize(
@@ -306,13 +293,12 @@ def test_a_new_command_is_taken_if_its_rules_come_soon(monkeypatch: pytest.Monke
     ],
 )
 def test_a_client_is_sent_to_the_operator_only_if_waiting_does_not_help(
-    releases: dict[int, int], running_ms: float, code: str, monkeypatch: pytest.MonkeyPatch
+    releases: dict[int, int], running_ms: float, code: str
 ) -> None:
-    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
     bench = following(newest_rules=2)
     bench.network.releases = releases
     bench.turn((2, bench.heartbeat()), after_ms=running_ms)
-    client, began = bench.ask([b"APPEND", b"k", b"v"]), bench.clock.now
+    client, began = bench.ask(NEW), bench.clock.now
     while client.answer is None:
         refusals = [
             ForwardReply(each.request_id, [], str(UNKNOWN_COMMAND)) for each in bench.network.take(Forward)
@@ -322,11 +308,10 @@ def test_a_client_is_sent_to_the_operator_only_if_waiting_does_not_help(
     assert TIMEOUT_MAX <= bench.clock.now - began <= TIMEOUT_MAX + 2 * RETRY_MS
 
 
-def test_rules_that_rise_at_the_deadline_do_not_call_for_an_upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
+def test_rules_that_rise_at_the_deadline_do_not_call_for_an_upgrade() -> None:
     bench = following(newest_rules=2)
     bench.network.releases = {2: 2, 3: 2}
-    client = bench.ask([b"APPEND", b"k", b"v"])
+    client = bench.ask(NEW)
     began = bench.clock.now
     while client.answer is None:
         refusals = [
@@ -338,14 +323,11 @@ def test_rules_that_rise_at_the_deadline_do_not_call_for_an_upgrade(monkeypatch:
     assert is_error(client.answer, "CLUSTERDOWN")
 
 
-def test_a_new_command_that_was_passed_on_is_not_logged_by_the_next_leader(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
+def test_a_new_command_that_was_passed_on_is_not_logged_by_the_next_leader() -> None:
     bench = following(newest_rules=2)
-    client = bench.ask([b"APPEND", b"k", b"v"])
+    client = bench.ask(NEW)
     assert bench.network.take(Forward)
     bench.win()
     bench.settle()
     assert client.answer is None  # the lost leader may have it
-    assert not bench.machine.kv.values
+    assert bench.written() == []

@@ -6,9 +6,6 @@ import random
 
 import pytest
 
-from super_node.clients.request import FOLLOWER_WEIGHT, ClientRequest
-from super_node.ledger.measurement.intervals import PIECE
-from super_node.machine.machine import Machine
 from super_node.raft.batch import BatchFormatError, encode_batch
 from super_node.raft.core.messages import (
     AppendEntries,
@@ -21,10 +18,9 @@ from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker import writes as proposals_module
 from super_node.raft.worker.applier import COMMANDS_PER_ITERATION, UnknownEntryError, apply_stored
 from super_node.raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES, MAX_ENTRY_COMMANDS
-from super_node.runtime.rules import OtherReleaseError
+from tests.raft.tiny import TinyMachine, TinyRequest
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading, passed_on
 from tests.support.examples import examples, sample
-from tests.support.policy import members_json, policy_json
 
 
 def test_all_that_arrives_in_a_turn_is_one_entry_and_one_sync() -> None:
@@ -40,39 +36,20 @@ def test_all_that_arrives_in_a_turn_is_one_entry_and_one_sync() -> None:
     )
 
 
-def test_a_node_that_is_behind_alternates_between_one_piece_of_an_interval_and_housekeeping() -> None:
-    bench = following(newest_rules=5)
-    joins = [[b"FOLLOWER", b"JOIN", b"w%d" % n, b"1.0"] for n in range(3 * PIECE)]
-    bench.replicate([b"~TERM", b"2", policy_json(), members_json()], [b"~RULES", b"5"], *joins)
-    bench.turn()
-    piece, first = [b"~PIECE", b"1"], bench.machine.applied_index + 1
-    commands = [b"~OPEN", b"1", b"9", b"2", policy_json()], piece, piece, [b"~CLOSE", b"1", b"2", b"0"], piece
-    entries = [bench.entry(index, each, term=bench.state.term) for index, each in enumerate(commands, first)]
-    bench.turn((2, bench.heartbeat(2, None, *entries)))
-    for index in range(first, first + len(commands)):
-        assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index - 1)
-        bench.turn()
-        assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index)
-        bench.turn()
+class HeavyRequest(TinyRequest):
+    def weight(self) -> int:
+        return 4 * len(self.commands)
 
 
-def test_a_turn_applies_fewer_commands_of_followers_than_of_keys() -> None:
-    bench = following()
-    bench.replicate([b"~TERM", b"2", policy_json(), members_json()])
-    joins, first = [[b"FOLLOWER", b"JOIN", b"w", b"1.0"]] * 100, bench.machine.applied_index + 1
-    entries = [bench.entry(index, *joins, term=bench.state.term) for index in range(first, first + 10)]
-    bench.turn((2, bench.heartbeat(2, None, *entries)))
-    assert first <= bench.machine.applied_index < first + 5
-
-
-def test_an_entry_or_a_forward_gathers_fewer_commands_of_followers_than_of_keys() -> None:
-    limit = MAX_ENTRY_COMMANDS // FOLLOWER_WEIGHT
-    joins = [[b"FOLLOWER", b"JOIN", b"w", b"1.0"]] * (limit // 2)
+def test_an_entry_or_a_forward_gathers_requests_by_their_weight() -> None:
+    limit = MAX_ENTRY_COMMANDS // 4
+    increments = [[b"INCR", b"n"]] * (limit // 2)
     leader, peer = leading(max_pending=4 * limit), following()
+    leader.application.new_request = HeavyRequest
     first = leader.state.log.last_index + 1
     for bench in (leader, peer):
         for _ in range(4):
-            assert bench.router.requests.submit(ClientRequest(joins, True, 2, lambda _answers: None))
+            assert bench.router.requests.submit(HeavyRequest(increments))
         bench.turn()
 
     forwards = peer.network.take(Forward, 2)
@@ -156,9 +133,9 @@ def test_commands_of_the_leader_itself_do_not_wait_and_take_along_who_does() -> 
     bench.ask([b"INCR", b"n"])
     before = len(bench.logged())
     bench.ask([b"INCR", b"n"])
-    bench.router.proposals.add_system([b"~PROJECTED", b"0"])
+    bench.router.proposals.add_system([b"DEL", b"own"])
     bench.turn()
-    assert bench.logged()[before:] == [[[b"INCR", b"n"], [b"~PROJECTED", b"0"]]]
+    assert bench.logged()[before:] == [[[b"INCR", b"n"], [b"DEL", b"own"]]]
 
 
 def test_what_gathered_goes_to_the_next_leader() -> None:
@@ -234,7 +211,7 @@ def test_entries_stay_within_their_bound(command: list[bytes], count: int) -> No
 def test_a_failed_command_of_the_leader_itself_is_loud(caplog: pytest.LogCaptureFixture) -> None:
     bench = Bench()
     bench.lead()
-    bench.router.proposals.add_system([b"~PROJECTED", b"99999"])
+    bench.router.proposals.add_system([b"NOSUCH"])
     bench.turn()
     bench.settle()
     assert "a command of the leader itself failed" in caplog.text
@@ -274,17 +251,6 @@ def test_a_restarted_node_applies_a_bounded_piece_per_turn(entries: int, command
     assert turns > 1
 
 
-def test_housekeeping_waits_for_one_iteration_after_much_work_on_followers() -> None:
-    bench = Bench()
-    bench.follow(2)
-    is_current = []
-    for _ in range(5):
-        bench.replicate(*[[b"FOLLOWER", b"LEAVE", b"f"]] * 250)
-        is_current.append(bench.node.status().applied_index == bench.machine.applied_index)
-    assert is_current == [False, True, False, True, False]
-    assert bench.node.wait_s() == 0.0
-
-
 def test_a_leader_applies_what_came_before_it_and_then_answers() -> None:
     bench = Bench(log=stored(30, 1000), term=1)
     bench.win()
@@ -292,20 +258,6 @@ def test_a_leader_applies_what_came_before_it_and_then_answers() -> None:
     for _ in range(40):
         bench.ack()
     assert waiter.answers == [b"$1\r\nv\r\n", b"+OK\r\n"]
-
-
-def test_what_a_restart_applies_again_is_not_published_again() -> None:
-    first = Bench()
-    first.lead()
-    first.turn()
-    first.settle()
-    old = [news for news in first.published if news[0] == "turns"]
-    again = Bench(log=first.storage.log.stored, term=first.state.term)
-    again.follow(2, term=again.state.term)
-    assert again.machine.applied_index == first.machine.applied_index
-    assert old and again.published == [("cluster", "leader 2 term 1")]
-    again.replicate([b"FOLLOWER", b"JOIN", b"f", b"1.0"])
-    assert again.published[1:] == [("cluster", "joined f")]
 
 
 @pytest.mark.parametrize("seed", range(examples(120)))
@@ -337,22 +289,13 @@ def test_requests_in_several_entries_are_answered_as_far_as_those_came(
 
 def test_an_entry_of_an_unknown_kind_or_with_garbage_stops_the_node() -> None:
     with pytest.raises(UnknownEntryError):
-        apply_stored(Machine("c"), Entry(1, 1, 99, b""))
+        apply_stored(TinyMachine(), Entry(1, 1, 99, b""))
     with pytest.raises(BatchFormatError):
-        apply_stored(Machine("c"), Entry(1, 1, EntryKind.COMMANDS, b"garbage"))
-
-
-def test_a_log_of_other_rules_stops_the_node_before_it_judges_anything() -> None:
-    """A new node may be added to a cluster that still runs 74e8c6b."""
-    machine = Machine("c")
-    term = [b"~TERM", b"1", b'{"followers_per_interval":0}', b"[]"]
-    with pytest.raises(OtherReleaseError):
-        apply_stored(machine, Entry(1, 1, EntryKind.COMMANDS, encode_batch(1, [term])))
-    assert machine.applied_index == 0
+        apply_stored(TinyMachine(), Entry(1, 1, EntryKind.COMMANDS, b"garbage"))
 
 
 def test_entries_that_hold_nothing_for_the_machine_count() -> None:
-    machine = Machine("c")
+    machine = TinyMachine()
     apply_stored(machine, Entry(1, 1, EntryKind.NOOP, b""))
     apply_stored(machine, Entry(2, 4, EntryKind.CONFIGURATION, b"whatever"))
     assert (machine.applied_index, machine.applied_term, machine.at_ms) == (2, 4, 0)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 from super_node.clients.request import ClientRequest
@@ -54,4 +55,12 @@ def following(leader: int = 2, **options: Any) -> ProductBench:
     """It has just received a heartbeat of its leader, in term 1."""
     bench = ProductBench(**options)
     bench.follow(leader, term=1)
+    return bench
+
+
+def leading_alone(directory: Path, **options: Any) -> ProductBench:
+    """Return the leader of a cluster of one node, with a real data directory."""
+    bench = ProductBench(directory=directory, voters=1, **options)
+    bench.win()
+    bench.turn()
     return bench

@@ -12,8 +12,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from super_node.machine.machine import Machine
-from super_node.machine.prerelease_marks import refuse_state
+from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
@@ -22,6 +21,7 @@ from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
 from super_node.raft.worker.snapshot_receiver import SnapshotReceiver
 from tests.raft.storage.faulty_disk import FaultyDisk
+from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import FakeNetwork
 from tests.support.policy import START_MS
 
@@ -31,16 +31,20 @@ DIRECTORY = Path("/data")
 CHUNK = 4096  # what the tests cut files into
 
 
-def make_machine(entries: int, value_bytes: int = 6000) -> Machine:
+def make_machine(
+    entries: int, value_bytes: int = 6000, empty: ReplicatedMachine | None = None
+) -> ReplicatedMachine:
     """The machine after so many entries, always the same one; term 1. Each entry adds a value."""
-    machine = Machine(CLUSTER)
+    machine = empty or TinyMachine()
     for index in range(1, entries + 1):
         value = (b"%d " % index * value_bytes)[:value_bytes]
         machine.apply_commands(index, 1, START_MS + index, [[b"SET", b"key:%d" % index, value]], False)
     return machine
 
 
-def write_snapshot(store: SnapshotStore, machine: Machine, cut: tuple[int, ...] = ()) -> SnapshotInfo:
+def write_snapshot(
+    store: SnapshotStore, machine: ReplicatedMachine, cut: tuple[int, ...] = ()
+) -> SnapshotInfo:
     """Take a snapshot; cut: into pieces of so many bytes, the last size again and again, which makes another
     file of the same content."""
     configuration = encode_configuration(CONFIGURATION)
@@ -64,10 +68,17 @@ def memory_disk() -> FaultyDisk:
 class Source:
     """A snapshot file at some leader, as chunks."""
 
-    def __init__(self, entries: int, leader: int = 2, cut: tuple[int, ...] = (), term: int = 5) -> None:
+    def __init__(
+        self,
+        entries: int,
+        leader: int = 2,
+        cut: tuple[int, ...] = (),
+        term: int = 5,
+        empty: ReplicatedMachine | None = None,
+    ) -> None:
         self.leader = leader
         self.term = term
-        self.machine = make_machine(entries)
+        self.machine = make_machine(entries, empty=empty)
         disk = memory_disk()
         self.info = write_snapshot(SnapshotStore.open(DIRECTORY, CLUSTER, disk=disk), self.machine, cut)
         self.data = disk.file(self.info.path)
@@ -91,9 +102,10 @@ class Follower:
     def _open(self) -> None:
         self.store = SnapshotStore.open(self.directory, CLUSTER, disk=self.disk)
         info = self.store.latest()
-        self.machine = (
-            Machine(CLUSTER) if info is None else Machine.load(CLUSTER, self.store.open_chunks(info))
-        )
+        if info is None:
+            self.machine = self.new_machine()
+        else:
+            self.machine = self.load_machine(self.store.open_chunks(info), str(info.path), None)
         self.state = SimpleNamespace(role=Role.FOLLOWER, term=0, commit_index=self.machine.applied_index)
         self.configuration = b""
         storage: Any = SimpleNamespace(snapshots=self.store, hard_state=HardState(99))
@@ -102,10 +114,13 @@ class Follower:
             node, node, SimpleNamespace(install=self._replace), storage, self.network
         )
 
-    def load_machine(self, chunks: Iterable[bytes], source: str, on_progress: None) -> Machine:
-        return Machine.load(CLUSTER, refuse_state(chunks, source))
+    def new_machine(self) -> ReplicatedMachine:
+        return TinyMachine()
 
-    def _replace(self, machine: Machine, configuration: bytes) -> None:
+    def load_machine(self, chunks: Iterable[bytes], source: str, on_progress: None) -> ReplicatedMachine:
+        return TinyMachine.load(chunks)
+
+    def _replace(self, machine: ReplicatedMachine, configuration: bytes) -> None:
         self.machine.become(machine)
         self.configuration = configuration
 
@@ -131,6 +146,18 @@ class Follower:
             wanted = self.wanted(source.leader, source.chunk(offset, min(CHUNK, end - offset)), now)
         return wanted
 
+    def feed_pieces(self, index: int, pieces: Iterable[bytes], configuration: bytes | None = None) -> None:
+        """Hand in a snapshot file with valid checksums and any content."""
+        disk = memory_disk()
+        store = SnapshotStore.open(DIRECTORY, CLUSTER, disk=disk)
+        writer = store.writer(index, 1, configuration or encode_configuration(CONFIGURATION))
+        for piece in pieces:
+            writer.write(piece)
+        info = writer.commit()
+        data = disk.file(info.path)
+        for offset in range(0, info.bytes, CHUNK):
+            self.wanted(2, InstallSnapshot(5, 2, index, 1, offset, info.bytes, data[offset : offset + CHUNK]))
+
     def wait_for_loader(self) -> None:
         if self.receiver._thread is not None:
             self.receiver._thread.join(20)
@@ -147,3 +174,16 @@ class Follower:
         """The process ends and starts again; what it has on disk stays."""
         self.receiver.close()
         self._open()
+
+
+def check_installed(follower: Follower, source: Source) -> None:
+    """The follower has the source's machine, in memory and after a restart."""
+    assert follower.machine.digest() == source.machine.digest()
+    assert follower.disk.listdir(follower.directory) == [source.info.path.name]
+    follower.restart()
+    assert follower.machine.digest() == source.machine.digest()
+
+
+def install(follower: Follower, source: Source, now: float = 0.0) -> None:
+    assert follower.feed(source, now=now) == source.info.bytes
+    assert follower.install(now)

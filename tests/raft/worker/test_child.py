@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from super_node.machine.machine import Machine
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, fork_result, take_snapshot
+from tests.raft.tiny import TinyMachine
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
@@ -56,8 +56,8 @@ def end_of(child: ChildSnapshot, limit_s: float = 20) -> Outcome:
     return outcome
 
 
-def filled(keys: int = 20_000) -> Machine:
-    machine = Machine("test")
+def filled(keys: int = 20_000) -> TinyMachine:
+    machine = TinyMachine()
     commands = [[b"SET", b"key %d" % number, b"%d" % number * 10] for number in range(keys)]
     machine.apply_commands(1, 1, 1000, commands)
     return machine
@@ -77,7 +77,7 @@ def test_the_snapshot_is_the_state_at_the_fork(tmp_path: Path) -> None:
     assert (outcome.result, outcome.message) == (ChildResult.DONE, "")
     info = store.adopt(1)
     assert (info.index, info.term, info.configuration) == (1, 1, b"configuration")
-    loaded = Machine.load("test", store.open_chunks(info))
+    loaded = TinyMachine.load(store.open_chunks(info))
     assert loaded.digest() == digest != machine.digest()
     assert names(tmp_path) == ["snapshot-0000000000000001.snap"]
 

@@ -10,18 +10,13 @@ from typing import Any
 
 import pytest
 
-from super_node.ledger.state import InvariantError
-from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.state import Role
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.messages import DigestReport, Ping
-from super_node.raft.worker import digests as digesting_module
 from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome
 from super_node.raft.worker.digests import (
-    INLINE_BYTES,
-    INLINE_WEIGHT,
     SHARE,
     DigestComparison,
     Digesting,
@@ -29,8 +24,9 @@ from super_node.raft.worker.digests import (
     Taken,
     fork,
 )
+from super_node.runtime.invariants import InvariantError
+from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import Bench, following, leading
-from tests.support.policy import policy_json
 
 A, B, C = "a" * 64, "b" * 64, "c" * 64
 ME = 1
@@ -363,8 +359,9 @@ def test_who_catches_up_takes_none() -> None:
 
 
 def pass_time(bench: Bench, ms: float, step_ms: float = 40) -> None:
-    """Node 2 goes on acknowledging."""
+    """A client keeps writing, because an idle cluster compares nothing. Node 2 keeps acknowledging."""
     for _ in range(int(ms / step_ms)):
+        bench.submit([b"INCR", b"n"])
         bench.clock.now += step_ms - 1
         bench.ack()
 
@@ -406,20 +403,6 @@ def test_the_worker_that_differs_ends_before_it_serves_anything() -> None:
     assert waiter.answer is None and [b"SET", b"a", b"1"] not in commands(bench)
 
 
-def test_not_before_the_term_is_applied() -> None:
-    bench = following(digest_interval_s=2)
-    bench.replicate([b"SET", b"a", b"1"])
-    bench.clock.now += 2000
-    bench.win()
-    for _ in range(3):
-        bench.turn()
-    assert digests_in(bench) == 0
-    for _ in range(4):
-        bench.ack()
-        bench.turn()
-    assert digests_in(bench) == 1
-
-
 def test_not_without_a_quorum() -> None:
     bench = leading(digest_interval_s=2)
     pass_time(bench, 960)
@@ -455,7 +438,7 @@ def test_leader_and_follower_take_it_at_the_end_of_the_entry() -> None:
     entry = leader.storage.log.stored[report.index - 1]
     assert b"before" in entry.data and b"after" in entry.data
     assert [waiter.answer for waiter in waiters] == [b"+OK\r\n"] * 2
-    plain = Machine("bench")
+    plain = TinyMachine()
     for stored in leader.storage.log.stored[: report.index]:
         apply_stored(plain, stored)
     assert report.digest == plain.digest()
@@ -470,7 +453,7 @@ def test_leader_and_follower_take_it_at_the_end_of_the_entry() -> None:
 
 def test_entries_behind_it_in_the_same_turn_are_not_in_it() -> None:
     bench = following()
-    plain = Machine("bench")
+    plain = TinyMachine()
     bench.replicate([b"SET", b"a", b"1"], [b"~DIGEST"])
     (first,) = bench.network.take(DigestReport, 2)
     for stored in bench.storage.log.stored:
@@ -513,9 +496,10 @@ def test_a_node_far_behind_does_not_compare() -> None:
 # --- taking a digest ----------------------------------------------------------------------------------
 
 
-def machine_of(keys: int, size: int = 8) -> Machine:
-    machine = Machine("test")
-    machine.apply_commands(1, 1, 1000, [[b"SET", b"%d" % key, b"v" * size] for key in range(keys)])
+def machine_of(keys: int, *, small: bool = False) -> TinyMachine:
+    machine = TinyMachine()
+    machine.apply_commands(1, 1, 1000, [[b"SET", b"%d" % key, b"v" * 8] for key in range(keys)])
+    machine.small = small
     return machine
 
 
@@ -551,7 +535,7 @@ def taken_by(digesting: Digesting, limit_s: float = 20) -> Taken | None:
 
 
 def test_a_small_state_is_hashed_on_the_spot(forks: Forks) -> None:
-    machine = machine_of(100)
+    machine = machine_of(100, small=True)
     taken = Digesting(machine, forks).begin()
     assert taken is not None and (taken.index, taken.digest) == (1, machine.digest())
     assert 0 < taken.cost_s < 5
@@ -559,7 +543,7 @@ def test_a_small_state_is_hashed_on_the_spot(forks: Forks) -> None:
 
 
 def test_a_large_state_is_hashed_by_a_child_as_it_was(forks: Forks) -> None:
-    machine = machine_of(INLINE_WEIGHT)
+    machine = machine_of(100)
     wanted = machine.digest()
     digesting = Digesting(machine, forks)
     assert digesting.begin() is None
@@ -571,30 +555,8 @@ def test_a_large_state_is_hashed_by_a_child_as_it_was(forks: Forks) -> None:
     assert machine.digest() != wanted
 
 
-@pytest.mark.parametrize("what", ["values", "sessions", "versions", "ledger"])
-def test_what_is_not_small(what: str, forks: Forks) -> None:
-    machine = Machine("test")
-    if what == "values":
-        machine = machine_of(3, INLINE_BYTES // 3 + 1)
-    elif what == "sessions":
-        words = [[b"ONCE", b"s%d" % n, b"1", b"SET", b"k", b"1"] for n in range(INLINE_BYTES // 500)]
-        machine.apply_commands(1, 1, 1000, words)
-    elif what == "versions":
-        gone = [[word, b"%d" % key, *rest] for key in range(INLINE_WEIGHT + 1)
-                for word, rest in ((b"SET", [b"1"]), (b"DEL", []))]  # fmt: skip
-        machine.apply_commands(1, 1, 1000, gone)
-        assert not machine.kv.values
-    else:
-        joins = [[b"FOLLOWER", b"JOIN", b"f%d" % n, b"1.0"] for n in range(1000)]
-        machine.apply_commands(1, 1, 1000, [[b"~TERM", b"1", policy_json(), b"[]"], *joins])
-    digesting = Digesting(machine, forks)
-    assert digesting.begin() is None and digesting.running == 1
-    taken = taken_by(digesting)
-    assert taken is not None and taken.digest == machine.digest()
-
-
 def test_one_child_at_a_time(forks: Forks, caplog: pytest.LogCaptureFixture) -> None:
-    machine = machine_of(INLINE_WEIGHT)
+    machine = machine_of(100)
     digesting = Digesting(machine, forks)
     digesting.begin()
     machine.apply_commands(2, 1, 1000, [[b"~DIGEST"]])
@@ -604,28 +566,11 @@ def test_one_child_at_a_time(forks: Forks, caplog: pytest.LogCaptureFixture) -> 
     assert (taken_by(digesting) or Taken(0, "", 0)).index == 1
 
 
-def test_after_each_fork_the_probed_services_are_touched_in_batches(monkeypatch: pytest.MonkeyPatch) -> None:
-    machine = machine_of(INLINE_WEIGHT)
-    touched: list[tuple[int, int]] = []
-    monkeypatch.setattr(machine.ledger.terms, "touch", lambda start, stop: touched.append((start, stop)))
-    monkeypatch.setattr("super_node.raft.worker.child.TOUCHED_PER_POLL", 2)
-    monkeypatch.setattr(digesting_module, "_LOOK_EVERY_S", 0)
-    running_child: Any = SimpleNamespace(poll=lambda: None, cancel=lambda: None)
-    digesting = Digesting(machine, lambda _compute: running_child)
-
-    for _ in range(2):
-        digesting.begin()
-        digesting.poll()
-        digesting.poll()
-        digesting.close()
-    assert touched == [(0, 2), (2, 4)] * 2
-
-
 def test_no_child_no_digest(caplog: pytest.LogCaptureFixture) -> None:
     def refuse(_compute: Callable[[], bytes]) -> ChildSnapshot:
         raise OSError("cannot allocate memory")
 
-    digesting = Digesting(machine_of(INLINE_WEIGHT), refuse)
+    digesting = Digesting(machine_of(100), refuse)
     assert digesting.begin() is None
     assert digesting.running is None and digesting.poll() is None
     (record,) = caplog.records
@@ -633,7 +578,7 @@ def test_no_child_no_digest(caplog: pytest.LogCaptureFixture) -> None:
 
 
 def test_a_killed_child_is_a_warning(forks: Forks, caplog: pytest.LogCaptureFixture) -> None:
-    digesting = Digesting(machine_of(INLINE_WEIGHT), forks)
+    digesting = Digesting(machine_of(100), forks)
     digesting.begin()
     outcome = Outcome(ChildResult.KILLED, "killed by signal 9", 0.1)
     forks.children[0].cancel()
@@ -645,21 +590,23 @@ def test_a_killed_child_is_a_warning(forks: Forks, caplog: pytest.LogCaptureFixt
 
 
 @pytest.mark.parametrize("large", [False, True])
-def test_a_ledger_that_contradicts_itself_ends_the_node(
+def test_a_state_that_contradicts_itself_ends_the_node(
     large: bool, forks: Forks, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    machine = machine_of(INLINE_WEIGHT if large else 3)
-    monkeypatch.setattr(digesting_module.time, "process_time", lambda: 0.5)
-    machine.ledger.followers.counts["active"] += 1
+    def digest() -> str:
+        raise InvariantError("the sums differ")
+
+    machine = machine_of(3, small=not large)
+    monkeypatch.setattr(machine, "digest", digest)
     digesting = Digesting(machine, forks)
-    with pytest.raises(InvariantError, match="states are counted"):
+    with pytest.raises(InvariantError, match="the sums differ"):
         digesting.begin()
         taken_by(digesting)
     assert len(forks.children) == large
 
 
 def test_close_ends_the_child(forks: Forks) -> None:
-    digesting = Digesting(machine_of(INLINE_WEIGHT), forks)
+    digesting = Digesting(machine_of(100), forks)
     digesting.begin()
     digesting.close()
     outcome = forks.children[0].poll()

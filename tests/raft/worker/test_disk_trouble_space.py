@@ -6,7 +6,7 @@ from super_node.raft.core.messages import AppendEntriesResponse
 from super_node.raft.failures import NO_SPACE
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.writes import GATHER_MS
-from tests.raft.worker.runtime_support import INTERVAL_MS, TIMEOUT_MAX, Bench, Waiter
+from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter
 
 SET, GET = [b"SET", b"a", b"1"], [b"GET", b"a"]
 
@@ -36,7 +36,7 @@ def test_a_leader_refuses_writes_while_a_majority_has_no_space() -> None:
     bench.turn((2, Forward(7, 2, [SET], b"~2.x.1", 1)))
     (reply,) = bench.network.take(ForwardReply, 2)
     assert reply.error == NO_SPACE
-    for _ in range(30):  # intervals and the like are not due either
+    for _ in range(30):
         bench.turn(after_ms=TIMEOUT_MAX / 10)
         full(bench, 2, 3)
     assert bench.state.log.last_index == last
@@ -54,7 +54,7 @@ def test_the_space_of_a_node_that_is_away_does_not_count() -> None:
         bench.turn(after_ms=TIMEOUT_MAX / 10)
         full(bench, 2)
     assert refused(bench.ask(SET))
-    assert refused(bench.ask(b"RAFT ADD 4 h 1 2 3".split()))
+    assert refused(bench.ask([b"ADD", b"4"]))
 
 
 def test_a_leader_without_space_hands_over_and_refuses_meanwhile() -> None:
@@ -77,24 +77,9 @@ def test_a_transfer_is_taken_from_a_follower_while_writes_are_refused() -> None:
     bench.lead()
     full(bench, 2, 3)
     assert bench.node.parts.full_disk.blocked
-    bench.turn((2, Forward(7, 2, [[b"RAFT", b"TRANSFER", b"3"]])))
+    bench.turn((2, Forward(7, 2, [[b"TRANSFER", b"3"]])))
     assert bench.state.transfer_target == 3
     assert not bench.network.take(ForwardReply), "answered once it has succeeded, or was given up"
-
-
-def test_a_leader_without_space_sleeps_also_when_an_interval_is_due() -> None:
-    bench = Bench()
-    bench.lead()
-    for _ in range(30):
-        full(bench, 2, 3)
-        bench.turn(after_ms=INTERVAL_MS / 10)
-    assert bench.node.parts.full_disk.blocked
-    assert bench.node.application.intervals.next_due_ms(bench.node.now, bench.node.at_ms) < bench.clock.now
-    bench.turn()
-    assert bench.node.wait_s() > 0.005
-    last = bench.state.log.last_index
-    bench.ack(2)
-    assert bench.state.log.last_index > last, "there is space: the interval is closed at once"
 
 
 def test_a_follower_without_space_passes_reads_on() -> None:
@@ -111,13 +96,10 @@ def test_a_follower_without_space_passes_reads_on() -> None:
     assert not bench.router.pass_reads_on
 
 
-def test_what_watch_asks_is_never_passed_on() -> None:
-    """No entry may hold it: if this node came to lead before the answer, all machines would end for good."""
+def test_a_follower_without_space_keeps_the_reads_that_may_not_be_forwarded() -> None:
     bench = Bench()
     bench.follow(2)
     bench.storage.log.low = True
     bench.turn()
-    bench.ask([b"~VERSION"])
+    bench.ask([b"KEYS"])
     assert not bench.network.take(Forward)
-    bench.win()
-    bench.settle()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.raft.batch import encode_batch
+from super_node.raft.batch import decode_batch, encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind, RequestVoteResponse
 from super_node.raft.core.state import Role
@@ -19,9 +19,15 @@ LOG = [Entry(1, 1, EntryKind.COMMANDS, encode_batch(START_MS, [[b"SET", b"a", b"
 class ColdStart:
     """clocks: how far each running node's clock is ahead of the log's only entry. Node 1 is elected."""
 
-    def __init__(self, clocks: dict[int, int], log: list[Entry] = LOG, **options: object) -> None:
+    def __init__(
+        self,
+        clocks: dict[int, int],
+        log: list[Entry] = LOG,
+        new_bench: type[Bench] = Bench,
+        **options: object,
+    ) -> None:
         self.clocks = clocks
-        self.bench = bench = Bench(log=log, term=1, **options)  # type: ignore[arg-type]
+        self.bench = bench = new_bench(log=log, term=1, **options)  # type: ignore[arg-type]
         self._set_own_clock()
         bench.turn(after_ms=TIMEOUT_MAX + 1)
         for term, pre_vote in ((2, True), (2, False)):
@@ -80,7 +86,8 @@ def test_log_time_jumps_only_with_a_majority(clocks: dict[int, int], jump_ms: in
 def test_the_first_entry_after_a_long_stop_has_the_right_time() -> None:
     """Otherwise a lock that was set in the first moment would expire with the jump."""
     bench = ColdStart({1: 3 * DAY, 2: 3 * DAY}).bench
-    assert bench.machine.ledger.followers.by_id["node-1"].joined_at > START_MS + 3 * DAY
+    first = next(entry for entry in bench.storage.log.stored[len(LOG) :] if entry.kind == EntryKind.COMMANDS)
+    assert decode_batch(first.data).at_ms > START_MS + 3 * DAY
 
 
 def test_a_learner_has_no_say() -> None:
@@ -136,5 +143,5 @@ def test_a_single_node_is_its_own_majority() -> None:
     bench = Bench(voters=1, log=LOG, term=1)
     bench.clock.wall_offset_ms = 70 * DAY
     bench.win()
-    bench.turn()
+    bench.ask([b"SET", b"a", b"2"])
     assert bench.machine.at_ms > START_MS + 70 * DAY

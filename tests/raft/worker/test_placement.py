@@ -12,12 +12,11 @@ from super_node.raft.core.messages import (
     TimeoutNow,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.meter import SLOW_S
 from super_node.raft.peers.messages import Ping, Pong, Standing
 from super_node.raft.worker import link_history
 from super_node.raft.worker.pings import DISTANCE_SAMPLES
 from super_node.raft.worker.placement import BACKOFF_MS, FORGET_MS, HOLD_MS, SETTLE_MS
-from super_node.status import Figures
+from super_node.runtime.figures import Figures
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading
 
 NEAR = {2: 1, 3: 1}
@@ -82,7 +81,6 @@ def test_the_timeouts_follow_the_farthest_member_after_three_pings() -> None:
         one_second(bench, round_trips)
         assert bench.node.status().timing.round_trip_ms == expected
     assert bench.node.status().timing.election_timeout_ms == (540, 920)
-    assert SLOW_S * bench.node.meter.slow_factor == pytest.approx(0.9)
 
 
 def test_one_pause_of_a_peer_does_not_change_the_timeouts() -> None:
@@ -218,7 +216,7 @@ def test_raft_transfer_lasts_only_until_the_next_election() -> None:
 def test_the_target_learns_whether_a_client_asked_for_the_transfer(manual: bool) -> None:
     bench = leading()
     if manual:
-        bench.submit([b"RAFT", b"TRANSFER", b"2"])
+        bench.submit([b"TRANSFER", b"2"])
     else:
         bench.core.transfer(2, bench.clock.now)
     bench.ack()

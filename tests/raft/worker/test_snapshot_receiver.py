@@ -11,26 +11,22 @@ from typing import Any
 
 import pytest
 
-from super_node.machine.machine import Machine
-from super_node.raft.core.configuration import ConfigurationFormatError, encode_configuration
+from super_node.raft.core.configuration import ConfigurationFormatError
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
 from super_node.raft.core.state import Role
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.errors import SnapshotFormatError, StorageError
-from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker import snapshot_receiver as install_receive
 from super_node.raft.worker.snapshot_receiver import DISK_FULL_PAUSE_MS, LONGEST_PAUSE_MS, REFUSED_PAUSE_MS
-from super_node.runtime.rules import OtherReleaseError
 from tests.raft.storage.memory_disk import PowerLoss
+from tests.raft.tiny import TinyMachine
 from tests.raft.worker.install_support import (
     CHUNK,
-    CLUSTER,
-    CONFIGURATION,
     DIRECTORY,
     Follower,
     Source,
+    check_installed,
+    install,
     make_machine,
-    memory_disk,
 )
 from tests.raft.worker.runtime_support import Bench
 from tests.support.examples import all_in_ci
@@ -42,14 +38,14 @@ class Gate:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.open = threading.Event()
         self.loads = 0
-        original = Machine.load
+        original = TinyMachine.load
 
-        def load(*args: Any) -> Machine:
+        def load(*args: Any) -> TinyMachine:
             self.loads += 1
             assert self.open.wait(20)
             return original(*args)
 
-        monkeypatch.setattr(install_receive.Machine, "load", load)
+        monkeypatch.setattr(TinyMachine, "load", load)
 
 
 @pytest.fixture
@@ -57,21 +53,8 @@ def gate(monkeypatch: pytest.MonkeyPatch) -> Gate:
     return Gate(monkeypatch)
 
 
-def check_installed(follower: Follower, source: Source) -> None:
-    """The follower has the source's machine, in memory and after a restart."""
-    assert follower.machine.digest() == source.machine.digest()
-    assert follower.disk.listdir(follower.directory) == [source.info.path.name]
-    follower.restart()
-    assert follower.machine.digest() == source.machine.digest()
-
-
 def leftovers(follower: Follower) -> list[str]:
     return [name for name in follower.disk.listdir(follower.directory) if name.endswith(".tmp")]
-
-
-def install(follower: Follower, source: Source, now: float = 0.0) -> None:
-    assert follower.feed(source, now=now) == source.info.bytes
-    assert follower.install(now)
 
 
 # --- the plain way
@@ -88,7 +71,7 @@ def test_a_snapshot_is_received_loaded_and_put_in_place(tmp_path: Path) -> None:
     assert follower.store.latest() is None, "not before the machine is loaded"
     assert follower.install()
     assert not follower.install() and not follower.receiver.loading
-    assert follower.applier.configuration == source.info.configuration
+    assert follower.configuration == source.info.configuration
     assert (tmp_path / source.info.path.name).read_bytes() == source.data
     check_installed(follower, source)
 
@@ -287,25 +270,14 @@ def test_a_leader_whose_file_is_damaged_is_asked_ever_more_rarely() -> None:
     install(follower, source, now)
 
 
-@pytest.mark.parametrize("broken", ["machine", "index", "configuration", "release"])
+@pytest.mark.parametrize("broken", ["machine", "index", "configuration"])
 def test_what_is_no_machine_stops_the_node_but_is_never_put_in_place(broken: str) -> None:
     """A file that no start could load. The disk still holds what it held."""
     follower, before = Follower(), Source(20)
     install(follower, before)
-    disk = memory_disk()
-    store = SnapshotStore.open(DIRECTORY, CLUSTER, disk=disk)
-    configuration = b"rubbish" if broken == "configuration" else encode_configuration(CONFIGURATION)
-    writer = store.writer(30, 1, configuration)
-    pieces = {"machine": [b"rubbish"], "release": [b"\x99\0\0\0\x01\x9a\xb2super-node-machine"]}
-    for piece in pieces.get(broken) or make_machine(29 if broken == "index" else 30).dump():
-        writer.write(piece)
-    info = writer.commit()
-    data = disk.file(info.path)
-    for offset in range(0, info.bytes, CHUNK):
-        piece = data[offset : offset + CHUNK]
-        follower.wanted(2, InstallSnapshot(5, 2, 30, 1, offset, info.bytes, piece))
-    errors = {"configuration": ConfigurationFormatError, "release": OtherReleaseError}
-    with pytest.raises(errors.get(broken, SnapshotFormatError)):
+    pieces = [b"rubbish"] if broken == "machine" else make_machine(29 if broken == "index" else 30).dump()
+    follower.feed_pieces(30, pieces, b"rubbish" if broken == "configuration" else None)
+    with pytest.raises(ConfigurationFormatError if broken == "configuration" else SnapshotFormatError):
         follower.install()
     assert follower.network.wakes == 2
     check_installed(follower, before)
@@ -413,7 +385,7 @@ def test_close_waits_for_the_thread_which_ends_with_the_next_piece(monkeypatch: 
     follower, source = Follower(), Source(30, cut=(1000,))
     reading, closing, pieces = threading.Event(), threading.Event(), 0
 
-    def load(_cluster: str, chunks: Iterator[bytes]) -> Machine:
+    def load(chunks: Iterator[bytes]) -> object:
         nonlocal pieces
         for _ in chunks:
             pieces += 1
@@ -421,7 +393,7 @@ def test_close_waits_for_the_thread_which_ends_with_the_next_piece(monkeypatch: 
             assert closing.wait(20)
         return source.machine
 
-    monkeypatch.setattr(install_receive.Machine, "load", load)
+    monkeypatch.setattr(TinyMachine, "load", load)
     follower.feed(source)
     assert reading.wait(20)
     threading.Timer(0.05, closing.set).start()

@@ -16,8 +16,7 @@ from typing import Any
 
 import pytest
 
-from super_node.ledger.invariants import check_ledger
-from super_node.machine.machine import Machine
+from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.configuration import (
     Configuration,
     Server,
@@ -31,12 +30,10 @@ from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker import snapshots as snapshots_module
 from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, fork_result
-from super_node.raft.worker.snapshots import POLL_MS, REPLAY_MS, RETRY_MS
-from super_node.runtime.rules import NEWEST
+from super_node.raft.worker.snapshots import REPLAY_MS, RETRY_MS
+from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
-
-CONFIG = Path(__file__).resolve().parents[3] / "config.yaml"
-ASK = [b"RAFT", b"SNAPSHOT"]
+from tests.raft.worker.snapshot_support import ASK, DONE, Script, take, until, write
 
 
 def open_bench(directory: Path, **options: object) -> Bench:
@@ -56,114 +53,8 @@ def reopened(bench: Bench, **options: object) -> Bench:
     return open_bench(bench.storage.log._directory, **options)
 
 
-def until(bench: Bench, condition: Callable[[], bool], after_ms: float = 1.0) -> None:
-    """Turn until it is so. A child takes real time: it is waited for, so that it costs one turn, not many
-    (in which intervals would open and close)."""
-    deadline = time.monotonic() + 30
-    while not condition():
-        child = bench.snapshots._child
-        while isinstance(child, ChildSnapshot) and child.poll() is None:
-            assert time.monotonic() < deadline
-            time.sleep(0.001)
-        assert time.monotonic() < deadline
-        bench.turn(after_ms=after_ms)
-
-
-def write(bench: Bench, count: int, size: int = 10) -> None:
-    """So many entries with a SET each."""
-    for _ in range(count):
-        number = bench.machine.applied_index
-        bench.ask([b"SET", b"key %d" % number, b"%d" % (number % 10) * size])
-        bench.turn()
-
-
-def take(bench: Bench) -> int:
-    """RAFT SNAPSHOT; returns its index."""
-    waiter = bench.submit(ASK)
-    until(bench, lambda: waiter.answer is not None, after_ms=25)
-    assert waiter.answer == b"+OK\r\n"
-    return bench.snapshots.index
-
-
 def names(bench: Bench, of: str = "snapshot-") -> list[str]:
     return sorted(path.name for path in bench.storage.log._directory.iterdir() if path.name.startswith(of))
-
-
-class Script:
-    """Stands in for take_snapshot: children that end as the test says, and leave half a file behind."""
-
-    def __init__(self) -> None:
-        self.begun: list[int] = []
-        self.configurations: list[bytes] = []
-        self.outcome: Outcome | None = None
-        self.error: OSError | None = None
-        self.check: Callable[[], None] = lambda: None
-
-    def __call__(self, machine: Machine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
-        self.check()
-        if self.error is not None:
-            raise self.error
-        self.begun.append(machine.applied_index)
-        self.configurations.append(configuration)
-        script = self
-
-        class Child:
-            def __init__(self) -> None:
-                self.pause_s = 0.001
-                self._writer = store.writer(machine.applied_index, machine.applied_term, configuration)
-                self._data = list(machine.dump())
-                self._writer.write(self._data[0])
-
-            def poll(self) -> Outcome | None:
-                if script.outcome is not None and script.outcome.result is ChildResult.DONE:
-                    latest = store.latest()
-                    for piece in self._data[1:]:
-                        self._writer.write(piece)
-                    self._writer.commit()
-                    store._latest = latest  # a child's own copy of the store knows; the parent's does not
-                return script.outcome
-
-            def cancel(self) -> Outcome:
-                return Outcome(ChildResult.CANCELLED, "cancelled", 0.0)
-
-        child: Any = Child()
-        return child
-
-
-DONE = Outcome(ChildResult.DONE, "", 0.1)
-
-
-def test_after_each_fork_the_probed_services_are_touched_once_in_batches(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("super_node.raft.worker.child.TOUCHED_PER_POLL", 2)
-    script, read = Script(), list[str]()
-    bench = leading(tmp_path, fork=script, newest_rules=NEWEST)
-    until(bench, lambda: bench.machine.rules == NEWEST, after_ms=POLL_MS)
-    services = [f"web-{n}" for n in range(5)]
-    for name in services:
-        bench.ask([b"FOLLOWER", b"SET", name.encode(), b"ENROLL", b"CHECK", b"https://example.org/"])
-
-    class Recording(dict[str, Any]):
-        def __getitem__(self, name: str) -> Any:
-            read.append(name)
-            return super().__getitem__(name)
-
-    terms = bench.machine.ledger.terms
-    terms.latest = Recording(terms.latest)
-    for _ in range(2):
-        write(bench, 1)
-        script.outcome = None
-        bench.submit(ASK)
-        until(bench, lambda: bench.snapshots.running)
-        read.clear()
-        for count in (2, 4, 5, 5):
-            bench.turn(after_ms=POLL_MS)
-            assert len(read) == count
-        assert sorted(read) == services
-        script.outcome = DONE
-        until(bench, lambda: not bench.snapshots.running, after_ms=POLL_MS)
-    bench.close()
 
 
 # --- when -----------------------------------------------------------------------------------------------
@@ -171,13 +62,13 @@ def test_after_each_fork_the_probed_services_are_touched_once_in_batches(
 
 def spend_on_each_entry(ms: float, bench: Callable[[], Bench], monkeypatch: pytest.MonkeyPatch) -> None:
     """Make the machine take so long for an entry, as for an interval of a large fleet."""
-    apply = Machine.apply_commands
+    apply = TinyMachine.apply_commands
 
     def slowly(*arguments: Any, **options: Any) -> Any:
         bench().clock.now += ms
         return apply(*arguments, **options)
 
-    monkeypatch.setattr(Machine, "apply_commands", slowly)
+    monkeypatch.setattr(TinyMachine, "apply_commands", slowly)
 
 
 def test_one_begins_when_a_replay_would_take_long(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -250,7 +141,11 @@ def test_one_begins_after_so_many_entries(tmp_path: Path, caplog: pytest.LogCapt
     assert names(bench) == ["snapshot-0000000000000010.snap"]
     said = [record.getMessage() for record in caplog.records if "snapshot of entry" in record.getMessage()]
     assert said[0] == "snapshot of entry 10 begun: 10 entries since the last one"
-    assert said[1].startswith("snapshot of entry 10 done: ") and "keys" in said[1] and "fork" in said[1]
+    assert (
+        said[1].startswith("snapshot of entry 10 done: ")
+        and f"{bench.machine.rows} rows" in said[1]
+        and "fork" in said[1]
+    )
     write(bench, 9)
     assert not bench.snapshots.running
     write(bench, 30)
@@ -276,7 +171,7 @@ def test_a_fork_finds_all_effects_carried_out(tmp_path: Path) -> None:
     assert len(script.begun) >= 3
 
 
-# --- RAFT SNAPSHOT --------------------------------------------------------------------------------------
+# --- on request -----------------------------------------------------------------------------------------
 
 
 def test_a_client_asks_the_leader(tmp_path: Path) -> None:
@@ -415,7 +310,7 @@ def test_a_real_child_is_killed(tmp_path: Path, caplog: pytest.LogCaptureFixture
     pids: list[int] = []
     written = tmp_path / "written"
 
-    def slow(machine: Machine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
+    def slow(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
         index, term = machine.applied_index, machine.applied_term
 
         def writing() -> None:
@@ -434,7 +329,7 @@ def test_a_real_child_is_killed(tmp_path: Path, caplog: pytest.LogCaptureFixture
     write(bench, 3)
     bench.snapshots.fork = slow
     waiter = bench.ask(ASK)
-    child = bench.snapshots._child
+    child = bench.snapshots.child
     assert child is not None
     deadline = time.monotonic() + 30
     while not written.exists():
@@ -454,7 +349,7 @@ def test_a_real_child_is_killed(tmp_path: Path, caplog: pytest.LogCaptureFixture
     assert names(again) == [f"snapshot-{good:016}.snap"]
     again.win()
     until(again, lambda: again.machine.applied_index >= good + 3)
-    assert again.machine.kv.values == bench.machine.kv.values
+    assert again.machine.values == bench.machine.values
     assert digest == bench.machine.digest()
 
 
@@ -463,7 +358,7 @@ def test_the_node_stops_during_one(tmp_path: Path) -> None:
     bench.snapshots.fork = lambda *_: fork_result(signal.pause)
     write(bench, 1)
     waiter = bench.ask(ASK)
-    child = bench.snapshots._child
+    child = bench.snapshots.child
     assert child is not None
     bench.node.end_worker()
     raft_node_worker(bench.node)
@@ -553,45 +448,18 @@ def test_a_snapshot_has_the_applied_configuration_and_never_a_later_one(tmp_path
 # --- restart --------------------------------------------------------------------------------------------
 
 
-def eventful(bench: Bench) -> None:
-    """A bit of everything that is state."""
-    bench.ask([b"ONCE", b"s", b"1", b"INCR", b"n"])
-    bench.turn()
-    for command in (
-        [b"SET", b"fleeting", b"1", b"PX", b"50000"],
-        [b"FOLLOWER", b"JOIN", b"f", b"1.0"],
-        [b"SET", b"kept", b"yes"],
-    ):
-        bench.ask(command)
-        bench.turn()
-
-
 @pytest.mark.parametrize("more", [0, 5])
-def test_a_restart_goes_on_from_the_snapshot(tmp_path: Path, more: int) -> None:
+def test_a_restart_loads_the_snapshot_and_applies_the_rest_of_the_log(tmp_path: Path, more: int) -> None:
     bench = leading(tmp_path)
-    eventful(bench)
-    index = take(bench)
+    write(bench, 3)
+    index, digest = take(bench), bench.machine.digest()
     write(bench, more)
-    digest, applied = bench.machine.digest(), bench.machine.applied_index
-    at_snapshot = bench.state.commit_index - more
     again = reopened(bench)
-    assert again.machine.applied_index == again.state.commit_index == index == at_snapshot
-    assert again.snapshots.index == index
-    if not more:
-        assert again.machine.digest() == digest
-    again.published.clear()
+    assert again.machine.applied_index == again.state.commit_index == again.snapshots.index == index
+    assert again.machine.digest() == digest
     again.win()
-    until(again, lambda: again.machine.applied_index >= applied)
-    news = [payload for channel, payload in again.published if channel == "cluster"]
-    assert not any("joined" in payload for payload in news), "told already, before the restart"
-    again.turn()
-    assert again.ask([b"ONCE", b"s", b"1", b"INCR", b"n"]).answer == b":1\r\n", "not a second time"
-    assert again.machine.kv.values[b"n"] == b"1"
-    again.turn(after_ms=60_000)
-    until(again, lambda: b"fleeting" not in again.machine.kv.values)
-    assert again.machine.kv.values[b"kept"] == b"yes"
-    check_ledger(again.machine.ledger)
-    assert again.machine.ledger.followers.in_order
+    until(again, lambda: again.machine.applied_index >= index + more)
+    assert again.machine.values == bench.machine.values
 
 
 def test_a_snapshot_whose_content_is_another_entrys_is_refused(tmp_path: Path) -> None:

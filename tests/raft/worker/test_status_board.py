@@ -24,16 +24,6 @@ def test_progress_is_published_every_few_milliseconds_and_roles_at_once() -> Non
     assert bench.node.wait_s() * 1000 > HOUSEKEEPING_MS
 
 
-def test_what_was_answered_is_counted_before_the_next_snapshot() -> None:
-    bench = Bench(voters=1)
-    bench.lead()
-    waiter = bench.submit([b"SET", b"a", b"1"], [b"SET", b"b", b"1", b"EX", b"100"])
-    bench.node.iterate([])
-    assert waiter.answers == [b"+OK\r\n"] * 2
-    status = bench.node.status()
-    assert (status.keys, status.keys_with_expiry) == (2, 1)
-
-
 def test_how_far_the_others_are_is_published_although_nothing_else_changed() -> None:
     bench = Bench()
     bench.lead()

@@ -1,4 +1,4 @@
-"""RAFT TRANSFER is answered OK once another leader is known, by whichever node was asked."""
+"""A leadership transfer is answered OK once another leader is known, by whichever node was asked."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from super_node.raft.core.messages import RequestVote
 from super_node.raft.core.state import Role
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, leading
 
-TRANSFER = [b"RAFT", b"TRANSFER"]
+TRANSFER = [b"TRANSFER"]
 
 
 def connection_broke() -> tuple[Bench, Waiter]:

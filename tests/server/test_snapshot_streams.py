@@ -9,7 +9,6 @@ from typing import Any
 
 import hiredis
 import pytest
-from super_node.raft.worker.admin import Backups
 
 from super_node.clients.request import ClientRequest
 from super_node.raft.core.state import Role
@@ -17,8 +16,10 @@ from super_node.raft.node import raft_node_worker
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import PIECE_BYTES, SnapshotInfo, SnapshotStore
-from super_node.server.snapshot_streams import FORGET_MS, MAX_OPEN
-from tests.raft.worker.runtime_support import Bench, Waiter
+from super_node.server.snapshot_streams import FORGET_MS, MAX_OPEN, SnapshotStreams
+from tests.raft.worker.conftest import every_node_ends  # noqa: F401
+from tests.raft.worker.runtime_support import Waiter
+from tests.server.product_bench import ProductBench
 
 Ask = Callable[..., Any]
 
@@ -47,17 +48,22 @@ def store(tmp_path: Path) -> SnapshotStore:
 
 
 @pytest.fixture
-def backups(store: SnapshotStore) -> Backups:
-    return Backups(store)
+def bench(store: SnapshotStore) -> ProductBench:
+    """Return a node that streams the snapshots of `store`."""
+    made = ProductBench()
+    streams = SnapshotStreams(store)
+    made.application.snapshot_streams = streams
+    made.application.executors[SnapshotStreams] = streams
+    return made
 
 
 @pytest.fixture
-def ask(backups: Backups) -> Ask:
-    """ask(words…, now=ms): the decoded answer of Backups."""
+def ask(bench: ProductBench) -> Ask:
+    """ask(words…, now=ms): the decoded reply to RAFT BACKUP."""
 
     def ask(*words: str | int, now: float = 0.0) -> Any:
         waiter = Waiter(lambda done: ClientRequest([words_of(words)], True, 2, done))
-        backups.take(waiter.request, now)
+        bench.application.execute(waiter.request, now)
         return decoded(waiter.answer)
 
     return ask
@@ -139,15 +145,15 @@ def test_at_most_four_are_open(store: SnapshotStore, ask: Ask, tmp_path: Path) -
 
 
 def test_a_silent_client_is_forgotten_after_a_minute(
-    store: SnapshotStore, backups: Backups, ask: Ask, tmp_path: Path
+    store: SnapshotStore, bench: ProductBench, ask: Ask, tmp_path: Path
 ) -> None:
     take(store, 5)
     ask("OPEN", now=0)
-    backups.expire(FORGET_MS - 1)
+    bench.application.snapshot_streams.expire(FORGET_MS - 1)
     assert isinstance(ask("READ", 5, 0, now=FORGET_MS - 1), bytes)
-    backups.expire(2 * FORGET_MS - 2)
+    bench.application.snapshot_streams.expire(2 * FORGET_MS - 2)
     assert open_files(tmp_path) == 1, "each read puts it off"
-    backups.expire(2 * FORGET_MS)
+    bench.application.snapshot_streams.expire(2 * FORGET_MS)
     assert open_files(tmp_path) == 0
     assert "no backup of entry 5 is open" in str(ask("READ", 5, 0))
 
@@ -189,7 +195,7 @@ def test_a_disk_that_fails_stops_the_node(store: SnapshotStore, ask: Ask) -> Non
 # --- through the router -----------------------------------------------------------------------------------
 
 
-def local(bench: Bench, *words: str | int) -> Any:
+def local(bench: ProductBench, *words: str | int) -> Any:
     """Sent as a handler sends it: alone, counted as a write; answered within one turn."""
     waiter = Waiter(lambda done: ClientRequest([words_of(words)], True, 2, done))
     assert bench.router.requests.submit(waiter.request)
@@ -198,9 +204,10 @@ def local(bench: Bench, *words: str | int) -> Any:
 
 
 @pytest.mark.parametrize("role", ["nobody leads", "follower", "leader"])
-def test_each_node_answers_for_itself_whoever_leads(store: SnapshotStore, role: str) -> None:
+def test_each_node_answers_for_itself_whoever_leads(
+    bench: ProductBench, store: SnapshotStore, role: str
+) -> None:
     info = take(store, 5)
-    bench = Bench(backups=store)
     if role == "follower":
         bench.follow(2, term=1)
     elif role == "leader":
@@ -212,10 +219,9 @@ def test_each_node_answers_for_itself_whoever_leads(store: SnapshotStore, role: 
     assert bench.network.take(Forward) == []
 
 
-def test_a_peer_cannot_ask_for_it(store: SnapshotStore) -> None:
+def test_a_peer_cannot_ask_for_it(bench: ProductBench, store: SnapshotStore) -> None:
     """It never comes from this release; and must not come into the log."""
     take(store, 5)
-    bench = Bench(backups=store)
     bench.lead()
     assert bench.state.role is Role.LEADER
     bench.turn((2, Forward(7, 2, [[b"RAFT", b"BACKUP", b"OPEN"]])))
@@ -225,9 +231,10 @@ def test_a_peer_cannot_ask_for_it(store: SnapshotStore) -> None:
     assert "BACKUP" not in str(bench.logged())
 
 
-def test_the_desk_forgets_silent_clients_and_lets_go_at_the_end(store: SnapshotStore, tmp_path: Path) -> None:
+def test_the_desk_forgets_silent_clients_and_lets_go_at_the_end(
+    bench: ProductBench, store: SnapshotStore, tmp_path: Path
+) -> None:
     take(store, 5)
-    bench = Bench(backups=store)
     local(bench, "OPEN")
     bench.turn(after_ms=FORGET_MS + 10)
     assert open_files(tmp_path) == 0

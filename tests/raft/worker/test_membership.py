@@ -1,4 +1,4 @@
-"""RAFT ADD, PROMOTE and REMOVE on the leader: what is refused, what waits, when it is answered."""
+"""Membership changes on the leader: what is refused, what waits, when it is answered."""
 
 from __future__ import annotations
 
@@ -56,8 +56,7 @@ def answer_to(bench: Bench, text: str, *answering: int) -> bytes:
 
 
 def add(node_id: int, auto: str = "") -> str:
-    port = 7100 + node_id
-    return f"RAFT ADD {node_id} 127.0.0.1 {port} {port + 100} {port + 200} {auto}"
+    return f"ADD {node_id} {auto}"
 
 
 def test_an_added_server_is_a_learner_at_once_and_answered_when_committed() -> None:
@@ -95,7 +94,7 @@ def test_changes_wait_for_each_other() -> None:
 def test_a_removal_is_over_only_when_the_core_has_parted_from_the_server() -> None:
     """The answer may be heard, and the next change asked for, in the very turn of the commit."""
     bench = leader()
-    first = ask(bench, "RAFT REMOVE 3")
+    first = ask(bench, "REMOVE 3")
     taken = AppendEntriesResponse(bench.state.term, True, bench.state.log.last_index)
     bench.core.receive(2, taken, bench.clock.now)
     bench.router.membership.advance(bench.clock.now)
@@ -122,40 +121,45 @@ def test_too_many_changes_at_once_are_refused() -> None:
     assert is_error(asked[-1].answer, "BUSY")
 
 
-@pytest.mark.parametrize(
-    ("command", "error"),
-    [
-        ("RAFT ADD x 127.0.0.1 1 2 3", b"-ERR id is not a number\r\n"),
-        ("RAFT ADD 4 127.0.0.1 0 2 3", b"-ERR Expected `int` >= 1 - at `$.raft_port`\r\n"),
-        ("RAFT ADD 4 bad/host 1 2 3", b"-ERR Expected `str` matching regex"),
-        ("RAFT ADD 4 127.0.0.1 7104 7204 7304 NOW", b"-ERR use RAFT ADD id host"),
-        ("RAFT ADD 2 127.0.0.1 9 9 9", b"-ERR node 2 is a member already, at 127.0.0.1:7102\r\n"),
-        ("RAFT ADD 4 127.0.0.1 7102 8 9", b"-ERR 127.0.0.1:7102 is the address of node 2\r\n"),
-        ("RAFT PROMOTE 9", b"-ERR node 9 is not a member: see RAFT MEMBERS\r\n"),
-        ("RAFT REMOVE 9", b"-ERR node 9 is not a member: see RAFT MEMBERS\r\n"),
-    ],
-)
-def test_what_makes_no_sense_is_refused_and_changes_nothing(command: str, error: bytes) -> None:
+@pytest.mark.parametrize("command", ["PROMOTE 9", "REMOVE 9"])
+def test_a_change_of_an_unknown_node_is_refused(command: str) -> None:
     bench = leader()
     before = bench.state.configuration
-    assert (ask(bench, command).answer or b"").startswith(error)
+    assert (ask(bench, command).answer or b"").startswith(b"-ERR node 9 is not a member")
+    assert bench.state.configuration is before
+
+
+@pytest.mark.parametrize(
+    ("server", "error"),
+    [
+        (Server(2, "127.0.0.1", 9, 9, 9), b"-ERR node 2 is a member already, at 127.0.0.1:7102\r\n"),
+        (Server(4, "127.0.0.1", 7102, 8, 9), b"-ERR 127.0.0.1:7102 is the address of node 2\r\n"),
+    ],
+)
+def test_the_id_or_address_of_a_member_cannot_be_added_again(server: Server, error: bytes) -> None:
+    bench = leader()
+    before = bench.state.configuration
+    asked = bench.client([b"ADD", b"%d" % server.id])
+    bench.router.membership.add(server, asked.request, bench.clock.now, promote=False)
+    bench.turn()
+    assert asked.answer == error
     assert bench.state.configuration is before
 
 
 def test_what_is_so_already_is_answered_at_once() -> None:
     bench = leader(learners=1)
     before = bench.state.configuration
-    for command in (add(4), add(2), "RAFT PROMOTE 2"):
+    for command in (add(4), add(2), "PROMOTE 2"):
         assert ask(bench, command).answer == OK
     assert bench.state.configuration is before
 
 
 def test_a_learner_gets_its_vote_only_once_it_has_caught_up() -> None:
     bench = leader(learners=1)
-    assert answer_to(bench, "RAFT PROMOTE 4", 2, 3).startswith(b"-ERR node 4 has not caught up: it lacks ")
+    assert answer_to(bench, "PROMOTE 4", 2, 3).startswith(b"-ERR node 4 has not caught up: it lacks ")
     for _ in range(3):  # a whole round, quickly
         acknowledge(bench, 4)
-    asked = ask(bench, "RAFT PROMOTE 4")
+    asked = ask(bench, "PROMOTE 4")
     assert bench.state.configuration.voters == (1, 2, 3, 4)
     acknowledge(bench, 2)
     assert asked.answer is None, "two of four are no quorum"
@@ -168,7 +172,7 @@ def test_a_server_whose_identity_is_not_recorded_gets_no_vote() -> None:
     bench.network.heard = {2: "disk-2", 3: "disk-3"}
     for _ in range(4):
         acknowledge(bench, 2, 3, 4)
-    assert is_error(answer_to(bench, "RAFT PROMOTE 4", 2, 3, 4), "ERR node 4 has not caught up:")
+    assert is_error(answer_to(bench, "PROMOTE 4", 2, 3, 4), "ERR node 4 has not caught up:")
 
 
 def test_auto_promotes_once_the_identity_is_recorded() -> None:
@@ -211,7 +215,7 @@ def test_only_a_managed_leader_promotes_and_only_to_an_odd_number(
 
 def test_the_last_voter_stays() -> None:
     bench = elected(voters=1)
-    assert ask(bench, "RAFT REMOVE 1").answer == b"-ERR the last voter cannot be removed\r\n"
+    assert ask(bench, "REMOVE 1").answer == b"-ERR the last voter cannot be removed\r\n"
 
 
 def test_a_removal_that_would_leave_no_quorum_is_refused() -> None:
@@ -219,16 +223,16 @@ def test_a_removal_that_would_leave_no_quorum_is_refused() -> None:
     for _ in range(20):
         bench.turn(after_ms=50)
         acknowledge(bench, 2)  # 3 is silent
-    refused = answer_to(bench, "RAFT REMOVE 2", 2)
+    refused = answer_to(bench, "REMOVE 2", 2)
     assert refused == b"-ERR without node 2 there would be no quorum: node 3 does not answer\r\n"
-    ask(bench, "RAFT REMOVE 3")
+    ask(bench, "REMOVE 3")
     assert bench.state.configuration.voters == (1, 2)
 
 
 def test_a_member_whose_connection_has_just_broken_does_not_count() -> None:
     bench = leader()
     bench.network.broken.append(3)
-    refused = answer_to(bench, "RAFT REMOVE 2", 2)
+    refused = answer_to(bench, "REMOVE 2", 2)
     assert refused == b"-ERR without node 2 there would be no quorum: node 3 does not answer\r\n"
 
 
@@ -236,13 +240,13 @@ def test_a_member_whose_connection_has_just_broken_does_not_count() -> None:
 def test_a_new_leader_counts_only_those_who_have_answered_in_its_term(living: int) -> None:
     bench = elected()
     acknowledge(bench, 2)
-    assert answer_to(bench, f"RAFT REMOVE {living}", 2).endswith(b"node 3 does not answer\r\n")
+    assert answer_to(bench, f"REMOVE {living}", 2).endswith(b"node 3 does not answer\r\n")
     acknowledge(bench, 3)
-    ask(bench, f"RAFT REMOVE {living}")
+    ask(bench, f"REMOVE {living}")
     assert not bench.state.configuration.has(living)
 
 
-@pytest.mark.parametrize(("change", "late"), [("RAFT REMOVE 2", 3), ("RAFT PROMOTE 4", 4)])
+@pytest.mark.parametrize(("change", "late"), [("REMOVE 2", 3), ("PROMOTE 4", 4)])
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_change_waits_for_a_member_that_answers_late(change: str, late: int, restarts: bool) -> None:
     bench = elected(learners=1)
@@ -260,7 +264,7 @@ def test_a_change_waits_for_a_member_that_answers_late(change: str, late: int, r
 def test_no_change_overtakes_one_that_waits() -> None:
     bench = elected()
     acknowledge(bench, 2)
-    first, second = ask(bench, "RAFT REMOVE 2"), ask(bench, add(2))
+    first, second = ask(bench, "REMOVE 2"), ask(bench, add(2))
     for _ in range(4):
         acknowledge(bench, 2, 3)
     assert (first.answer, second.answer) == (OK, OK)
@@ -269,7 +273,7 @@ def test_no_change_overtakes_one_that_waits() -> None:
 
 def test_a_change_waits_for_the_end_of_a_transfer() -> None:
     bench = leader()
-    ask(bench, "RAFT TRANSFER 2")
+    ask(bench, "TRANSFER 2")
     asked = ask(bench, add(4))
     assert asked.answer is None
     for _ in range(20):  # node 2 does not take over
@@ -283,7 +287,7 @@ def are_full(bench: Bench, *peers: int) -> None:
     bench.turn(*((peer, answer) for peer in peers), after_ms=50)
 
 
-@pytest.mark.parametrize(("change", "full"), [(add(4), (2, 3)), ("RAFT REMOVE 2", (3,))])
+@pytest.mark.parametrize(("change", "full"), [(add(4), (2, 3)), ("REMOVE 2", (3,))])
 def test_a_change_is_refused_if_its_majority_has_no_space(change: str, full: tuple[int, ...]) -> None:
     bench = leader()
     are_full(bench, *full)
@@ -294,7 +298,7 @@ def test_a_change_is_refused_if_its_majority_has_no_space(change: str, full: tup
 def test_the_member_whose_full_disk_holds_all_up_can_be_removed() -> None:
     bench = leader(voters=2)
     are_full(bench, 2)
-    assert ask(bench, "RAFT REMOVE 2").answer == OK
+    assert ask(bench, "REMOVE 2").answer == OK
 
 
 def test_a_change_that_met_full_disks_is_answered() -> None:
@@ -307,7 +311,7 @@ def test_a_change_that_met_full_disks_is_answered() -> None:
 
 def test_a_leader_that_removes_itself_says_ok_once_it_is_committed() -> None:
     bench = leader()
-    asked = ask(bench, "RAFT REMOVE 1")
+    asked = ask(bench, "REMOVE 1")
     assert bench.state.role is Role.LEADER  # thesis 4.2.2: it goes on until then, not counting itself
     acknowledge(bench, 2)
     assert asked.answer is None

@@ -167,8 +167,8 @@ sim: setup  ## simulate clusters under faults: SEEDS=20000 FIRST=0 JOBS= (defaul
 MINUTES ?= 5
 NODES ?= 3
 FAULTS ?= all
-chaos: setup  ## inject faults into a real cluster: MINUTES=5 NODES=3 FAULTS=all SEED= SECURE= (requires root)
-	$(BIN)/python -m tests.proof.chaos --minutes $(MINUTES) --nodes $(NODES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure)
+chaos: setup  ## inject faults into a real cluster: MINUTES=5 NODES=3 FAULTS=all SEED= SECURE= OLDER= (requires root)
+	$(BIN)/python -m tests.proof.chaos --minutes $(MINUTES) --nodes $(NODES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure) $(if $(OLDER),--older $(OLDER))
 
 MIXES ?= all
 chaos-mixes: setup  ## run each mix of faults in sequence: MINUTES=30 MIXES=all OUT=chaos-mixes SEED= SECURE= (requires root)

@@ -119,7 +119,7 @@ class Application:
         return 0
 
     def flush(self, now: float) -> float:
-        """Send what is queued, once in every iteration. Return the time at which there is more to send."""
+        """Send what is queued, in every iteration. Return the time at which there is more to send."""
         return NEVER
 
     def leader_tick(self, now: float, at_ms: int) -> bool:

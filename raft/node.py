@@ -111,8 +111,8 @@ class RaftNode:
     """One node of a cluster. Construct it, then call start(), wait() and stop().
 
     `node_id` selects an entry of `cluster.nodes`. `settings` defaults to config.yaml in the working
-    directory. The project's tests inject `clock`, `rng` and `application`. The constructor opens no data
-    directory and no socket.
+    directory. Tests can inject `clock` and `rng`, and `application` is internal. The constructor opens no
+    data directory and no socket.
     """
 
     def __init__(
@@ -315,6 +315,7 @@ class RaftNode:
     def _reply_early(self) -> None:
         """Answer the writes of earlier entries before a sync, so that their clients send more meanwhile."""
         self.parts.applier.advance()
+        self.application.flush(self.now)
         self.parts.network.flush()
 
     def _send(self, peer: int, message: Message) -> None:

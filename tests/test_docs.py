@@ -6,8 +6,10 @@ import re
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 from docs.generate.markdown import anchor
-from tests.raft.core.test_tidy import FOLDERS, LAYERS, PACKAGE, ROOT
+from tests.raft.core.test_tidy import FOLDERS, LAYERS, PACKAGE, RAFT_LAYERS, ROOT
 from tests.support.examples import for_each
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
@@ -67,11 +69,14 @@ def test_the_index_lists_every_page() -> None:
     assert set(ROOT.glob("docs/**/*.md")) - listed == {index}
 
 
-def test_the_table_of_folders_has_the_layers_in_their_order() -> None:
-    table = prose(ROOT / "docs/internals/architecture.md").split("## Packages")[1].split("\n#")[0]
+@pytest.mark.parametrize(("heading", "layers"), [("## Packages", LAYERS), ("### Inside raft/", RAFT_LAYERS)])
+def test_the_table_of_folders_has_the_layers_in_their_order(
+    heading: str, layers: tuple[tuple[str, ...], ...]
+) -> None:
+    table = prose(ROOT / "docs/internals/architecture.md").split(heading)[1].split("\n#")[0]
     places = re.findall(r"`(.*?)`", " ".join(re.findall(r"(?m)^\| (`.*?) \|", table)))
     modules = [re.sub(r"/$|(/__init__)?\.py$", "", each).replace("/", ".") for each in places]
-    height = {name: height for height, names in enumerate(LAYERS) for name in names}
+    height = {name: height for height, names in enumerate(layers) for name in names}
     assert sorted(modules) == sorted(height)
     assert modules == sorted(modules, key=lambda name: -height[name])
 

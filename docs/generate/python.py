@@ -53,9 +53,9 @@ def page() -> Blocks:
     yield code_block(_signature("class RaftNode", RaftNode).removesuffix(" -> None"), "python")
     yield _docstring(RaftNode)
     yield _METHODS
-    for name, method in vars(RaftNode).items():
+    for name in dict.fromkeys(("start", "stop", "wait", *vars(RaftNode))):
         if name in promised["raft"]["RaftNode"] and name != "__init__":
-            yield from _member(f"RaftNode.{name}", method)
+            yield from _member(f"RaftNode.{name}", getattr(RaftNode, name))
     yield from _node_status()
     yield "## database.client"
     yield _CLIENT

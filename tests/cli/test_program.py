@@ -272,7 +272,7 @@ def test_sighup_has_the_node_reload_and_time_has_it_refresh(monkeypatch: pytest.
         signals = NodeSignals()
         thread = threading.Thread(target=speak)
         thread.start()
-        assert supervise(node, signals, "replace it") == 0
+        assert supervise(node, node, signals, "replace it") == 0
         thread.join()
     finally:
         for number, handler in before.items():
@@ -284,12 +284,12 @@ def test_sighup_has_the_node_reload_and_time_has_it_refresh(monkeypatch: pytest.
 def test_a_node_that_ends_by_itself_is_exit_1(exit_code: int) -> None:
     node = FakeNode(exit_code=exit_code)
     node.ended.set()
-    assert supervise(node, FakeSignals(), "replace it") == 1
+    assert supervise(node, node, FakeSignals(), "replace it") == 1
 
 
 def test_a_node_that_cannot_start_is_exit_1(caplog: pytest.LogCaptureFixture) -> None:
     node = FakeNode(fail_start=OSError(98, "Address already in use"))
-    assert supervise(node, FakeSignals(), "replace it") == 1
+    assert supervise(node, node, FakeSignals(), "replace it") == 1
     assert "cannot start: [Errno 98] Address already in use" in caplog.text
     assert "Traceback" not in caplog.text
     assert node.stops == 1
@@ -298,13 +298,15 @@ def test_a_node_that_cannot_start_is_exit_1(caplog: pytest.LogCaptureFixture) ->
 def test_data_of_another_release_is_exit_2(caplog: pytest.LogCaptureFixture) -> None:
     """Then systemd does not start the node again: it would end the same way."""
     for error in (OtherReleaseError("other rules"), FormatVersionError(Path("hard-state"), 9, 1)):
-        assert supervise(FakeNode(fail_start=error), FakeSignals(), "replace it") == 2
+        assert supervise(FakeNode(fail_start=error), FakeNode(), FakeSignals(), "replace it") == 2
     assert "hard-state: has format version 9, this program reads version 1: install" in caplog.text
     assert "Traceback" not in caplog.text
 
 
 def test_an_unexpected_failure_at_the_start_has_a_traceback(caplog: pytest.LogCaptureFixture) -> None:
-    assert supervise(FakeNode(fail_start=ZeroDivisionError("oh")), FakeSignals(), "replace it") == 1
+    assert (
+        supervise(FakeNode(fail_start=ZeroDivisionError("oh")), FakeNode(), FakeSignals(), "replace it") == 1
+    )
     assert "ZeroDivisionError: oh" in caplog.text
 
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import hiredis
 import pytest
-import super_node.raft.worker.admin  # noqa: F401  # describes RAFT BACKUP
 
+import super_node.server.raft_commands  # noqa: F401  # describes RAFT BACKUP
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.security.users import Users
 from tests.clients.clients_support import Harness, Wire, resp

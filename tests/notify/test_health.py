@@ -345,7 +345,9 @@ def test_the_heartbeat_stops_at_a_fault(post: Post, fault: str, caplog: pytest.L
     with inbox(Webhook) as hook:
         status = SimpleNamespace(role="leader", leader_id=1, has_quorum=True, node_id=1, term=1, label=str)
         settings = SimpleNamespace(notify=NotifySettings(heartbeat_url=f"http://{hook.at}/token"))
-        node: Any = SimpleNamespace(parts=post, status=lambda: status, current_settings=lambda: settings)
+        node: Any = SimpleNamespace(
+            machine=post.machine, status=lambda: status, current_settings=lambda: settings
+        )
         heartbeat = HeartbeatUrl(node)
 
         def requests_in(seconds: int) -> int:

@@ -16,8 +16,10 @@ import pytest
 
 from super_node.raft import RaftNode, raft_node_worker
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVote
+from super_node.server.assembly import assembly_of
 from super_node.server.successor_watch import SuccessorWatch
 from super_node.settings import load_settings
+from tests.raft import subclass_program
 from tests.support.asking import connect, word
 from tests.support.cluster import Cluster
 from tests.support.examples import sample
@@ -85,12 +87,12 @@ def test_refresh_frees_old_cycles_unless_that_takes_long(
     gc.collect()  # moves it to the oldest generation
     del page
     with monkeypatch.context() as patch:
-        patch.setattr("super_node.raft.node.MAX_COLLECTED_ROWS", 0)
-        node.refresh()
-    with node._opened().web.site.lanes.slow():
-        node.refresh()
+        patch.setattr("super_node.server.assembly.MAX_COLLECTED_ROWS", 0)
+        assembly_of(node).refresh()
+    with assembly_of(node).web.site.lanes.slow():
+        assembly_of(node).refresh()
     assert found() is not None
-    node.refresh()
+    assembly_of(node).refresh()
     assert found() is None
 
 
@@ -98,7 +100,7 @@ def test_the_names_exist(nodes: Nodes) -> None:
     names = (
         "start_election send_request_vote_request reset_election_timeout become_leader reset_election "
         "send_heartbeat handle_append_entries handle_request_vote handle_client ping_nodes has_responded "
-        "is_raft_leader send_ping_request start lease_ended"
+        "is_raft_leader send_ping_request start"
     )
     for name in names.split():
         assert callable(getattr(RaftNode, name)), name
@@ -106,23 +108,7 @@ def test_the_names_exist(nodes: Nodes) -> None:
 
 
 def test_the_node_calls_the_methods_that_a_subclass_overrides(tmp_path: Path) -> None:
-    names, called = {"turn", "iterate", "measure", "ping_all", "publish_status"}, set()
-
-    def override(name: str) -> Callable[..., None]:
-        def method(node: RaftNode, *arguments: Any) -> None:
-            called.add(name)
-            getattr(RaftNode, name)(node, *arguments)
-
-        return method
-
-    subclass = type("Watched", (RaftNode,), {name: override(name) for name in names})
-    node = subclass(1, settings=load_settings(Cluster(tmp_path, 1).config, {}))
-    node.start()
-    try:
-        eventually(lambda: called == names and node.status().figures.version, "a call of each method")
-        assert word(through(node, ("SET", "a", "1"))[0]) == "ok"
-    finally:
-        node.stop()
+    subclass_program.main(str(Cluster(tmp_path, 1).config))
 
 
 def test_nothing_is_opened_before_start(tmp_path: Path) -> None:

@@ -17,6 +17,7 @@ from cryptography import x509
 
 from super_node.raft import RaftNode
 from super_node.security.tls import node_name
+from super_node.server.assembly import assembly_of
 from super_node.settings import Settings, TlsSettings, load_settings
 from tests.support.certificates import Authority
 from tests.support.cluster import NAME, PROGRAM, ROOT, Cluster
@@ -45,7 +46,7 @@ def test_a_cluster_agrees_over_tls(tmp_path: Path) -> None:
         assert through(other, ("SET", "a", "1")) == [b"OK"]
         assert through(leader, ("GET", "a")) == [b"1"]
         for node in nodes.by_id.values():
-            node.reload()
+            assembly_of(node).reload()
         metrics = f"http://127.0.0.1:{leader.member.http_port}/metrics"
         ends = rb'supernode_tls_certificate_expiry_timestamp_seconds\{use="node"\} (\S+)'
         (when,) = re.findall(ends, urllib.request.urlopen(metrics, timeout=10).read())
@@ -78,7 +79,7 @@ def test_a_renewed_certificate_on_one_listener_only_clickhouse_89670(tmp_path: P
         assert [authority_at(port) for port in ports] == ["CN=old CA"] * len(ports)
         for file in (tmp_path / "new").iterdir():
             file.replace(tmp_path / "certs" / file.name)
-        node.reload()
+        assembly_of(node).reload()
         assert [authority_at(port) for port in ports] == ["CN=new CA"] * len(ports)
     finally:
         nodes.stop()

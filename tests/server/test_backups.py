@@ -41,7 +41,10 @@ class World:
         self.forget()
 
     def forget(self) -> None:
-        self.backups = AutomaticBackups(self.node.parts, self.settings, self.node.submit, lambda: self.now_s)
+        node = self.node
+        self.backups = AutomaticBackups(
+            node.parts, node.machine, self.settings, node.submit, lambda: self.now_s
+        )
 
     def settings(self) -> Settings:
         return replace(self.node.settings, backup=BackupSettings(keep=self.keep, dir=self.backup_dir))

@@ -14,6 +14,7 @@ from super_node.raft import RaftNode
 from super_node.raft.worker.clock import SystemClock
 from super_node.security.authority import CA_DAYS, DAYS, make_certificate
 from super_node.security.tls import client_name, node_name
+from super_node.server.assembly import assembly_of
 from super_node.settings import load_settings
 from tests.support.cluster import NAME, Cluster
 
@@ -58,7 +59,7 @@ def test_the_node_and_notify_warn_of_the_ca_and_of_client_certificates(
     make_certificate(tmp_path / "certs", "client-cashier", client_name(NAME, "cashier"))
     later = datetime.now(UTC) + timedelta(days=days)
     with time_machine.travel(later):
-        node.refresh()
+        assembly_of(node).refresh()
     problems = expiring_certificates(node.settings, later.timestamp())
     details = [each.sentence() for each in problems]
     assert [each.subject for each in problems] == expiring
@@ -67,16 +68,16 @@ def test_the_node_and_notify_warn_of_the_ca_and_of_client_certificates(
 
 def test_a_certificate_that_ends_soon_is_told_of_once_a_day(node: RaftNode, tmp_path: Path) -> None:
     for _ in range(3):
-        node.refresh()
+        assembly_of(node).refresh()
     (trouble,) = node.meter.troubles
     assert trouble.what.startswith("this node's certificate expires in 20 days: ")
     assert "certs node 1" in trouble.what
     node.clock.ahead_ms = DAY_MS  # type: ignore[attr-defined]
-    node.refresh()
+    assembly_of(node).refresh()
     assert len(node.meter.troubles) == 2
     renew(tmp_path)
     node.clock.ahead_ms = 2 * DAY_MS  # type: ignore[attr-defined]
-    node.refresh()
+    assembly_of(node).refresh()
     assert len(node.meter.troubles) == 2, "the new one is in force"
 
 
@@ -86,10 +87,10 @@ def test_the_users_file_is_read_again_and_a_wrong_one_changes_nothing(
     file, digest = tmp_path / "users.acl", node.application.users.digest
     right = file.read_text()
     file.write_text(right + "user new on ~new:* +@nothing\n")
-    node.reload()
+    assembly_of(node).reload()
     assert "users.acl:6: " in caplog.text
     assert (node.application.users.digest, node.application.users.named("new")) == (digest, None)
     file.write_text(right + "user new on ~new:* +@read\n")
-    node.reload()
+    assembly_of(node).reload()
     assert node.application.users.digest != digest
     assert node.application.users.named("new") is not None

@@ -33,7 +33,7 @@ class OldNode:
         self.directory = directory
         self.cluster = LocalCluster()
         self.cluster.machine.ledger.lineage = Lineage(SECRET, restored_at=1000)
-        self.parts = SimpleNamespace(machine=self.cluster.machine)
+        self.machine = self.cluster.machine
         self.settings = settings_from({"web": {"url": url}})
         self.cluster_id = "01" * 16
         self.has_quorum = True
@@ -61,7 +61,7 @@ class OldNode:
     def status(self) -> Any:
         return SimpleNamespace(
             cluster_id=self.cluster_id,
-            rules=self.parts.machine.rules,
+            rules=self.machine.rules,
             role="leader",
             leader_id=1,
             node_id=1,
@@ -139,7 +139,7 @@ def test_a_node_that_restarts_without_a_quorum_finds_the_successor(old: OldNode)
     old.is_answered_by_another = False
     assert old.look() == []
 
-    old.parts.machine = Machine("unapplied")
+    old.machine = Machine("unapplied")
     old.settings = settings_from({})
     old.has_quorum = False
     old.start()
@@ -198,7 +198,7 @@ def test_a_node_that_is_still_applying_its_log_is_not_behind(old: OldNode) -> No
     old.later_history = StoredHistory(old.cluster.machine.applied_index, 2, 1)
     assert old.look() == old.watch.due_commands() == []
 
-    old.parts.machine = Machine("unapplied")
+    old.machine = Machine("unapplied")
     assert [command[0] for command in old.watch.due_commands()] == [b"~STORED"]
     assert old.look() == []
     assert old.cluster.machine.ledger.lineage.successor is None

@@ -68,7 +68,7 @@ def test_a_user_without_the_permission_is_refused(node: Node) -> None:
     with node.asker("viewer") as asker, pytest.raises(NoPermissionError):
         asker.ask("OWNER", "SET", "ann", "ACCOUNT", IBAN)
     assert node.backend.logged == []
-    assert [each["username"] for each in node.application.users.log.latest(9)] == ["viewer"]
+    assert [each["username"] for each in node.users.log.latest(9)] == ["viewer"]
 
 
 def test_the_audit_trail_names_the_user(node: Node) -> None:
@@ -91,7 +91,7 @@ def test_a_changed_user_is_refused(node: Node) -> None:
     with node.asker("tina") as asker:
         assert asker.ask("PING") == "PONG"
         node.file.write_text("user default off")
-        node.application.users.load()
+        node.users.load()
         for _ in range(2):  # the second command gets a new connection
             with pytest.raises(ClusterError, match=r"^NO(PERM|AUTH)"):
                 asker.ask("SET", "key", "value")

@@ -3,7 +3,7 @@
 1. Check the token, the clock, and the ports in both directions. Nothing changes until all checks pass.
 2. Use the token up, and receive a node id, the settings and the CA. Create this machine's own keys.
 3. As `replace` does: remove the lost node, if any, and add this node as a learner.
-4. Start the node. The leader decides when it votes (raft/worker/admin.py).
+4. Start the node. The leader decides when it votes (raft/worker/membership.py).
 """
 
 from __future__ import annotations

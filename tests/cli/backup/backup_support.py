@@ -8,13 +8,14 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from super_node.raft.worker.admin import Backups
-
 from super_node.clients.request import ClientRequest
+from super_node.commands import RefusedError
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.restore.verification import load_file
+from super_node.server import raft_commands
+from super_node.server.snapshot_streams import SnapshotStreams
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, fake_cluster
 from tests.support.local_cluster import Result
 from tests.support.local_network import LocalNetwork
@@ -69,7 +70,7 @@ class SnapshotNode:
     ) -> None:
         self.data = FilledMachine()
         self.store = SnapshotStore.open(directory, "old")
-        self.backups = Backups(self.store)
+        self.backups = SnapshotStreams(self.store)
         self.role = role
         self.cluster_id = ""
         self.asked: list[tuple[str, ...]] = []
@@ -111,7 +112,10 @@ class SnapshotNode:
     def _backup(self, words: tuple[str, ...]) -> Encoded:
         answers: list[bytes] = []
         request = ClientRequest([[word.encode() for word in words]], True, 2, answers.extend)
-        self.backups.take(request, 0.0)
+        try:
+            raft_commands.backup(self.backups, request, 0.0)
+        except RefusedError as refused:
+            request.fail(refused.error)
         return Encoded(answers[0])
 
 
@@ -123,7 +127,7 @@ def run_backup(local: LocalNetwork, *arguments: str) -> Result:
         node = SnapshotNode(cluster, directory)
         node.data.machine = local.cluster.machine
         node.store = SnapshotStore.open(directory, local.cluster.machine.cluster_name)
-        node.backups = Backups(node.store)
+        node.backups = SnapshotStreams(node.store)
         host, port = node.address
         return local.run(*arguments, "--connect", f"{host}:{port}")
 

@@ -31,13 +31,13 @@ def main() -> int:
     try:
         mixes = {name: MIXES[name] for name in names_of(given.mixes)} if given.mixes else {}
         mixes = mixes or {"run": Mix(given.nodes, given.faults)}
-        kinds = {name: _usable(mix.faults) for name, mix in mixes.items()}
+        kinds = {name: _usable(mix.faults, given.older) for name, mix in mixes.items()}
     except ValueError as error:
         parser.error(str(error))
     for number, (name, mix) in enumerate(mixes.items()):
         options = Options(
             out / name, given.minutes * 60, given.seed + number, mix.nodes, kinds[name],
-            lease_reads=mix.lease_reads, power=mix.power, secure=given.secure,
+            lease_reads=mix.lease_reads, power=mix.power, secure=given.secure, older=given.older,
         )  # fmt: skip
         print(f"=== {name}: seed {options.seed}, {mix.nodes} nodes: {', '.join(options.kinds)}", flush=True)
         shutil.rmtree(options.directory, ignore_errors=True)
@@ -55,9 +55,11 @@ def main() -> int:
     return 1 if failed else 0
 
 
-def _usable(faults: str) -> tuple[str, ...]:
+def _usable(faults: str, older: str) -> tuple[str, ...]:
     """The kinds of faults for which the programs are there. ValueError names an unknown one."""
     kinds = kinds_of(faults.split(","))
+    if older:  # once its last node was removed, the rules version would rise and keep that release out
+        kinds = [kind for kind in kinds if kind not in ("grow", "shrink")]
     missing = {kind: NEEDS[kind] for kind in kinds if kind in NEEDS and shutil.which(NEEDS[kind]) is None}
     for kind, program in missing.items():
         print(f"without {kind}: {program} is not installed", file=sys.stderr)
@@ -89,6 +91,9 @@ def _arguments() -> tuple[argparse.Namespace, argparse.ArgumentParser]:
     seed = random.SystemRandom().randrange(10**6)
     parser.add_argument("--seed", type=int, default=seed, help="decides the schedule; default: drawn anew")
     parser.add_argument("--secure", action="store_true", help="TLS on all ports, and users")
+    parser.add_argument(
+        "--older", default="", metavar="COMMIT", help="the nodes with odd ids run this release"
+    )
     parser.add_argument("--out", type=Path, metavar="DIR", help="for the runs in which something was wrong")
     return parser.parse_args(), parser
 

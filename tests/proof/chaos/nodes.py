@@ -63,13 +63,15 @@ class Watch:
 class ChaosCluster(Cluster):
     """Nodes 1..count, all in `network`. disks: whether each has a small disk of its own (tmpfs; root);
     clocks: whether their wall clocks can be set; power: whether a kill loses what was not synced; secure: see
-    Cluster; period_s: the length of a pay period, or 0 for no pay plan and no health checks."""
+    Cluster; period_s: the length of a pay period, or 0 for no pay plan and no health checks; older: the
+    checkout of another release, which the nodes with odd ids run."""
 
     def __init__(
         self, directory: Path, network: Network, count: int, *, disks: bool, clocks: bool, mongo_port: int,
-        power: bool, secure: bool, lease_reads: bool, period_s: float = 0,
+        power: bool, secure: bool, lease_reads: bool, period_s: float = 0, older: Path | None = None,
     ) -> None:  # fmt: skip
         self.network, self.disks, self.clocks, self.power = network, disks, clocks, power
+        self.older = older
         storage = {"segment_bytes": 65536, "snapshot_every_entries": 500}
         database = {"uri": f"mongodb://{network.gateway}:{mongo_port}/?directConnection=true"}
         fleet: dict[str, Any] = (
@@ -105,9 +107,15 @@ class ChaosCluster(Cluster):
             if isinstance(self.network, Loopback):
                 holes.append(f"CHAOS_ROUTES={self.network.routes(n)}")
             program = "tests/proof/chaos/node_program.py"
+            if self.runs_older(n):
+                program = f"{self.older}/{program}"
             command = [*self.prefix(n), "env", *holes, *before, sys.executable, program]
             super().start(n, program=[*command, "--die-with-parent", str(os.getpid())])
             self.watch.down.discard(n)
+
+    def runs_older(self, node: int) -> bool:
+        """Whether the node runs the older release."""
+        return self.older is not None and node % 2 == 1
 
     def prefix(self, node: int) -> list[str]:
         """Words before a command that is to run where the node does."""

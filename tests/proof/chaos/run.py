@@ -37,6 +37,7 @@ from tests.proof.chaos.timeline import timeline
 from tests.proof.chaos.truants import Pest, Sleeper
 from tests.proof.chaos.work import Work
 from tests.support.ports import free_port
+from tests.support.releases import unpack
 from tests.support.usage import usage_of
 
 FOLLOWERS = 3  # beside two followers that break rules
@@ -50,7 +51,7 @@ SILENCE_EXCUSE_NS = 3_000_000_000  # after a node was struck it may still have t
 class Options:
     """What to run. kinds: of faults; power: a kill loses what was not synced; secure: see Cluster;
     least_rounds: however long they take; period_s: the length of a pay period, or 0 for a run without health
-    checks, fleet changes and payouts."""
+    checks, fleet changes and payouts; older: the commit of a release that the nodes with odd ids run."""
 
     directory: Path
     seconds: float
@@ -65,6 +66,7 @@ class Options:
     secure: bool = False
     clients: int = 10
     period_s: float = 15.0
+    older: str = ""
 
 
 @dataclass
@@ -87,6 +89,7 @@ class Report:
     documents: dict[str, int] = field(default_factory=dict)  # in MongoDB, by collection
     ledger: dict[str, int] = field(default_factory=dict)  # how often its rules came into play
     fleet: dict[str, int] = field(default_factory=dict)  # see Office.figures_of_the_run
+    terms_led: dict[str, int] = field(default_factory=dict)  # by release, if there are two
     mongo_looks: int = 0
     unread: int = 0  # acknowledged reports whose outcome was not read in time (MongoDB was asked)
     seconds: float = 0.0
@@ -162,6 +165,7 @@ class Run:
             clocks=bool({"clock", "drift"} & set(options.kinds)), mongo_port=mongo_port,
             power=options.power, secure=options.secure, lease_reads=options.lease_reads,
             period_s=options.period_s,
+            older=unpack(options.older, self.directory / "older") if options.older else None,
         )  # fmt: skip
         stack.callback(cluster.stop)
         cluster.start()
@@ -334,6 +338,8 @@ class Run:
             self.work.rest()
             self.report.violations += self.office.conclude()
         self.work.stop()
+        if self.options.older:
+            self._count_terms_led()
         books = [f.book for f in self.work.followers]
         self.report.ledger = {
             "answers BANNED": sum(book.bans for book in books),
@@ -354,6 +360,15 @@ class Run:
                     self.report.violations += self.office.check_documents(client[DATABASE])
             self.report.mongo_looks = self.mongo_watch.looks
         self.report.violations += self.work.findings.wrong
+
+    def _count_terms_led(self) -> None:
+        terms_led = {self.options.older: 0, "this checkout": 0}
+        for node in self.cluster.ever:
+            release = self.options.older if self.cluster.runs_older(node) else "this checkout"
+            terms_led[release] += len(re.findall(r"leader of term \d+, votes", self.cluster.log_of(node)))
+        self.report.terms_led = terms_led
+        if not all(terms_led.values()):
+            self._violation(f"the run proves little, because a release never led: {terms_led}")
 
     def _violation(self, text: str) -> None:
         self.report.violations.append(text)

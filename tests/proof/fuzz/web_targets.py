@@ -18,8 +18,8 @@ from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import decode_configuration, encode_configuration
 from super_node.raft.peers.frames import MessageError
 from super_node.raft.peers.messages import ForwardReply
-from super_node.raft.worker import admin
 from super_node.security.users import Users
+from super_node.server import raft_commands
 from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter
@@ -168,13 +168,13 @@ def raft_arguments(data: bytes) -> None:
     words = [b"RAFT", b"X"]
     while feed.more and len(words) < 10:
         words.append(feed.piece())
-    server = _taken(lambda: admin._server(words)) if len(words) in (7, 8) else None
+    server = _taken(lambda: raft_commands._server(words)) if len(words) in (7, 8) else None
     if server is not None and server[0].id not in (1, 2, 3):  # who is there already is refused elsewhere
         changed = samples.CONFIGURATION.with_learner(server[0], promote=server[1])
         check(decode_configuration(encode_configuration(changed)) == changed, f"{server} cannot be read")
     for word in words[2:4]:
-        _taken(lambda word=word: admin._number(word, "id"))
-        _taken(lambda word=word: admin._offset(word))
+        _taken(lambda word=word: raft_commands._number(word, "id"))
+        _taken(lambda word=word: raft_commands._offset(word))
 
 
 def _taken(parse: Callable[[], T]) -> T | None:

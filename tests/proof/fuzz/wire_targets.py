@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import random
 from collections.abc import Iterator
+from functools import cache
 from typing import Any, cast
 
 import google_crc32c
@@ -12,6 +13,7 @@ import msgspec
 
 from super_node.commands import Error
 from super_node.machine.machine import Machine
+from super_node.raft.application import Application
 from super_node.raft.core.configuration import (
     ConfigurationFormatError,
     decode_configuration,
@@ -22,6 +24,7 @@ from super_node.raft.core.effects import AppendLog, Effects, HardState, Truncate
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.messages import AppendEntries, Entry, Message, RequestVote, RequestVoteResponse
 from super_node.raft.core.state import CoreOptions, Role
+from super_node.raft.node import RaftNode
 from super_node.raft.peers.dialer import Handover
 from super_node.raft.peers.frames import (
     HEADER_BYTES,
@@ -45,14 +48,18 @@ from super_node.raft.peers.handshake import (
 )
 from super_node.raft.peers.members import Peers
 from super_node.raft.peers.messages import Forward, PeerMessage
+from super_node.raft.request import Request
 from super_node.raft.storage.hard_state import encode_hard_state
 from super_node.raft.storage.record import encode_header, encode_records, scan_segment
-from super_node.raft.worker.forwarding import ForwardedRequest, acceptable
+from super_node.raft.worker.forwarded import OnceRequest, SendReply, may_accept, request_in
 from super_node.runtime.quiet_log import QuietLog
+from super_node.runtime.rules import NEWEST
+from super_node.server.application import MESSAGE_TYPES, ServerApplication
+from super_node.settings import ClusterSettings, Member, Settings
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.target import Feed, Target, check, piece
 
-_codec = MessageCodec()
+_codec = MessageCodec(MESSAGE_TYPES)
 _pack = msgspec.msgpack.encode
 
 
@@ -402,16 +409,32 @@ def _core_packed_seeds() -> Iterator[bytes]:
 # --- what a peer passes on ------------------------------------------------------------------------------
 
 
+@cache
+def _application() -> Application:
+    member = Member(id=1, host="127.0.0.1", raft_port=1, client_port=2, http_port=3)
+    settings = Settings(cluster=ClusterSettings(nodes=(member,)))
+    return RaftNode(1, settings=settings, application=ServerApplication).application
+
+
+def accepted(message: Forward, send_reply: SendReply = lambda _reply: None) -> Request | None:
+    """Return the request for the message if a leader accepts it."""
+    request = request_in(message, _application(), send_reply)
+    return request if request is not None and may_accept(message, request, NEWEST) else None
+
+
 def forwarded(data: bytes) -> None:
     """What the leader accepts never raises in the machine, and its replies can be answered."""
     decoded = _codec.decode(data)
-    if not isinstance(decoded, Forward) or not acceptable(decoded) or not decoded.session:
+    if not isinstance(decoded, Forward) or not decoded.session:
+        return
+    answers = []
+    request = accepted(decoded, answers.append)
+    if request is None:
         return
     machine = Machine("test")
     machine.apply_commands(1, 1, samples.START_MS, [samples.SYSTEM[0]])
     machine.apply_commands(2, 1, samples.START_MS, [samples.COMMAND_LINES[36], [b"SET", b"a", b"1"]])
-    answers = []
-    passed = ForwardedRequest(decoded, answers.append)
+    passed = OnceRequest(decoded, request, answers.append)
     words = passed.commands
     for index in (3, 4):
         (reply,) = machine.apply_commands(index, 1, samples.START_MS, words)

@@ -36,26 +36,26 @@ MUTANTS = (
     Mutant(
         0,
         "raft/node.py",
-        "in effects.early_messages:\n",
-        "in effects.early_messages + effects.messages:\n",
+        "in effects.early_messages:",
+        "in effects.early_messages + effects.messages:",
         "votes and acknowledgements leave before the log is written",
     ),
     Mutant(
         0,
         "raft/node.py",
-        "                parts.disk.save_hard_state(effects.hard_state)\n",
-        "                pass\n",
+        "parts.disk.save_hard_state(effects.hard_state)",
+        "pass",
         "term and vote are not stored",
     ),
     Mutant(
         0,
         "raft/node.py",
-        "            parts.disk.write_log(effects.log)\n",
-        "            last = effects.log[-1]\n"
-        "            if hasattr(last, 'entries'):\n"
-        "                end = last.entries[-1]\n"
-        "                self.core.disk_done(end.index, end.term, self.now)\n"
-        "            parts.disk.write_log(effects.log)\n",
+        "                parts.disk.write_log(effects.log)  # returns after the fsync\n",
+        "                last = effects.log[-1]\n"
+        "                if hasattr(last, 'entries'):\n"
+        "                    end = last.entries[-1]\n"
+        "                    self.core.disk_done(end.index, end.term, self.now)\n"
+        "                parts.disk.write_log(effects.log)\n",
         "a leader counts itself before its fsync",
     ),
     Mutant(
@@ -111,9 +111,9 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "fleet/intervals.py",
-        "        return min([newest, *map(self._network.newest_rules, peers)])\n",
-        "        return newest if peers else 0\n",
+        "raft/worker/versions.py",
+        "        return min([newest, *self._of_peers()])\n",
+        "        return newest if self._of_peers() else 0\n",
         "a leader raises the rules though a member does not know them",
     ),
     Mutant(
@@ -140,8 +140,8 @@ MUTANTS = (
     Mutant(
         0,
         "raft/worker/writes.py",
-        "                request.may_have_run = True\n",
-        "                request.may_have_run = False\n",
+        "            request.may_have_run = True\n",
+        "            request.may_have_run = False\n",
         "what is in the log is answered with 'not executed'",
     ),
     Mutant(

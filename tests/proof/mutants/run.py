@@ -34,7 +34,7 @@ MUTANTS = (*core.MUTANTS, *storage.MUTANTS, *node.MUTANTS, *machine.MUTANTS)
 STAGES = {
     "raft/core": ("tests/raft/core/test_scripts.py", "tests/raft/core", "tests/raft/worker"),
     "raft/storage": ("tests/raft/storage",),
-    "raft/worker": ("tests/raft/worker", "tests/raft/test_followers.py"),
+    "raft/worker": ("tests/raft/worker", "tests/fleet", "tests/raft/test_followers.py"),
     "raft/sessions.py": ("tests/machine/test_sessions.py", "tests/raft/worker"),
     "fleet": ("tests/fleet", "tests/raft/test_followers.py"),
     "machine": ("tests/machine", "tests/raft/worker"),

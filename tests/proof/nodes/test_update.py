@@ -4,12 +4,10 @@ followers go on: docs/operating/upgrade.md. Nothing is lost or doubled, and all 
 from __future__ import annotations
 
 import contextlib
-import io
 import os
 import signal
 import subprocess
 import sys
-import tarfile
 import threading
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -35,6 +33,7 @@ from tests.support.installs import ON_REQUEST, installs, kill_leave, last_of_log
 from tests.support.ledger import check_balances, follower_info, interval
 from tests.support.load import Load
 from tests.support.ports import free_port
+from tests.support.releases import unpack
 from tests.support.waiting import eventually
 
 COMMITS = {
@@ -51,13 +50,9 @@ def checkout(release: str, place: Path) -> Path:
     """The files of a release."""
     commit = COMMITS[release]
     try:
-        done = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True)
+        return unpack(commit, place)
     except (OSError, subprocess.CalledProcessError):
         pytest.skip(f"release {release} (commit {commit}) is not here: this needs the whole history of git")
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not before Python 3.11.4
-        archive.extractall(place)
-    return place
 
 
 @pytest.fixture(scope="module")

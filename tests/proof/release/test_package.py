@@ -154,6 +154,11 @@ assert RaftNode is super_node.RaftNode and raft.core.core is super_node.raft.cor
     installed.python("\n".join(("import os, sys, super_node", *RELEASED_IMPORTS, LOADED_ONCE)))
 
 
+def test_a_subclass_of_the_compiled_node_works_as_in_a_checkout(installed: Environment) -> None:
+    assert installed.says("super-node", "--version").endswith(", compiled\n")
+    installed.says("python", str(ROOT / "tests/raft/subclass_program.py"), "one.yaml")
+
+
 def test_elsewhere_an_old_name_is_missing_and_says_what_to_import(installed: Environment) -> None:
     for old, new in (("web.server", "web"), ("settings", "settings"), ("meter", "status.meter")):
         last_line = installed.run("python", "-c", f"import {old}").stderr.splitlines()[-1]

@@ -31,6 +31,7 @@ from super_node.raft.node import RaftNode
 from super_node.raft.worker import child
 from super_node.raft.worker.clock import LogClock, SystemClock
 from super_node.server import notifier
+from super_node.server.assembly import assembly_of
 from super_node.server.backups import AutomaticBackups
 
 HOUR_MS = 3_600_000
@@ -138,7 +139,7 @@ def _sizes(node: RaftNode) -> dict[str, Any]:
     ):
         parts[name] = sum(map(len, packed))
         parts[part] -= parts[name]
-    node.refresh()  # the main thread does so each minute, but by the real clock
+    assembly_of(node).refresh()  # the main thread does so each minute, but by the real clock
     heap = {"objects": sys.getallocatedblocks(), "log_cache": node.core.state.log.tail_bytes}
     return {"parts": parts, "followers": len(followers), **heap}
 

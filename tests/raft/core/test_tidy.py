@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import ast
+import subprocess
+import sys
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -131,44 +133,113 @@ def test_no_module_imports_itself_through_others() -> None:
     assert "raft.core.core" in done
 
 
-# Each layer imports only what stands in the lines above its own.
+# Each layer imports only what is in the lines above its own.
 LAYERS = (
     ("runtime",),
     ("commands", "settings"),
-    ("raft.meter", "raft.batch", "raft.status"),
-    ("raft.sessions",),
-    ("status", "security", "tables"),
+    ("security", "tables"),
+    ("raft",),
+    ("status",),
     ("ledger",),
     ("machine", "database", "checks", "pay"),
-    ("clients", "ledger_client", "raft.core"),
+    ("clients", "ledger_client"),
     ("operations",),
-    ("raft.storage", "raft.peers", "web"),
-    ("raft.worker",),
+    ("web",),
     ("fleet",),
-    ("server", "raft.inbox", "raft.housekeeping"),
-    ("raft.node",),
-    ("raft",),
+    ("server",),
     ("remote",),
     ("follower", "notify", "restore"),
     ("cli",),
     ("demo",),
 )
+# The same inside raft/.
+RAFT_LAYERS = (
+    ("raft.core",),
+    ("raft.storage", "raft.peers"),
+    ("raft.batch", "raft.failures", "raft.meter", "raft.status"),
+    ("raft.request", "raft.sessions"),
+    ("raft.application",),
+    ("raft.worker",),
+    ("raft.housekeeping", "raft.inbox", "raft.opening"),
+    ("raft.node",),
+    ("raft",),
+)
+# The one exception: RaftNode(1) starts the whole product.
+DEFAULT_APPLICATION = ("raft.node", "server.assembly")
+TLS = {"security", "security.tls", "security.pem", "security.der", "security.certificate_fields"}
 
 
 def part_of(module: str) -> str:
-    """The folder or file that LAYERS names."""
-    parts = module.split(".")
-    return ".".join(parts[: 2 if parts[0] == "raft" else 1])
+    """Return the folder or file that LAYERS names."""
+    return module.partition(".")[0]
+
+
+def raft_part_of(module: str) -> str:
+    """Return the folder or file that RAFT_LAYERS names."""
+    return ".".join(module.split(".")[:2])
+
+
+def all_imports() -> list[tuple[str, str]]:
+    """Return each importing module with each module that it imports, also inside functions."""
+    return [(name_of(path), module) for path in SOURCES for module, _ in imports(parse(path))]
 
 
 def test_imports_run_one_way() -> None:
     layer = {name: height for height, names in enumerate(LAYERS) for name in names}
-    for path in SOURCES:
-        own = part_of(name_of(path))
+    upward = []
+    for importer, module in all_imports():
+        own = part_of(importer)
+        other = part_of(module)
+        if other != own and other in layer and layer[other] >= layer[own]:
+            upward.append((importer, module))
+    assert upward == [DEFAULT_APPLICATION]
+
+
+def test_imports_run_one_way_inside_the_raft() -> None:
+    layer = {name: height for height, names in enumerate(RAFT_LAYERS) for name in names}
+    for importer, module in all_imports():
+        if part_of(importer) == "raft" and module.startswith("raft."):
+            own = raft_part_of(importer)
+            other = raft_part_of(module)
+            assert other == own or layer[other] < layer[own], f"{importer} imports {module}"
+
+
+def is_open_to_the_raft(module: str) -> bool:
+    return part_of(module) in ("raft", "runtime", "settings") or module in TLS
+
+
+def test_the_raft_imports_only_runtime_settings_and_tls() -> None:
+    ours = {*FOLDERS, "commands"}
+    of_the_raft = [(importer, module) for importer, module in all_imports() if part_of(importer) == "raft"]
+    of_the_product = [
+        (importer, module)
+        for importer, module in of_the_raft
+        if part_of(module) in ours and not is_open_to_the_raft(module)
+    ]
+    assert of_the_product == [DEFAULT_APPLICATION]
+
+
+def loaded_by(module: str) -> set[str]:
+    """Return all modules that a new process has after importing this one, ours without "super_node."."""
+    program = f"import sys, {module}; print(*sys.modules)"
+    output = subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True)
+    return {name.removeprefix("super_node.") for name in output.split()}
+
+
+@pytest.mark.parametrize("module", ["super_node.raft.node", "tests.raft.worker.runtime_support"])
+def test_the_node_and_its_test_bench_load_nothing_of_the_product(module: str) -> None:
+    loaded = loaded_by(module)
+    assert "raft.node" in loaded
+    ours = {name for name in loaded if part_of(name) in (*FOLDERS, "commands")}
+    assert {name for name in ours if not is_open_to_the_raft(name)} == set()
+    assert not loaded & {"flask", "pymongo"}
+
+
+def test_the_tests_of_the_worker_import_nothing_of_the_product() -> None:
+    for path in (ROOT / "tests/raft/worker").glob("*.py"):
         for module, _ in imports(parse(path)):
-            other = part_of(module)
-            if other != own and other in layer:
-                assert layer[other] < layer[own], f"{name_of(path)} imports {module}"
+            is_product = part_of(module) in (*FOLDERS, "commands") and not is_open_to_the_raft(module)
+            assert not is_product and not module.startswith("tests.server"), f"{path.name} imports {module}"
 
 
 PROCESS_STATE = {
@@ -221,24 +292,6 @@ def test_the_interfaces_only_render_a_payouts_concerns() -> None:
             assert not deciding & {each.rpartition(".")[2] for each in calls if each != "logger.warning"}, (
                 path
             )
-
-
-APPLICATION = {"machine", "ledger", "clients", "checks", "database", "operations", "web"}
-
-
-@pytest.mark.parametrize("part", ["raft.core", "raft.storage", "raft.peers"])
-def test_consensus_storage_and_transport_load_no_application_code(part: str) -> None:
-    graph = import_graph()
-    loaded = {name for name in graph if part_of(name) == part}
-    while more := set().union(*(graph[name] for name in loaded)) - loaded:
-        loaded |= more
-    assert {name for name in loaded if part_of(name) in APPLICATION} == set()
-
-
-def test_the_worker_knows_only_the_state_machine_and_the_clients() -> None:
-    paths = (PACKAGE / "raft" / "worker").glob("*.py")
-    used = {part_of(module) for path in paths for module, _ in imports(parse(path))}
-    assert used & APPLICATION == {"machine", "clients"}
 
 
 def test_every_module_and_public_class_says_what_it_is_for() -> None:

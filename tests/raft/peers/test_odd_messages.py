@@ -19,9 +19,8 @@ from super_node.raft.core.messages import (
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import Forward
 from super_node.raft.worker.forwarded import MAX_FORWARD_BYTES
-from super_node.raft.worker.forwarding import acceptable
 from tests.proof.fuzz import samples
-from tests.proof.fuzz.wire_targets import Node
+from tests.proof.fuzz.wire_targets import Node, accepted
 
 FOLLOWER, LEADER, AFTER_SNAPSHOT = 0, 2, 1
 
@@ -61,9 +60,9 @@ def test_one_odd_message_of_a_peer_is_refused_and_changes_nothing(situation: int
 def test_a_forward_that_no_frame_could_carry_as_an_entry_is_not_accepted() -> None:
     """A Forward of a full frame became an entry longer than one: to encode it ended the leader."""
     fits = Forward(1, 2, [[b"SET", b"a", bytes(MAX_FORWARD_BYTES - 100)]], b"~2.run.1", 1)
-    assert acceptable(fits)
-    assert not acceptable(Forward(1, 2, [[b"SET", b"a", bytes(MAX_FORWARD_BYTES)]], b"~2.run.1", 1))
-    assert not acceptable(Forward(1, 2, [[b"DEL", *[b""] * (MAX_FORWARD_BYTES // 5)]], b"~2.run.1", 1))
+    assert accepted(fits)
+    assert not accepted(Forward(1, 2, [[b"SET", b"a", bytes(MAX_FORWARD_BYTES)]], b"~2.run.1", 1))
+    assert not accepted(Forward(1, 2, [[b"DEL", *[b""] * (MAX_FORWARD_BYTES // 5)]], b"~2.run.1", 1))
 
 
 def test_who_has_acknowledged_nothing_has_lost_nothing() -> None:

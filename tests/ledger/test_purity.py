@@ -32,6 +32,7 @@ ALLOWED = {
     "copy",
     "enum",
     "re",
+    "runtime.invariants",
     "runtime.rules",
     "struct",
     "typing",

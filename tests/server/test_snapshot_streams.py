@@ -12,14 +12,15 @@ import pytest
 
 from super_node.clients.request import ClientRequest
 from super_node.raft.core.state import Role
-from super_node.raft.node import raft_node_worker
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import PIECE_BYTES, SnapshotInfo, SnapshotStore
+from super_node.server.assembly import assembly_of
 from super_node.server.snapshot_streams import FORGET_MS, MAX_OPEN, SnapshotStreams
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
 from tests.raft.worker.runtime_support import Waiter
 from tests.server.product_bench import ProductBench
+from tests.support.nodes import Nodes, through
 
 Ask = Callable[..., Any]
 
@@ -231,14 +232,21 @@ def test_a_peer_cannot_ask_for_it(bench: ProductBench, store: SnapshotStore) -> 
     assert "BACKUP" not in str(bench.logged())
 
 
-def test_the_desk_forgets_silent_clients_and_lets_go_at_the_end(
-    bench: ProductBench, store: SnapshotStore, tmp_path: Path
-) -> None:
+def test_the_node_forgets_silent_clients(bench: ProductBench, store: SnapshotStore, tmp_path: Path) -> None:
     take(store, 5)
     local(bench, "OPEN")
     bench.turn(after_ms=FORGET_MS + 10)
     assert open_files(tmp_path) == 0
-    local(bench, "OPEN")
-    bench.node.end_worker()
-    raft_node_worker(bench.node)
+
+
+def test_a_node_that_stops_closes_the_snapshots_that_clients_read(tmp_path: Path) -> None:
+    nodes = Nodes(tmp_path, 1)
+    nodes.start()
+    try:
+        through(nodes.leader(), ("RAFT", "SNAPSHOT"), ("RAFT", "BACKUP", "OPEN"))
+        streams = assembly_of(nodes.leader()).application.snapshot_streams
+        assert len(streams.open) == 1
+    finally:
+        nodes.stop()
+    assert not streams.open
     assert open_files(tmp_path) == 0

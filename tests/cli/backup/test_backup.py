@@ -102,7 +102,7 @@ def test_it_reads_first_and_lets_go_at_the_end(node: SnapshotNode, file: Path) -
     assert asked[0] == "DBSIZE"
     assert asked.index("RAFT SNAPSHOT") < asked.index("RAFT BACKUP OPEN")
     assert asked[-1].startswith("RAFT BACKUP CLOSE")
-    assert node.backups._open == {}
+    assert node.backups.open == {}
 
 
 def test_a_snapshot_that_was_begun_before_the_read_is_not_enough(node: SnapshotNode, file: Path) -> None:
@@ -321,7 +321,7 @@ def test_interrupted_it_leaves_nothing(
         process.kill()
         process.communicate()
     assert names_beside(file) == []
-    eventually(lambda: node.backups._open == {}, "the node is told")
+    eventually(lambda: node.backups.open == {}, "the node is told")
 
 
 # --- as cron types it

@@ -34,11 +34,11 @@ MUTANTS = (*core.MUTANTS, *storage.MUTANTS, *node.MUTANTS, *machine.MUTANTS)
 STAGES = {
     "raft/core": ("tests/raft/core/test_scripts.py", "tests/raft/core", "tests/raft/worker"),
     "raft/storage": ("tests/raft/storage",),
-    "raft/worker": ("tests/raft/worker", "tests/fleet", "tests/raft/test_followers.py"),
+    "raft/worker": ("tests/raft/worker", "tests/server", "tests/fleet", "tests/raft/test_followers.py"),
     "raft/sessions.py": ("tests/machine/test_sessions.py", "tests/raft/worker"),
     "fleet": ("tests/fleet", "tests/raft/test_followers.py"),
-    "machine": ("tests/machine", "tests/raft/worker"),
-    "clients": ("tests/clients", "tests/raft/worker"),
+    "machine": ("tests/machine", "tests/server"),
+    "clients": ("tests/clients", "tests/server"),
     "raft/peers": ("tests/raft/peers",),
     "raft/node.py": (
         "tests/raft/worker/test_loop.py",

@@ -541,7 +541,8 @@ def test_run_ends_with_an_answer_for_everybody() -> None:
     bench.network.wait = wait
     raft_node_worker(bench.node)
     assert [is_error(waiter.answer, "CLUSTERDOWN") for waiter in waiters] == [True, True]
-    assert len(waits) == 3 and all(0 <= wait <= 0.5 for wait in waits)
+    assert len(waits) == 4 and all(0 <= wait <= 0.5 for wait in waits)
+    assert waits[-1] == 0  # a last look for requests that were sent meanwhile
 
 
 # --- snapshots for peers ------------------------------------------------------------------------------

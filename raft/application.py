@@ -51,7 +51,8 @@ class ReplicatedMachine:
     ) -> list[Reply]:
         """Apply the next entry, set applied_index and applied_term, and return a reply for each command.
 
-        Two commands are the Raft's own: pass ~ONCE to sessions.apply_once, and set digest_due for ~DIGEST."""
+        The Raft logs two commands itself. ~ONCE wraps forwarded writes: pass it to sessions.apply_once.
+        ~DIGEST asks the nodes to compare their states: set digest_due."""
         raise NotImplementedError
 
     def dump(self) -> Iterator[bytes]:
@@ -83,7 +84,7 @@ class Application:
         self.meter = meter or RaftMeter()
         self.services = Services()
         self.message_types: tuple[type[ApplicationMessage], ...] = ()  # that its nodes send to each other
-        self.stall_tolerance_ms = NEVER  # an idle node may miss a stall that is at most this much too long
+        self.stall_tolerance_ms = NEVER  # an idle node wakes at least this often, to notice a pause
 
     def new_machine(self) -> ReplicatedMachine:
         """Return the machine as it is before the first entry."""
@@ -115,7 +116,7 @@ class Application:
         """Close those sockets, because the worker ends."""
 
     def after_apply(self) -> int:
-        """React to an applied entry or snapshot. If it was unusually slow, return its cost in commands."""
+        """React to an applied entry or snapshot. Return its extra cost, counted in ordinary commands."""
         return 0
 
     def flush(self, now: float) -> float:
@@ -123,7 +124,7 @@ class Application:
         return NEVER
 
     def leader_tick(self, now: float, at_ms: int) -> bool:
-        """Propose the leader's periodic commands. Return False if it still waits for its previous ones."""
+        """Propose the leader's periodic commands. Return False if its earlier ones are not applied."""
         return True
 
     def tick(self, now: float, at_ms: int) -> bool:
@@ -192,4 +193,4 @@ class Services:
         """Finish the work that needs a leader. The leadership is transferred next."""
 
     def stop(self, timeout_s: float) -> None:
-        """Stop the threads and the ports. Meanwhile the worker answers the requests that it has accepted."""
+        """Stop the threads and the ports. Unless its disk hangs, the worker still answers requests."""

@@ -1,7 +1,9 @@
 """RaftNode: one node's threads, and the loop of the worker thread that owns its state.
 
 raft/core/ has the algorithm: it takes events and returns effects. This file passes it the events and executes
-the effects. raft/application.py describes what is replicated.
+the effects. raft/application.py describes what is replicated. Of the node's helpers, `router` queues the
+clients' requests, `housekeeping` does the periodic work, `_inbox` handles the peer messages that the paper
+does not have, and `parts` holds all others.
 
 The path of a write
 -------------------
@@ -11,8 +13,9 @@ The path of a write
 3. _execute_effects: the leader sends AppendEntries, and meanwhile writes and syncs its own log.
 4. handle_append_entries: each follower appends the entry. Its _execute_effects syncs it, and then responds.
 5. _receive: the leader's core counts the responses, and commits the entry once a majority has it.
-6. _apply_and_reply: every node applies the entry. On the leader, that ends the Request with its replies. The
-   replies to a forwarded write go back to the node that holds the client's Request.
+6. _apply_and_reply: every node applies the entry. On the leader, that ends the Request, whose `on_done` sends
+   the replies to the client. For a forwarded write it sends a ForwardReply instead. The follower gets that in
+   _receive, and ends the client's Request.
 
 The threads
 -----------
@@ -169,7 +172,7 @@ class RaftNode:
     # --- the worker's loop ----------------------------------------------------------------------------
 
     def turn(self, messages: Iterable[tuple[int, PeerMessage]], requests: Iterable[Request] = ()) -> None:
-        """Run one iteration of the worker's loop. The worker calls this method, which calls iterate()."""
+        """Run one iteration of the worker's loop by calling iterate(). A subclass may override either."""
         self.iterate(messages, requests)
 
     def iterate(self, messages: Iterable[tuple[int, PeerMessage]], requests: Iterable[Request] = ()) -> None:
@@ -177,7 +180,8 @@ class RaftNode:
 
         Everything that arrived during the last fsync shares the next one (group commit)."""
         self._read_clock()
-        accepted = [request for request in requests if self.router.requests.take(request)]  # else BUSY
+        # take() answers a request with BUSY if too many are pending.
+        accepted = [request for request in requests if self.router.requests.take(request)]
 
         # Peers first, then the timers: a heartbeat that has arrived prevents an election.
         self._receive_all(messages, has_requests=bool(accepted))
@@ -204,18 +208,20 @@ class RaftNode:
         self.router.requests.now = now
 
     def _receive_all(self, messages: Iterable[tuple[int, PeerMessage]], has_requests: bool) -> None:
-        """Handle the peers' messages. An idle node keeps resting if it woke only for heartbeats or pings."""
+        """Handle the peers' messages.
+
+        An idle node *rests*: it postpones housekeeping until anything but a heartbeat or a ping wakes it."""
         state = self.core.state
         housekeeping = self.housekeeping
         is_routine = housekeeping.rests
-        has_known_cause = state.role is Role.LEADER and self.now >= state.heartbeat_due_ms
+        woke_for_peers = state.role is Role.LEADER and self.now >= state.heartbeat_due_ms
         for sender, message in messages:
-            has_known_cause = True
+            woke_for_peers = True
             is_routine = is_routine and housekeeping.changes_nothing(sender, message)
             self._receive(sender, message)
 
-        has_work = has_requests or bool(self.router.requests.submitted)
-        if housekeeping.rests and (has_work or not has_known_cause or not is_routine):
+        keeps_resting = woke_for_peers and is_routine and not (has_requests or self.router.requests.submitted)
+        if housekeeping.rests and not keeps_resting:
             housekeeping.end_rest()
 
     def _receive(self, sender: int, message: PeerMessage) -> None:
@@ -258,7 +264,7 @@ class RaftNode:
         self._notice_role()
 
     def _route_requests(self, accepted: list[Request]) -> None:
-        """Sort the requests into three queues, and pass each queue on as a whole."""
+        """Queue each request for forwarding, for the log or for a ReadIndex. Then flush each queue."""
         router = self.router
         if router.requests.submitted:
             accepted += filter(router.requests.take, router.requests.take_submitted())
@@ -268,7 +274,8 @@ class RaftNode:
         if router.forwarding.has_work():
             router.forwarding.flush(self.now)  # a follower's writes: one Forward to the leader
         if router.proposals.gathered:
-            router.proposals.flush(self.now, self._log_time())  # the leader's writes: one new entry
+            # The leader's writes: core.propose appends one entry, unless they wait briefly for more writes.
+            router.proposals.flush(self.now, self._log_time())
         if router.reads.gathered:
             router.reads.flush(self.now)  # reads: one ReadIndex (thesis 6.4)
 
@@ -287,16 +294,17 @@ class RaftNode:
             last_index = state.log.last_index
             last_term = state.log.last_term
             if effects.log or effects.hard_state is not None:
-                self.confirmations.own = state.term, last_index
+                self.confirmations.own = state.term, last_index  # lets a rolled-back disk be detected
 
             if effects.hard_state is not None:
                 parts.disk.save_hard_state(effects.hard_state)  # term and vote
-            for peer, message in effects.early_messages:  # the leader's AppendEntries (thesis 10.2.1)
+            # The leader's AppendEntries may leave before its own fsync (thesis 10.2.1).
+            for peer, message in effects.early_messages:
                 if not parts.network.send(peer, message):
                     self.core.not_sent(peer, self.now)
             if effects.log:
                 if effects.early_messages and state.role is Role.LEADER:
-                    self._reply_early()
+                    self._reply_before_sync()
                 parts.disk.write_log(effects.log)  # returns after the fsync
                 self.core.disk_done(last_index, last_term, self.now)  # only now does this node's copy count
             for peer, message in effects.messages:  # votes and responses, which promise what is on disk
@@ -312,8 +320,8 @@ class RaftNode:
                 break
         parts.network.flush()
 
-    def _reply_early(self) -> None:
-        """Answer the writes of earlier entries before a sync, so that their clients send more meanwhile."""
+    def _reply_before_sync(self) -> None:
+        """Answer the writes that are already committed, so that their clients send more during the fsync."""
         self.parts.applier.advance()
         self.application.flush(self.now)
         self.parts.network.flush()
@@ -333,11 +341,12 @@ class RaftNode:
         self._notice_role()  # a leader that has removed itself must not serve reads
 
         # Reads and housekeeping can take long too, so they get their own iteration after a slow entry.
+        # That iteration applies nothing, so they are never postponed twice in a row.
         self._postponed = not self._postponed and applier.was_slow()
         reads = self.router.reads
         if self._postponed or (reads.confirmed and reads.serve(self._log_time())):
             self._unfinished = True
-        self._flush_due_ms = self.application.flush(self.now)
+        self._flush_due_ms = self.application.flush(self.now)  # its other output, such as notifications
 
     def _finish_housekeeping(self, is_due: bool) -> None:
         """Do the periodic work that must follow the effects, and set the timers again."""
@@ -380,8 +389,8 @@ class RaftNode:
         state = self.core.state
         old_role = self._seen_role
         old_leader = self._seen_leader
-        has_same_office = state.role is old_role and state.term == self._seen_term
-        if has_same_office and state.leader_id == old_leader:
+        has_same_role_and_term = state.role is old_role and state.term == self._seen_term
+        if has_same_role_and_term and state.leader_id == old_leader:
             return
 
         at_ms = self._log_time()
@@ -391,7 +400,7 @@ class RaftNode:
         self.housekeeping.due_ms = self.now
         self.parts.placement.note_leader(self.now)
 
-        if old_role is Role.LEADER and not has_same_office:
+        if old_role is Role.LEADER and not has_same_role_and_term:
             self.router.leadership_lost()
             self.application.stepped_down()
         if old_leader is not None and old_leader != state.leader_id:
@@ -549,10 +558,13 @@ class RaftNode:
 
     # --- the other threads ----------------------------------------------------------------------------
 
-    def watch_elections(self) -> None:
-        """Run the election thread: call start_election when the election timeout expires (paper 5.2)."""
+    def _begin_elections(self) -> None:
         self.services.wait_before_election()
         self._delays_elections = False
+        self.watch_elections()
+
+    def watch_elections(self) -> None:
+        """Run the election thread: call start_election when the election timeout expires (paper 5.2)."""
         self._election.run(lambda: self.start_election())
 
     def watch_heartbeats(self) -> None:
@@ -630,7 +642,7 @@ class RaftNode:
         self.running = True
         self._delays_elections = True
         self.run_thread("raft-worker", lambda: raft_node_worker(self))
-        self.run_thread("election", self.watch_elections)
+        self.run_thread("election", self._begin_elections)
         self.run_thread("heartbeat", self.watch_heartbeats)
         self.run_thread("disk-watch", self.watch_disk)
         self.run_thread("ping", self.ping_nodes)

@@ -41,7 +41,7 @@ class Request:
         self, commands: list[list[bytes]], writes: bool, protocol: int, on_done: OnDone = ignore_replies
     ) -> None:
         self.commands = commands  # at least one
-        self.writes = writes  # False only if every command is a read of the machine
+        self.writes = writes  # False only for reads of the machine, so True for every other target
         self.protocol = protocol  # tells the application on the leader how to encode the replies
         self.on_done = on_done
         self.target = Target.MACHINE
@@ -53,7 +53,7 @@ class Request:
         self.may_have_run = False  # its writes are in the log, or were sent to a leader
         self.held_until = 0.0  # how long it may wait for a leader
         self.deadline = NEVER  # when it is given up
-        self.lacking_rules = 0  # the rules version that was found to lack one of its commands
+        self.lacking_rules = 0  # the rules version that was too old for its commands, or 0
 
     def encode(self, replies: list[Reply]) -> list[bytes]:
         """Return the bytes of each reply."""
@@ -90,5 +90,5 @@ class Request:
         self.answer([error] * len(self.commands))
 
     def give_up(self, refusal: Error) -> None:
-        """Fail with `refusal`, which says that nothing was executed, or with INDETERMINATE if it may be."""
+        """Fail with `refusal`, which says that nothing ran, or with INDETERMINATE if it may have run."""
         self.fail(INDETERMINATE if self.may_have_run else refusal)

@@ -20,7 +20,7 @@ to a follower. All numbers are unsigned and little endian.
     chunk, 8 bytes + data
      0  crc      u32      CRC32C of length and data
      4  length   u32      of data, in bytes: 1 to 262144
-     8  data              a piece of the machine's state: machine/snapshot.py
+     8  data              a piece of the machine's state, from its dump()
 
     footer, 32 bytes
      0  crc      u32      CRC32C of the footer's other 28 bytes

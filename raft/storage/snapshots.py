@@ -49,7 +49,7 @@ logger = logging.getLogger(__name__)
 KEEP = 2
 SYNC_BYTES = 1 << 20  # written between two fsyncs: the log's own fsyncs must not wait behind a whole snapshot
 Progress = Callable[[int, int], None]  # bytes done, bytes in all
-PIECE_BYTES = 256 << 10  # of a snapshot, in one reply to RAFT BACKUP READ
+PIECE_BYTES = 256 << 10  # of a snapshot, that a client reads at a time
 
 
 class SnapshotStore:

@@ -89,7 +89,7 @@ class RequestRouter:
             self.requests.hold(request)  # for the next leader
         elif self.refusal is not None:
             request.fail(self.refusal)
-        elif rules != NEWEST and not request.may_be_logged(rules):
+        elif rules != NEWEST and not request.may_be_logged(rules):  # the newest rules have every command
             self.requests.hold_for_rules(request)
         else:
             request.deadline = NEVER  # it is answered when its entry is applied, or when the leadership ends

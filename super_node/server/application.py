@@ -148,7 +148,7 @@ class ServerApplication(Application):
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
         if protocol not in (2, 3):
             return None
-        writes = not all(_is_read(words) for words in commands)
+        writes = not all(_is_client_read(words) for words in commands)
         return ClientRequest(commands, writes, protocol)
 
     def read(self, request: Request, at_ms: int) -> None:
@@ -163,7 +163,7 @@ class ServerApplication(Application):
             request.fail(refused.error)
 
     def flush(self, now: float) -> float:
-        """Publish the ledger's events, and exchange the clients' messages with the other nodes."""
+        """Publish events, continue the reads of expired keys, close idle backups, and relay pub/sub."""
         if self._news:
             for _ in range(min(len(self._news), NEWS_PER_ITERATION)):
                 self._publish(*self._news.popleft())
@@ -260,10 +260,10 @@ class ServerApplication(Application):
         self.health_checks.disconnected(peer)
         self._trials.disconnected(peer)
 
-    # --- status ---------------------------------------------------------------------------------------
+    # --- status: the first one is published before attach() -------------------------------------------
 
     def status_fields(self) -> dict[str, object]:
-        ledger = cast(Machine, self._node.machine).ledger  # the first status is published before attach()
+        ledger = cast(Machine, self._node.machine).ledger
         return {
             "sites": self.saved_sites | ledger.sites,
             "database_lag": ledger.outbox.lag(),
@@ -274,7 +274,7 @@ class ServerApplication(Application):
 
     def current_status(self, published: NodeStatus) -> NodeStatus:
         """Count the keys now, because a client whose SET was acknowledged must find it in INFO."""
-        kv = self.machine.kv
+        kv = cast(Machine, self._node.machine).kv
         return replace(
             published, keys=len(kv.values), keys_with_expiry=len(kv.expiries), expired_keys=kv.expired
         )
@@ -304,7 +304,7 @@ class ServerApplication(Application):
         return self._state.configuration.has(self._state.node_id)
 
 
-def _is_read(words: Words) -> bool:
+def _is_client_read(words: Words) -> bool:
     row = PLAIN.get(words[0])
     if row is not None and row[2]:  # a plain write, nearly always
         return False

@@ -22,14 +22,14 @@ from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
 from super_node.raft.failures import BUSY
 from super_node.raft.request import Request
-from super_node.raft.storage import retention
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DiskFullError, StorageError
-from super_node.raft.storage.retention import DAILY, EXTRA, Dated, Origin
 from super_node.raft.storage.snapshots import SYNC_BYTES, NewSnapshotFile, RawReader, SnapshotFile
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.mounts import missing_mount
+from super_node.server import retention
+from super_node.server.retention import DAILY, EXTRA, Dated, Origin
 from super_node.settings import Settings
 from super_node.status import LOW_DISK_BYTES, why_not_ready
 from super_node.status.problems import Code, Problem

@@ -32,6 +32,10 @@ class Mine(RaftNode, Named):
         super().become_leader()
         self.elected.set()
 
+    def publish_status(self):
+        super().publish_status()
+        self.role = self.status().role
+
 
 def watched(name, called):
     def method(node, *arguments):
@@ -52,6 +56,7 @@ def main(config):
             client.sendall(b"SET a 1\r\n")
             assert client.recv(100) == b"+OK\r\n"
         assert node.status().keys == 1
+        assert node.role == "leader"
         deadline = time.monotonic() + 30
         while not node.status().figures.version:
             assert time.monotonic() < deadline, "the meter thread has taken no sample"

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from super_node.cli.setup.installation import Installation, SetupProgress
 from super_node.operations.joining import Token, invitation_key, parse_token, pin_of
-from super_node.raft.storage.retention import DAILY, EXTRA, new_name
 from super_node.security.renewal import ADMIN_FILE
 from super_node.server import caddy_site
+from super_node.server.retention import DAILY, EXTRA, new_name
 
 TOKEN = (
     "sn1stcbaaabaibqibiga4eascqlbqgq4d6ecruvsclqahiqkanmpvkmbpny3"

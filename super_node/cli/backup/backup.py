@@ -25,7 +25,6 @@ from super_node.cli.output import console, ended_by_sigterm, failed, print_json,
 from super_node.ledger.lineage import REFUSAL
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk, ensure_directory
 from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
-from super_node.raft.storage.retention import drop_oldest, new_name, of_other_clusters, origin_of, set_aside
 from super_node.raft.storage.snapshot_format import SnapshotHeader
 from super_node.raft.storage.snapshots import PIECE_BYTES, NewSnapshotFile, SnapshotFile
 from super_node.remote.cluster import ClusterClient, TryNextNode, UnavailableError, connect
@@ -45,6 +44,7 @@ from super_node.runtime.asking import TRY_AGAIN, parse_info
 from super_node.runtime.formatting import counted
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.progress import Advance, DoneSoFar, Stage
+from super_node.server.retention import drop_oldest, new_name, of_other_clusters, origin_of, set_aside
 from super_node.settings import SecuritySettings
 from super_node.status.problems import Code
 

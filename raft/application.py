@@ -14,9 +14,11 @@ from contextlib import ExitStack
 
 from super_node.raft.meter import RaftMeter
 from super_node.raft.peers.messages import ApplicationMessage, Pong
+from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.request import NEVER, Request
 from super_node.raft.sessions import SessionTable
 from super_node.raft.status import NodeStatus
+from super_node.raft.threads import NodeThreads
 from super_node.runtime.compiling import mypyc_attr
 from super_node.runtime.replies import Reply
 from super_node.runtime.rules import FIRST, NEWEST
@@ -170,14 +172,14 @@ class Services:
         """Run before the data directory is opened. Return the certificates for TLS between the nodes."""
         return None
 
-    def open(self, opened: ExitStack) -> None:
+    def open(self, network: PeerNetwork, opened: ExitStack) -> None:
         """Build on the node's parts. What is added to `opened` is closed after the worker has ended."""
 
     def listen(self) -> None:
         """Open the ports. The Raft's port is open, but its threads do not run yet."""
 
-    def start(self) -> None:
-        """Start the threads, with RaftNode.run_thread. The Raft's threads are running."""
+    def start(self, threads: NodeThreads) -> None:
+        """Start the threads. The Raft's threads are running."""
 
     def wait_before_election(self) -> None:
         """Block the election thread until this node may campaign for the first time."""
@@ -192,5 +194,5 @@ class Services:
     def prepare_stop(self) -> None:
         """Finish the work that needs a leader. The leadership is transferred next."""
 
-    def stop(self, timeout_s: float) -> None:
-        """Stop the threads and the ports. Unless its disk hangs, the worker still answers requests."""
+    def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:
+        """Stop the threads and the ports. Unless the disk hangs, the worker still answers requests."""

@@ -23,12 +23,12 @@ class Housekeeping:
 
     def __init__(self, node: OwningNode, parts: Parts, publish_status: Callable[[], None]) -> None:
         self._node = node
-        self._application = node.application
+        self._application = parts.application
         self._parts = parts
         self._state = parts.core.state
         self._router = parts.router
         self._publish_status = publish_status
-        self._lone_wait_ms = min(node.application.stall_tolerance_ms, MAX_WAIT_MS)
+        self._lone_wait_ms = min(parts.application.stall_tolerance_ms, MAX_WAIT_MS)
         self._kept_ms = 0.0  # the time of the last housekeeping
         self._kept_index = 0  # the applied index at that time
         self.due_ms = 0.0

@@ -31,7 +31,7 @@ class Inbox:
         self._parts = parts
         self._core = parts.core
         self._router = parts.router
-        self._application = node.application
+        self._application = parts.application
 
     def receive(self, sender: int, message: PeerMessage, now: float) -> None:
         """Handle a message for which RaftNode has no method. Raises ProtocolViolation."""

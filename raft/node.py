@@ -2,7 +2,7 @@
 
 raft/core/ has the algorithm: it takes events and returns effects. This file passes it the events and executes
 the effects. raft/application.py describes what is replicated. Of the node's helpers, `router` queues the
-clients' requests, `housekeeping` does the periodic work, `_inbox` handles the peer messages that the paper
+clients' requests, `_housekeeping` does the periodic work, `_inbox` handles the peer messages that the paper
 does not have, and `parts` holds all others.
 
 The path of a write
@@ -78,6 +78,7 @@ from super_node.raft.status import NodeStatus
 from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.errors import HungDiskError
+from super_node.raft.threads import NodeThreads
 from super_node.raft.worker.clock import Clock, SystemClock
 from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
 from super_node.raft.worker.interfaces import Network, Storage
@@ -94,7 +95,6 @@ from super_node.settings import Member, Settings, load_settings
 log = logging.getLogger(__name__)
 
 MAX_POSTED = 1024
-JOIN_S = 5.0
 CLIENTS_S = 2.0  # how long a stopping node continues to answer the requests that it has accepted
 CLIENTS_AFTER_ERROR_S = 0.5  # the same after a fatal error
 HURRY_S = 0.2  # the same when its disk hangs
@@ -102,20 +102,12 @@ HURRY_S = 0.2  # the same when its disk hangs
 Event = Callable[[float], None]
 
 
-def _default_application(node: RaftNode) -> Application:
-    """Return the whole product. This is the only import of an application in raft/."""
-    from super_node.server.assembly import Assembly
-
-    return Assembly(node).application
-
-
 @mypyc_attr(allow_interpreted_subclasses=True)
 class RaftNode:
     """One node of a cluster. Construct it, then call start(), wait() and stop().
 
     `node_id` selects an entry of `cluster.nodes`. `settings` defaults to config.yaml in the working
-    directory. Tests can inject `clock` and `rng`, and `application` is internal. The constructor opens no
-    data directory and no socket.
+    directory. Tests can inject `clock` and `rng`. The constructor opens no data directory and no socket.
     """
 
     def __init__(
@@ -125,7 +117,6 @@ class RaftNode:
         settings: Settings | None = None,
         clock: Clock | None = None,
         rng: random.Random | None = None,
-        application: Callable[[RaftNode], Application] | None = None,
     ) -> None:
         self.settings = settings if settings is not None else load_settings("config.yaml")
         self.member: Member = self.settings.member(node_id)
@@ -136,13 +127,13 @@ class RaftNode:
         self.confirmations = Confirmations()  # open() reads those of earlier runs
 
         self.exit_code = 0
-        self.running = False
-        self.disk_hangs = False  # nothing may wait for the disk any more
-        self.stopping = threading.Event()
+        self._running = False
+        self._disk_hangs = False  # nothing may wait for the disk any more
         self.worker_ends = threading.Event()
         self._done = threading.Event()
         self._fatal_lock = threading.Lock()
-        self._threads: list[threading.Thread] = []
+        self._threads = NodeThreads(self.on_fatal)
+        self._stopping = self._threads.stopping
         self._opened = ExitStack()
         self._disk = Disk()
         self._delays_elections = False
@@ -165,9 +156,15 @@ class RaftNode:
         self._election = Alarm(self.clock.monotonic_ms, self.settings.raft.election_timeout_ms[0])
         self._heartbeat = Alarm(self.clock.monotonic_ms, self.settings.raft.heartbeat_interval_ms)
 
-        self.application = (application or _default_application)(self)
-        self.services = self.application.services
-        self.meter = self.application.meter
+        self._application = self._new_application()
+        self._services = self._application.services
+        self.meter = self._application.meter
+
+    def _new_application(self) -> Application:
+        """Return what this node replicates: the whole product. No other code in raft/ imports it."""
+        from super_node.server.assembly import Assembly
+
+        return Assembly(self).application
 
     # --- the worker's loop ----------------------------------------------------------------------------
 
@@ -187,10 +184,10 @@ class RaftNode:
         self._receive_all(messages, has_requests=bool(accepted))
         self._take_events()
         self._notice_role()
-        is_housekeeping_due = self.now >= self.housekeeping.due_ms
+        is_housekeeping_due = self.now >= self._housekeeping.due_ms
         if is_housekeeping_due:
             self._run_timers()
-            self.housekeeping.before_effects(self.now, self.at_ms)
+            self._housekeeping.before_effects(self.now, self.at_ms)
 
         self._route_requests(accepted)
         self._execute_effects()
@@ -202,8 +199,8 @@ class RaftNode:
     def _read_clock(self) -> None:
         """Set `now`, the monotonic time that the whole iteration uses."""
         now = self.clock.monotonic_ms()
-        if now - self.now > self.housekeeping.longest_gap_ms():
-            self.application.stalled()
+        if now - self.now > self._housekeeping.longest_gap_ms():
+            self._application.stalled()
         self.now = now
         self.router.requests.now = now
 
@@ -212,7 +209,7 @@ class RaftNode:
 
         An idle node *rests*: it postpones housekeeping until anything but a heartbeat or a ping wakes it."""
         state = self.core.state
-        housekeeping = self.housekeeping
+        housekeeping = self._housekeeping
         is_routine = housekeeping.rests
         woke_for_peers = state.role is Role.LEADER and self.now >= state.heartbeat_due_ms
         for sender, message in messages:
@@ -246,7 +243,7 @@ class RaftNode:
     def _take_events(self) -> None:
         """Handle unfinished messages, broken connections and the events that other threads have posted."""
         if self._inbox.take_connection_events(self.now) or self._posted:
-            self.housekeeping.due_ms = self.now
+            self._housekeeping.due_ms = self.now
         while self._posted:
             event = self._posted.popleft()
             try:
@@ -323,7 +320,7 @@ class RaftNode:
     def _reply_before_sync(self) -> None:
         """Answer the writes that are already committed, so that their clients send more during the fsync."""
         self.parts.applier.advance()
-        self.application.flush(self.now)
+        self._application.flush(self.now)
         self.parts.network.flush()
 
     def _send(self, peer: int, message: Message) -> None:
@@ -346,11 +343,11 @@ class RaftNode:
         reads = self.router.reads
         if self._postponed or (reads.confirmed and reads.serve(self._log_time())):
             self._unfinished = True
-        self._flush_due_ms = self.application.flush(self.now)  # its other output, such as notifications
+        self._flush_due_ms = self._application.flush(self.now)  # its other output, such as notifications
 
     def _finish_housekeeping(self, is_due: bool) -> None:
         """Do the periodic work that must follow the effects, and set the timers again."""
-        housekeeping = self.housekeeping
+        housekeeping = self._housekeeping
         housekeeping.is_done = False
         if is_due and not self._postponed:
             housekeeping.after_effects(self.now, self._log_time())
@@ -365,9 +362,9 @@ class RaftNode:
             return 0.0
 
         now = self.clock.monotonic_ms()
-        until = self.housekeeping.due_ms
-        if self.housekeeping.is_done:
-            until = self.housekeeping.next_work_ms(now, self.now, self._log_time())
+        until = self._housekeeping.due_ms
+        if self._housekeeping.is_done:
+            until = self._housekeeping.next_work_ms(now, self.now, self._log_time())
         until = min(until, self._flush_due_ms)
         if self.core.state.role is Role.LEADER:
             until = min(until, self.core.state.round_due_ms())
@@ -397,22 +394,22 @@ class RaftNode:
         self._seen_role = state.role
         self._seen_term = state.term
         self._seen_leader = state.leader_id
-        self.housekeeping.due_ms = self.now
+        self._housekeeping.due_ms = self.now
         self.parts.placement.note_leader(self.now)
 
         if old_role is Role.LEADER and not has_same_role_and_term:
             self.router.leadership_lost()
-            self.application.stepped_down()
+            self._application.stepped_down()
         if old_leader is not None and old_leader != state.leader_id:
             self.router.forwarding.leader_lost(old_leader)
 
         if state.role is Role.LEADER:
             self.parts.own_membership.connect_members()
-            self.application.leader_elected(self.now, at_ms)
+            self._application.leader_elected(self.now, at_ms)
             self.become_leader()
         elif old_role is not Role.FOLLOWER or old_leader != state.leader_id:
             if state.leader_id is not None:
-                self.application.leader_elected(self.now, at_ms)
+                self._application.leader_elected(self.now, at_ms)
             self.reset_election()
 
     def _announce(self, effects: Effects) -> None:
@@ -424,7 +421,7 @@ class RaftNode:
             self.router.membership.answer_committed()  # before a removed node is disconnected
             self.parts.own_membership.configuration_changed()
             if state.role is Role.LEADER and state.configuration is state.committed_configuration:
-                self.application.members_changed()
+                self._application.members_changed()
         self.publish_status()
 
     # --- Raft's events: any thread may call these, and they run on the worker -------------------------
@@ -526,7 +523,7 @@ class RaftNode:
         due_ms = self.core.next_deadline_ms()
         leads = self.core.state.role is Role.LEADER
         self._election.set(NEVER if leads else due_ms)
-        self._heartbeat.set(due_ms if leads and not self.housekeeping.skips_heartbeats else NEVER)
+        self._heartbeat.set(due_ms if leads and not self._housekeeping.skips_heartbeats else NEVER)
 
     def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None:
         """Ask a member for its vote or pre-vote, once term and vote are on disk. Worker thread only."""
@@ -538,7 +535,7 @@ class RaftNode:
 
     def status(self) -> NodeStatus:
         """Return the node's state as the worker last published it. Any thread."""
-        return self.application.current_status(self.parts.board.current)
+        return self._application.current_status(self.parts.board.current)
 
     def publish_status(self) -> None:
         """Publish the node's current state, for status(). Worker only."""
@@ -559,7 +556,7 @@ class RaftNode:
     # --- the other threads ----------------------------------------------------------------------------
 
     def _begin_elections(self) -> None:
-        self.services.wait_before_election()
+        self._services.wait_before_election()
         self._delays_elections = False
         self.watch_elections()
 
@@ -580,14 +577,14 @@ class RaftNode:
                 if self.is_raft_leader(member) and self.parts.pings.silent(member):
                     self.post(partial(self.core.suspect, member))
                 self.send_ping_request(member)
-            if self.stopping.wait(self.settings.raft.ping_interval_ms / 1000):
+            if self._stopping.wait(self.settings.raft.ping_interval_ms / 1000):
                 return
 
     def measure(self) -> None:
         """Run the meter thread: sample the node's metrics until the node stops."""
         while True:
-            self.services.measure()
-            stops = self.stopping.wait(LOOK_S)
+            self._services.measure()
+            stops = self._stopping.wait(LOOK_S)
             self._confirmed.save(self.confirmations.marks, self.parts.board.current.cluster_id)
             if stops:
                 return
@@ -595,10 +592,10 @@ class RaftNode:
     def watch_disk(self) -> None:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
         watch = DiskWatch(self._disk.under_way, limit_ms(self.settings.raft.election_timeout_ms[1]))
-        while not self.stopping.wait(watch.pause_ms / 1000):
+        while not self._stopping.wait(watch.pause_ms / 1000):
             hangs = watch.look(time.monotonic() * 1000, self._owner, self.now)
             if hangs is not None:
-                self.disk_hangs = True
+                self._disk_hangs = True
                 if self._disk.abandon(self._owner):
                     self.answer_all()
                 else:
@@ -609,21 +606,7 @@ class RaftNode:
         """Serve a connected client until it disconnects. Returns at once; call it from any thread.
 
         The worker executes the client's reads and writes, and the client-handler thread everything else."""
-        self.services.serve_client(client_socket, addr)
-
-    def run_thread(self, name: str, body: Callable[[], None], *, joined: bool = True) -> None:
-        """Start a thread in which any exception stops the node. `joined`: stop() waits for its end."""
-
-        def guarded() -> None:
-            try:
-                body()
-            except BaseException as error:  # noqa: BLE001 - any exception stops the node
-                self.on_fatal(name, error)
-
-        thread = threading.Thread(target=guarded, name=name, daemon=True)
-        if joined:
-            self._threads.append(thread)
-        thread.start()
+        self._services.serve_client(client_socket, addr)
 
     # --- starting -------------------------------------------------------------------------------------
 
@@ -633,26 +616,26 @@ class RaftNode:
         Raises StorageError or IdentityError if the data is unusable, and OSError if a port is in use."""
         self.open()
         try:
-            self.network.start()
-            self.services.listen()
+            self._network.start()
+            self._services.listen()
         except BaseException:
             self._opened.close()
             raise
 
-        self.running = True
+        self._running = True
         self._delays_elections = True
-        self.run_thread("raft-worker", lambda: raft_node_worker(self))
-        self.run_thread("election", self._begin_elections)
-        self.run_thread("heartbeat", self.watch_heartbeats)
-        self.run_thread("disk-watch", self.watch_disk)
-        self.run_thread("ping", self.ping_nodes)
-        self.run_thread("meter", self.measure)
-        self.services.start()
+        self._threads.start("raft-worker", lambda: raft_node_worker(self))
+        self._threads.start("election", self._begin_elections)
+        self._threads.start("heartbeat", self.watch_heartbeats)
+        self._threads.start("disk-watch", self.watch_disk)
+        self._threads.start("ping", self.ping_nodes)
+        self._threads.start("meter", self.measure)
+        self._services.start(self._threads)
 
     def open(self) -> None:
         """Open the data directory and build all parts, without starting a thread. stop() closes them."""
         settings = self.settings
-        certificates = self.services.prepare()
+        certificates = self._services.prepare()
         with ExitStack() as opened:  # if a step fails, nothing stays open
             storage = open_storage(settings, self.node_id, self._disk)
             opened.callback(storage.close)
@@ -661,26 +644,27 @@ class RaftNode:
             self.confirmations = Confirmations(
                 storage.identity.identity, confirmed.marks, syncs=settings.storage.fsync
             )
-            self.network = new_network(self, storage.identity, certificates, self.on_fatal)
-            opened.callback(self.network.close)
+            message_types = self._application.message_types
+            self._network = new_network(self, storage.identity, certificates, message_types, self.on_fatal)
+            opened.callback(self._network.close)
 
-            self.build(storage, self.network, founding_configuration(storage.identity))
+            self.build(storage, self._network, founding_configuration(storage.identity))
             opened.callback(self.parts.snapshots.close)
             state = self.core.state
             if confirmed.cluster_id == state.configuration.cluster_id:  # so that id is committed
-                self.network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
+                self._network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
 
-            self.services.open(opened)
+            self._services.open(self._network, opened)
             self._opened = opened.pop_all()
         release_free_pages()  # of the log segments that were read
 
     def build(self, storage: Storage, network: Network, founding: Configuration) -> None:
         """Build what the worker owns. The calling thread may call iterate() until raft_node_worker runs."""
-        self.parts = Parts(self, storage, network, founding, self._answer_while_full)
+        self.parts = Parts(self, self._application, storage, network, founding, self._answer_while_full)
         self.core = self.parts.core
         self.machine = self.parts.machine
         self.router = self.parts.router
-        self.housekeeping = Housekeeping(self, self.parts, lambda: self.publish_status())
+        self._housekeeping = Housekeeping(self, self.parts, lambda: self.publish_status())
         self._inbox = Inbox(self, self.parts)
 
         self.now = self.core.state.now
@@ -695,15 +679,15 @@ class RaftNode:
         """Transfer leadership, stop all threads and close all files and sockets.
 
         Idempotent. Call it from any thread except the node's own."""
-        if self.running and self.exit_code == 0:
-            self.services.prepare_stop()
+        if self._running and self.exit_code == 0:
+            self._services.prepare_stop()
             self._hand_over()
 
-        self.stopping.set()
-        if self.running:
-            self.running = False
+        self._stopping.set()
+        if self._running:
+            self._running = False
             self._stop_threads()
-        if not self.disk_hangs:
+        if not self._disk_hangs:
             self._opened.close()
         self._done.set()
 
@@ -714,27 +698,25 @@ class RaftNode:
         self.post(self._inbox.transfer_leadership)
         deadline = time.monotonic() + self.status().timing.election_timeout_ms[1] / 1000
         while self.is_raft_leader(self.node_id) and time.monotonic() < deadline:
-            if self.stopping.wait(0.005):
+            if self._stopping.wait(0.005):
                 return
 
     def _stop_threads(self) -> None:
         self._election.stop()
         self._heartbeat.stop()
-        if self.disk_hangs:
+        if self._disk_hangs:
             # Release clients and peers, which would otherwise wait as long as the disk does. The exit of the
             # process does the rest, and a snapshot's child dies with its parent.
             self.end_worker()
-            self.services.stop(HURRY_S)
-            self.network.close()
+            self._services.stop(HURRY_S, disk_hangs=True)
+            self._network.close()
             return
 
         # Clients first, while the worker can still answer what they have sent.
-        self.services.stop(CLIENTS_S if self.exit_code == 0 else CLIENTS_AFTER_ERROR_S)
+        timeout_s = CLIENTS_S if self.exit_code == 0 else CLIENTS_AFTER_ERROR_S
+        self._services.stop(timeout_s, disk_hangs=False)
         self.end_worker()
-        for thread in self._threads:
-            thread.join(JOIN_S)
-            if thread.is_alive():
-                log.error("thread %s did not stop within %.0f s", thread.name, JOIN_S)
+        self._threads.join()
 
     def end_worker(self) -> None:
         """End raft_node_worker after its current iteration. Call it from any thread."""
@@ -748,11 +730,11 @@ class RaftNode:
     def on_fatal(self, thread: str, error: BaseException) -> None:
         """Report a fatal error from any thread. The process exits with `exit_code`."""
         with self._fatal_lock:
-            if self.stopping.is_set():
+            if self._stopping.is_set():
                 return
             other_release = isinstance(error, OtherReleaseError)  # a restart does not help
             self.exit_code = 2 if other_release else 1
-            self.stopping.set()
+            self._stopping.set()
         traceback = None if other_release else error
         log.critical("fatal in thread %s, stopping: %s", thread, error, exc_info=traceback)
         self._done.set()
@@ -770,7 +752,7 @@ class RaftNode:
                 while time.monotonic() < until and (unread := self._read_clients()):
                     for request in unread:
                         request.fail(STOPPING)
-            self.application.disconnect_clients()
+            self._application.disconnect_clients()
         except Exception:
             log.exception("not every client could be answered")
 
@@ -778,12 +760,17 @@ class RaftNode:
         """Keep replying to clients while the worker waits for disk space."""
         self.router.requests.now = now
         self.router.wait_out(self._read_clients(), waited_ms)
-        self.application.flush(now)
+        self._application.flush(now)
         self.parts.network.flush()
 
     def _read_clients(self) -> list[Request]:
         """Read clients' requests outside an iteration. Peers' messages stay in their sockets."""
-        return self.application.read_clients(self.parts.network.poller.wait(0.0))
+        return self._application.read_clients(self.parts.network.poller.wait(0.0))
+
+
+def application_of(node: RaftNode) -> Application:
+    """Return what the node replicates. It is no public attribute, whose name a subclass might already use."""
+    return node._application
 
 
 def raft_node_worker(raft_node: RaftNode) -> None:
@@ -797,7 +784,7 @@ def raft_node_worker(raft_node: RaftNode) -> None:
         while not has_ended():
             events = network.poller.wait(raft_node.wait_s())
             messages = network.receive(events)
-            requests = raft_node.application.read_clients(events)
+            requests = raft_node._application.read_clients(events)
             raft_node.turn(messages, requests)
     except HungDiskError:
         raise  # the disk-watch thread now owns the requests and sockets

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from super_node.raft.peers.messages import ApplicationMessage
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.identity import Identity
@@ -31,6 +32,7 @@ def new_network(
     node: OwningNode,
     identity: Identity,
     certificates: Certificates | None,
+    message_types: tuple[type[ApplicationMessage], ...],
     on_fatal: Callable[[str, BaseException], None],
 ) -> PeerNetwork:
     """Return the node's network. It neither listens nor dials before its start()."""
@@ -50,5 +52,5 @@ def new_network(
         certificates=certificates,
         listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},
         confirmations=node.confirmations,
-        message_types=node.application.message_types,
+        message_types=message_types,
     )

@@ -33,7 +33,9 @@ node.stop()
 _METHODS = """\
 To embed a node, you need only `start`, `wait`, `status` and `stop`. The other methods are the steps of the
 Raft protocol, which the node's own threads call. "Paper" and "thesis" refer to the Raft paper and to Diego
-Ongaro's dissertation."""
+Ongaro's dissertation.
+
+A subclass can override these methods. An override must keep the method's parameters and return type."""
 
 _CLIENT = """\
 Creates MongoDB clients with the node's timeouts and write concern. Import this module as

@@ -42,7 +42,6 @@ class OwningNode(Protocol):
     settings: Settings
     clock: Clock
     rng: random.Random
-    application: Application
     confirmations: Confirmations
     worker_ends: threading.Event
 
@@ -59,6 +58,7 @@ class Parts:
     def __init__(
         self,
         node: OwningNode,
+        application: Application,
         storage: Storage,
         network: Network,
         founding: Configuration,
@@ -66,12 +66,13 @@ class Parts:
     ) -> None:
         settings = node.settings
         member = settings.member(node.node_id)
-        meter = node.application.meter
+        meter = application.meter
+        self.application = application
         self.storage = storage
         self.network = network
         self.rng = node.rng
 
-        machine, applied, snapshot_index = restore(storage.snapshots, node.application, founding)
+        machine, applied, snapshot_index = restore(storage.snapshots, self.application, founding)
         self.machine = machine
         self.core = _new_core(node, storage, applied, snapshot_index)
         state = self.core.state
@@ -106,7 +107,7 @@ class Parts:
         return RequestRouter(
             self.core,
             self.machine,
-            node.application,
+            self.application,
             requests,
             membership,
             self.network,
@@ -124,7 +125,7 @@ class Parts:
         self.applier = Applier(
             self.core,
             self.machine,
-            node.application,
+            self.application,
             self.router.proposals,
             self.digests,
             node.clock,
@@ -133,7 +134,7 @@ class Parts:
         )
         self.snapshot_sender = SnapshotSender(self.core.state, storage.snapshots, self.network)
         self.snapshot_receiver = SnapshotReceiver(
-            self.core, node.application, self.applier, storage, self.network
+            self.core, self.application, self.applier, storage, self.network
         )
         self.snapshots = Snapshots(
             self.machine,
@@ -150,7 +151,7 @@ class Parts:
             node.run_id,
             self.core,
             self.machine,
-            node.application,
+            self.application,
             self.snapshots,
             self.digests,
             self.pings,

@@ -41,8 +41,10 @@ from super_node.ledger.events import BanEvent
 from super_node.operations.people import open_pages_warning
 from super_node.operations.sender import mail_problems
 from super_node.raft.application import Services
-from super_node.raft.node import RaftNode
+from super_node.raft.node import RaftNode, application_of
+from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.storage.disk import Disk
+from super_node.raft.threads import NodeThreads
 from super_node.runtime.page_file import PageFile
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import Certificates
@@ -81,6 +83,7 @@ class Assembly(Services):
         self.application.services = self
         self.certificate_watch: CertificateWatch | None = None  # set by prepare()
         self._node = node
+        self._is_running = False
         self._meter = self.application.server_meter
         self._host = node.settings.cluster.listen or node.member.host
         self._directory = node.settings.storage.node_dir(node.node_id)
@@ -93,7 +96,8 @@ class Assembly(Services):
         paged_list.new_pages = partial(PageFile, self._directory)
         return self.certificate_watch.certificates
 
-    def open(self, opened: ExitStack) -> None:
+    def open(self, network: PeerNetwork, opened: ExitStack) -> None:
+        self._network = network
         node = self._node
         application = self.application
         settings = node.settings
@@ -135,22 +139,23 @@ class Assembly(Services):
 
         node = self._node
         me = node.member
+        state = node.core.state
         log.info(
             "node %d of %r is up: clients on %s:%d, peers on port %d, HTTP on port %d, term %d, "
             "log up to %d, data in %s, listening on %s",
             *(me.id, node.settings.cluster.name, me.host, me.client_port, me.raft_port, me.http_port),
-            *(node.core.state.term, node.core.state.log.last_index, self._directory, node.network.address[0]),
+            *(state.term, state.log.last_index, self._directory, self._network.address[0]),
         )
 
-    def start(self) -> None:
-        node = self._node
-        node.run_thread("tester", self.tester.run)
+    def start(self, threads: NodeThreads) -> None:
+        self._is_running = True
+        threads.start("tester", self.tester.run)
         # A proxy, a resolver or a backup directory that hangs must not delay the node's exit.
-        node.run_thread("backup", partial(self.backups.run, node.stopping), joined=False)
-        node.run_thread("ingress", partial(self.ingress_watch.run, node.stopping), joined=False)
-        node.run_thread("successor", partial(self.successor_watch.run, node.stopping), joined=False)
-        node.run_thread("former-urls", partial(self.former_url_watch.run, node.stopping), joined=False)
-        node.run_thread("heartbeat-url", partial(self.heartbeat_url.run, node.stopping), joined=False)
+        threads.start("backup", partial(self.backups.run, threads.stopping), joined=False)
+        threads.start("ingress", partial(self.ingress_watch.run, threads.stopping), joined=False)
+        threads.start("successor", partial(self.successor_watch.run, threads.stopping), joined=False)
+        threads.start("former-urls", partial(self.former_url_watch.run, threads.stopping), joined=False)
+        threads.start("heartbeat-url", partial(self.heartbeat_url.run, threads.stopping), joined=False)
         self.notifier.start()
         self.projector.start()
         self._check_address()
@@ -169,10 +174,9 @@ class Assembly(Services):
     def refresh(self) -> None:
         """Load a renewed certificate, check this node's address, and free the reference cycles of old web
         requests and cached pages. The main thread calls it each minute."""
-        node = self._node
-        if node.running and self._is_collection_short():
+        if self._is_running and self._is_collection_short():
             gc.collect()
-        if node.running and node.parts.board.current.silent:
+        if self._is_running and self._node.parts.board.current.silent:
             self._check_address()
         if self.certificate_watch is not None:
             self.certificate_watch.refresh()
@@ -190,7 +194,7 @@ class Assembly(Services):
         """Log a warning if other nodes cannot reach the address that this node listens on. Queries DNS."""
         cluster = self._node.settings.cluster
         me = self._node.member
-        listens_on = self._node.network.address[0]
+        listens_on = self._network.address[0]
         reason = why_unreachable(cluster, me, listens_on) or why_address_is_lost(cluster, me)
         if reason is not None:
             log.warning("%s", reason)
@@ -213,9 +217,10 @@ class Assembly(Services):
     def prepare_stop(self) -> None:
         self.notifier.stop()  # it releases its lease through the log
 
-    def stop(self, timeout_s: float) -> None:
+    def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:
+        self._is_running = False
         self.tester.stop()
-        if self._node.disk_hangs:  # the node then closes nothing of what open() has opened
+        if disk_hangs:  # the node then closes nothing of what open() has opened
             self.web.stop()
         self.clients.finish(timeout_s)
 
@@ -226,7 +231,7 @@ class Assembly(Services):
         return ClientServer(
             self.application,
             node.settings,
-            node.network.poller,
+            self._network.poller,
             self._host,
             node.member.client_port,
             on_fatal=node.on_fatal,
@@ -325,11 +330,12 @@ class Assembly(Services):
         )
 
     def _traffic(self) -> dict[int, tuple[int, int]]:
-        statistics = self._node.network.peers.statistics()
+        statistics = self._network.peers.statistics()
         return {peer: (counts.bytes_in, counts.bytes_out) for peer, counts in statistics.items()}
 
 
 def assembly_of(node: RaftNode) -> Assembly:
     """Return the product's part of a node that runs the default application."""
-    assert isinstance(node.services, Assembly)
-    return node.services
+    services = application_of(node).services
+    assert isinstance(services, Assembly)
+    return services

@@ -223,11 +223,11 @@ MORE = (Server(1, "h", 1, 11, 21), Server(2, "h", 2, 12, 22), Server(4, "other",
 def test_members_that_changed_are_told_to_the_ledger() -> None:
     bench = leading()
     opened = system(bench)[-1]
-    bench.node.application.intervals.members_changed(MORE[:2])
-    bench.node.application.intervals.members_changed(MORE)
+    bench.application.intervals.members_changed(MORE[:2])
+    bench.application.intervals.members_changed(MORE)
     assert bench.node.wait_s() * 1000 <= HOUSEKEEPING_MS
     bench.turn()
-    assert not bench.node.application.intervals.established, "it is in flight"
+    assert not bench.application.intervals.established, "it is in flight"
     bench.settle()
     assert system(bench)[-2:] == [opened, (b"~MEMBERS",)], "once, and nothing is opened or closed"
     assert members_of(bench, b"~MEMBERS") == ["node-1", "node-2", "node-4"]
@@ -243,7 +243,7 @@ def test_members_that_changed_are_told_to_the_ledger() -> None:
 def test_members_that_change_while_something_is_in_flight_wait() -> None:
     bench = ProductBench()
     bench.win()
-    bench.node.application.intervals.members_changed(MORE)
+    bench.application.intervals.members_changed(MORE)
     for _ in range(3):
         bench.turn()
     assert [command[0] for command in system(bench)] == [b"~TERM"]
@@ -255,7 +255,7 @@ def test_members_that_change_while_something_is_in_flight_wait() -> None:
 def test_a_new_term_tells_the_members_of_its_time_and_nothing_older() -> None:
     bench = ProductBench()
     bench.lead()
-    bench.node.application.intervals.members_changed(MORE)
+    bench.application.intervals.members_changed(MORE)
     bench.follow(2, term=bench.state.term + 1)
     changed = encode_configuration(Configuration((1, 2), servers=MORE[:2]))
     entry = Entry(bench.state.log.last_index + 1, bench.state.term, EntryKind.CONFIGURATION, changed)

@@ -27,6 +27,8 @@ class Mine(RaftNode, Named):
         self.elected = threading.Event()
         super().__init__(1, settings=load_settings(config))
         self.owner = owner
+        # Names that were free in earlier releases.
+        self.running = self.stopping = self.services = self.network = self.application = "mine"
 
     def become_leader(self):
         super().become_leader()
@@ -65,6 +67,7 @@ def main(config):
         node.stop()
 
     assert node.exit_code == 0
+    assert {node.running, node.stopping, node.services, node.network, node.application} == {"mine"}
     assert node.describe() == "node 1 of Ann"
     assert called == CALLED, CALLED - called
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 import hashlib
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable, Iterator
+from typing import Any
 
 import msgspec
 
@@ -220,6 +221,19 @@ class TinyApplication(Application):
                 router.membership.remove(int(node_id), request, now)
             case [b"SNAPSHOT"]:
                 self.node.parts.snapshots.take(request)
+
+
+class TinyNode(RaftNode):
+    """A node that replicates the tiny application, or another one, in place of the product."""
+
+    def __init__(
+        self, node_id: int, application: Callable[[RaftNode], Application] = TinyApplication, **options: Any
+    ) -> None:
+        self._application_for = application
+        super().__init__(node_id, **options)
+
+    def _new_application(self) -> Application:
+        return self._application_for(self)
 
 
 def server_of(node_id: int) -> Server:

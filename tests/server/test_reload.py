@@ -84,13 +84,13 @@ def test_a_certificate_that_ends_soon_is_told_of_once_a_day(node: RaftNode, tmp_
 def test_the_users_file_is_read_again_and_a_wrong_one_changes_nothing(
     node: RaftNode, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    file, digest = tmp_path / "users.acl", node.application.users.digest
+    file, digest = tmp_path / "users.acl", node.parts.application.users.digest
     right = file.read_text()
     file.write_text(right + "user new on ~new:* +@nothing\n")
     assembly_of(node).reload()
     assert "users.acl:6: " in caplog.text
-    assert (node.application.users.digest, node.application.users.named("new")) == (digest, None)
+    assert (node.parts.application.users.digest, node.parts.application.users.named("new")) == (digest, None)
     file.write_text(right + "user new on ~new:* +@read\n")
     assembly_of(node).reload()
-    assert node.application.users.digest != digest
-    assert node.application.users.named("new") is not None
+    assert node.parts.application.users.digest != digest
+    assert node.parts.application.users.named("new") is not None

@@ -24,7 +24,7 @@ from super_node.raft.core.effects import AppendLog, Effects, HardState, Truncate
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.messages import AppendEntries, Entry, Message, RequestVote, RequestVoteResponse
 from super_node.raft.core.state import CoreOptions, Role
-from super_node.raft.node import RaftNode
+from super_node.raft.node import RaftNode, application_of
 from super_node.raft.peers.dialer import Handover
 from super_node.raft.peers.frames import (
     HEADER_BYTES,
@@ -54,7 +54,7 @@ from super_node.raft.storage.record import encode_header, encode_records, scan_s
 from super_node.raft.worker.forwarded import OnceRequest, SendReply, may_accept, request_in
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import NEWEST
-from super_node.server.application import MESSAGE_TYPES, ServerApplication
+from super_node.server.application import MESSAGE_TYPES
 from super_node.settings import ClusterSettings, Member, Settings
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.target import Feed, Target, check, piece
@@ -413,7 +413,7 @@ def _core_packed_seeds() -> Iterator[bytes]:
 def _application() -> Application:
     member = Member(id=1, host="127.0.0.1", raft_port=1, client_port=2, http_port=3)
     settings = Settings(cluster=ClusterSettings(nodes=(member,)))
-    return RaftNode(1, settings=settings, application=ServerApplication).application
+    return application_of(RaftNode(1, settings=settings))
 
 
 def accepted(message: Forward, send_reply: SendReply = lambda _reply: None) -> Request | None:

@@ -37,7 +37,6 @@ from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker.applier import Applier
 from super_node.raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
 from super_node.runtime.rules import NEWEST, OtherReleaseError
-from super_node.server.application import ServerApplication
 from super_node.settings import (
     ClusterSettings,
     LimitSettings,
@@ -226,17 +225,15 @@ class SimulatedNode:
         self.load_job = self.loaded = self.child = None
         self.compact_to = 0
         self.connections = Connections(self)
-        process = RaftNode(
-            self.node_id, settings=self.settings, clock=Clock(self), rng=rng, application=ServerApplication
-        )
+        process = RaftNode(self.node_id, settings=self.settings, clock=Clock(self), rng=rng)
         tester = self.outside.tester()
         process.build(StoppingStorage(self), self.connections, self.founding)
-        process.application.attach(self._published, tester)
+        process.parts.application.attach(self._published, tester)
         process.core.state.options = self.options
         process.core.state.log.cache_bytes = self.disk.options.cache_bytes
         process.machine.newest_rules = self.newest_rules
         self._refuse_unknown_rules(process.machine)
-        process.application.feed = SimulatedFeed(self.connections.wake)
+        process.parts.application.feed = SimulatedFeed(self.connections.wake)
         process.parts.snapshot_receiver = SimulatedReceiver(self, process)
         process.parts.snapshot_sender.repeat_ms = REPEAT_MS
         # A child process cannot write to the simulated disk, so an erasure only seals the log.
@@ -309,7 +306,7 @@ class SimulatedNode:
         if self.node_id in self.scenario.service.pass_reads_on and self.turns % 2:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
             process.router.pass_reads_on = True
-            process.housekeeping.due_ms = float("inf")
+            process._housekeeping.due_ms = float("inf")
         self.turn = Turn(lambda: process.iterate(self._looking_between(received)), stops)
         return self.turn
 
@@ -329,8 +326,8 @@ class SimulatedNode:
         process, self.turn = self.process, None
         assert process is not None
         self.longest_round_trip_ms = max(self.longest_round_trip_ms, process.core.state.options.round_trip_ms)
-        if process.housekeeping.due_ms == float("inf"):
-            process.housekeeping.due_ms = 0.0
+        if process._housekeeping.due_ms == float("inf"):
+            process._housekeeping.due_ms = 0.0
         if self.connections.woken:
             return 0.0
         # The election and the heartbeat thread wake the worker at the core's next deadline.

@@ -195,7 +195,7 @@ class Projector:
 
     def __init__(self, node: SimulatedNode, mongo: Mongo) -> None:
         assert node.process is not None
-        self.node, self.feed, self.mongo = node, node.process.application.feed, mongo
+        self.node, self.feed, self.mongo = node, node.process.parts.application.feed, mongo
         nobody = SimpleNamespace(server_descriptions=dict)
         client: Any = SimpleNamespace(get_database=lambda *_, **__: mongo.tables, topology_description=nobody)
         client.server_info = lambda: {"storageEngines": ["wiredTiger"]}

@@ -58,7 +58,7 @@ class FastForward:
             applied = node.machine.applied_index
             turn(node, *arrived)
             if self._orders:
-                node.housekeeping.due_ms = 0.0  # the pauses of 10 ms would add up to minutes
+                node._housekeeping.due_ms = 0.0  # the pauses of 10 ms would add up to minutes
                 if self._step(node, self._orders[0]) or node.machine.applied_index != applied:
                     node.parts.network.poller.wake()
 

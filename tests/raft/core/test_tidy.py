@@ -157,7 +157,7 @@ RAFT_LAYERS = (
     ("raft.core",),
     ("raft.storage", "raft.peers"),
     ("raft.batch", "raft.failures", "raft.meter", "raft.status"),
-    ("raft.request", "raft.sessions"),
+    ("raft.request", "raft.sessions", "raft.threads"),
     ("raft.application",),
     ("raft.worker",),
     ("raft.housekeeping", "raft.inbox", "raft.opening"),

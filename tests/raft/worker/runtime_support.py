@@ -26,7 +26,7 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.node import RaftNode
+from super_node.raft.node import RaftNode, application_of
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.handshake import PeerAddress
 from super_node.raft.peers.messages import Forward, PeerMessage, Ping, Pong
@@ -44,7 +44,7 @@ from super_node.settings import (
     Settings,
     StorageSettings,
 )
-from tests.raft.tiny import TinyApplication, TinyRequest
+from tests.raft.tiny import TinyApplication, TinyNode, TinyRequest
 from tests.support.policy import START_MS
 
 Kind = TypeVar("Kind")
@@ -292,10 +292,8 @@ class Bench:
             storage=StorageSettings(snapshot_every_entries=every_entries),
             **sections,
         )
-        self.node = RaftNode(
-            1, settings=settings, clock=self.clock, rng=random.Random(1), application=application
-        )
-        self.application: Any = self.node.application
+        self.node = TinyNode(1, application, settings=settings, clock=self.clock, rng=random.Random(1))
+        self.application: Any = application_of(self.node)
         self.founding = founding or Configuration(tuple(range(1, voters + 1)), servers=servers_of(members))
         self.node.build(self.storage, self.network, self.founding)
         self.node.core.state.options = replace(self.node.core.state.options, leave_out_ms=leave_out_ms)
@@ -334,7 +332,7 @@ class Bench:
     def turn(self, *received: tuple[int, PeerMessage], after_ms: float = 1.0) -> None:
         """Let time pass, then one turn."""
         self.clock.now += after_ms
-        self.node.housekeeping.due_ms = 0.0
+        self.node._housekeeping.due_ms = 0.0
         self.node.iterate(received)
 
     def next_deadline(self) -> float:

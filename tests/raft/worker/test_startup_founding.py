@@ -20,7 +20,7 @@ from super_node.raft.storage.identity import new_identity
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.worker.startup import difference, founding_configuration, servers_of
 from super_node.settings import Settings, settings_from
-from tests.raft.tiny import TinyApplication
+from tests.raft.tiny import TinyNode
 
 LOG = "super_node.raft.worker.startup"
 
@@ -40,7 +40,7 @@ def servers(*ids: int, host: str = "127.0.0.1") -> tuple[Server, ...]:
 
 
 def start(settings: Settings) -> RaftNode:
-    node = RaftNode(1, settings=settings, application=TinyApplication)
+    node = TinyNode(1, settings=settings)
     node.open()
     return node
 

@@ -65,10 +65,10 @@ class SteppedNode:
                 self._idle = self._idle + 1 if is_idle else 0
                 if self._idle == IDLE_ITERATIONS:
                     self._step(node)
-                if hasattr(node, "housekeeping"):
-                    node.housekeeping.due_ms = 0.0
-                else:  # up to 0.12.0
+                if hasattr(node, "housekeeping_ms"):  # up to 0.12.0
                     node.housekeeping_ms = 0.0
+                else:
+                    node._housekeeping.due_ms = 0.0
                 if is_idle or node.machine.applied_index != applied:
                     node.parts.network.poller.wake()
 

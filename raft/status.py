@@ -14,15 +14,15 @@ from super_node.runtime.program import VERSION
 from super_node.runtime.rules import FIRST
 from super_node.settings import Member
 
-APPLYING = 100  # entries that a node has not applied: more than writes under way leave
+APPLYING = 100  # a node with more unapplied entries is catching up, not merely busy
 
 
 class Heard(msgspec.Struct, frozen=True):
-    """What a peer's last answer to a ping has told."""
+    """The metrics from a peer's latest pong."""
 
     peer: int
     round_trip_ms: float
-    heard_monotonic_s: float  # time.monotonic() of this node when the answer came
+    heard_monotonic_s: float  # time.monotonic() of this node when the pong arrived
     figures: Figures
 
 
@@ -60,10 +60,10 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     first_log_index: int  # oldest entry still in the log
     snapshot_index: int = 0  # last entry that the newest snapshot covers
     snapshotting: bool = False  # a snapshot is being written
-    refusal: str = ""  # why the others refuse this node for good, and what to type; empty if they do not
+    refusal: str = ""  # why the others refuse this node for good, and the fix; empty if they do not
     last_digest_index: int = 0  # the last entry after which a majority had this node's digest
-    rules: int = FIRST  # the version that judges log entries: runtime/rules.py
-    newest_rules: int = FIRST  # that this release knows
+    rules: int = FIRST  # the version in force: runtime/rules.py
+    newest_rules: int = FIRST  # that this release supports
 
     members: tuple[Member, ...]  # everybody's addresses, this node included
     voters: tuple[int, ...]  # ids, ascending

@@ -11,14 +11,14 @@ from super_node.runtime.rules import OtherReleaseError
 
 NAME = "74e8c6b"
 _BEGINNING = b"\x01\x9a\xb2" + MAGIC.encode()  # of a state, behind the first length
-_POLICY_KEY = b'"followers_per_interval"'  # stands in every policy of 74e8c6b, and in none of a release
+_POLICY_KEY = b'"followers_per_interval"'  # is in every policy of 74e8c6b, and in none of a release
 
 
 class PrereleaseError(OtherReleaseError):
-    """A node was to go on with data of 74e8c6b, and refused. The text says how the data comes over."""
+    """A node refuses to run on data of 74e8c6b. The message says how to migrate the data."""
 
     def __init__(self, where: object, *, lacks_entries: bool = False) -> None:
-        """lacks_entries: the data of this node is not whole, another one has to give it."""
+        """lacks_entries: this node's data is incomplete, so the backup must come from another node."""
         source = " --connect HOST:PORT` (of another node: this one lacks entries)" if lacks_entries else "`"
         super().__init__(
             f"{where}: written by {NAME}, which had other rules than release {VERSION}. Type "
@@ -43,7 +43,7 @@ def wrote_state(beginning: bytes) -> bool:
 
 
 def refuse_state(chunks: Iterable[bytes], where: object) -> Iterator[bytes]:
-    """Passes on the chunks of a state. Raises PrereleaseError if 74e8c6b wrote it."""
+    """Yield the chunks of a state. Raises PrereleaseError if 74e8c6b wrote it."""
     for number, chunk in enumerate(chunks):
         if not number and wrote_state(chunk):
             raise PrereleaseError(where)

@@ -10,9 +10,9 @@ from super_node.raft.batch import BatchFormatError, require_names
 
 
 class MultiTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):
-    """watched: keys with the applied index at which they were watched. commands: in their order."""
+    """The commands between MULTI and EXEC."""
 
-    watched: list[tuple[bytes, int]]
+    watched: list[tuple[bytes, int]]  # each key with the applied index at which it was watched
     commands: list[list[bytes]]
 
 
@@ -21,12 +21,12 @@ _transaction_decoder = msgspec.msgpack.Decoder(MultiTransaction)
 
 
 def encode_transaction(watched: Iterable[tuple[bytes, int]], commands: list[list[bytes]]) -> bytes:
-    """The data of a ~EXEC. Inverse of decode_transaction."""
+    """Return the data of a ~EXEC."""
     return _encode(([*watched], commands))
 
 
 def decode_transaction(data: bytes) -> MultiTransaction:
-    """The transaction in these bytes. Raises BatchFormatError for what encode_transaction never makes."""
+    """Return the transaction in the data of a ~EXEC. Raises BatchFormatError."""
     try:
         transaction = _transaction_decoder.decode(data)
     except (msgspec.DecodeError, RecursionError) as error:

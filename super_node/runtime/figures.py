@@ -45,7 +45,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """What a node measures of itself and tells the others with each answer to a ping."""
+    """A node's own metrics. The Raft reads only fsync_p99_ms."""
 
     version: str = ""
     compiled: bool = False

@@ -1,4 +1,4 @@
-"""A log that does not let strangers fill the disk: each (cause, address) speaks once in a while."""
+"""Limits how often each cause and address is logged, so that a stranger cannot fill the disk."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from super_node.raft.storage.record import HEADER_SIZE, decode_header, decode_re
 from super_node.raft.storage.snapshots import SnapshotFile
 
 LOST_ENTRIES = "lost-entries"  # 74e8c6b made this file when it missed entries that it had acknowledged
-BEGINNING = 1 << 20  # bytes of the log: the first leader's first entry stands in them
+BEGINNING = 1 << 20  # bytes of the log: they contain the first leader's first entry
 
 
 def refuse_prerelease(directory: Path, disk: Disk) -> None:
@@ -31,7 +31,7 @@ def refuse_prerelease(directory: Path, disk: Disk) -> None:
         with suppress(StorageError):
             if wrote_state(next(SnapshotFile(disk, directory / name).chunks(), b"")):
                 raise PrereleaseError(directory)
-            return  # what the log has before it does not count any more
+            return  # the log before this snapshot no longer matters
     first = segments.segment_name(1)
     if first in names and _wrote_log(directory / first, disk):
         raise PrereleaseError(directory)

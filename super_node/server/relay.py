@@ -1,12 +1,14 @@
-"""Passes the messages that clients publish on to all other members, past the log and past the leader.
+"""Sends the messages that clients publish directly to all other members, without the log or the leader.
 
-They share a connection with Raft's messages, so little of them may be under way: a member confirms what it
-has given to its subscribers, and gets at most WINDOW more. While one has no room, messages stay in the
-mailbox, and once that is full publishers wait. A member that has confirmed nothing for PATIENCE_MS and four
-round trips, and for the longest election timeout, is not waited for. It loses what it has no room for, as
-does one that is not connected. Nothing is sent twice.
+These messages share a connection with Raft's, so only a few may be in flight. A member confirms what it has
+delivered to its subscribers, and is sent at most WINDOW beyond that. While a member's window is full,
+messages stay in the mailbox. Once the mailbox is full too, publishers wait.
 
-Sizes are weights: clients/mailbox.py.
+A member that confirms nothing is waited for only PATIENCE_MS plus four round trips, or the longest election
+timeout if that is more. It then loses the messages that exceed its window, as does a member that is not
+connected. Nothing is sent twice.
+
+Sizes are weights: see clients/mailbox.py.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import Rules
 
 WINDOW = 256 * 1024
-PARCEL = 32 * 1024  # of one Published; the message that passes it is its last
+PARCEL = 32 * 1024  # of one Published; the message that exceeds it is the last one
 PATIENCE_MS = 1000.0
 MAX_INCOMING = 32 * 1024 * 1024  # windows keep it far below this, unless connections break again and again
 
@@ -46,12 +48,13 @@ class Delivered(ApplicationMessage, frozen=True, tag="pud", gc=False):
 
 @dataclass(slots=True)
 class _Window:
-    """sent, confirmed: positions, which grow by the weight of each message. since_ms: when the member last
-    confirmed something, or got something after it had confirmed all."""
+    """What one member has been sent. A position grows by the weight of each message."""
 
     sent: int
     confirmed: int
-    since_ms: float = 0.0
+    since_ms: float = (
+        0.0  # when the member last confirmed, or was sent more after it had confirmed everything
+    )
 
     @property
     def full(self) -> bool:
@@ -59,7 +62,7 @@ class _Window:
 
 
 class Relay:
-    """Owned by the worker. first_position: far from an earlier run's, which may yet be confirmed."""
+    """Owned by the worker. first_position must be far from an earlier run's, which may yet be confirmed."""
 
     def __init__(
         self,
@@ -80,7 +83,7 @@ class Relay:
         self._quiet_log = QuietLog(logging.getLogger(__name__))
 
     def advance(self, now: float) -> None:
-        """Confirms what the handler has delivered, and sends what it has posted, as far as there is room."""
+        """Confirm what the handler has delivered, and send what it has posted, as far as there is room."""
         mailbox = self._mailbox
         while mailbox.delivered:
             parcel = mailbox.delivered.popleft()
@@ -92,10 +95,11 @@ class Relay:
             self._send_parcel()
 
     def next_deadline(self) -> float:
-        """Monotonic ms: when the next messages leave, unless a confirmation lets them go sooner."""
+        """Return when the next messages are sent, unless a confirmation allows that sooner."""
         if not self._mailbox.outgoing:
             return NEVER
-        due, options = 0.0, self._state.options
+        due = 0.0
+        options = self._state.options
         patience_ms = max(PATIENCE_MS + 4 * options.round_trip_ms, options.election_timeout_max_ms)
         for peer in self._state.configuration.peers(self._state.node_id):
             if not self._reaches(peer):
@@ -128,24 +132,25 @@ class Relay:
         return self._windows[peer]
 
     def on_delivered(self, sender: int, message: Delivered, now: float) -> None:
-        """A member has room again."""
+        """Make room in the member's window."""
         window = self._windows.get(sender)
         if window is not None and window.confirmed < message.position <= window.sent:
-            window.confirmed, window.since_ms = message.position, now
+            window.confirmed = message.position
+            window.since_ms = now
 
     def disconnected(self, peer: int) -> None:
-        """The peer will not confirm the messages that were under way, so its window is free again."""
+        """The peer will not confirm the messages that were in flight, so its window is free again."""
         if (window := self._windows.get(peer)) is not None:
             window.confirmed = window.sent
 
     def ask_again(self, peer: int) -> None:
-        """The member has answered a ping: its confirmations may have been lost while it was dialing."""
+        """Ask for a confirmation after a pong, because one may have been lost while the member was dialing."""
         window = self._windows.get(peer)
         if window is not None and window.confirmed < window.sent and self._reaches(peer):
             self._network.send(peer, Published(window.sent, []))
 
     def on_published(self, sender: int, message: Published) -> None:
-        """Gives another node's messages to the handler. Raises ProtocolViolation: none of them is taken."""
+        """Pass another node's messages to the handler. Raises ProtocolViolation, and then passes none."""
         for channel, payload, _ in message.messages:
             if (error := why_unfit(channel, payload)) is not None:
                 raise ProtocolViolation(f"it passes on what no client may publish ({error})")

@@ -144,7 +144,7 @@ class Relay:
             window.confirmed = window.sent
 
     def ask_again(self, peer: int) -> None:
-        """Ask for a confirmation after a pong, because one may have been lost while the member was dialing."""
+        """After a pong, ask for a confirmation, which may have been lost while the member was dialing."""
         window = self._windows.get(peer)
         if window is not None and window.confirmed < window.sent and self._reaches(peer):
             self._network.send(peer, Published(window.sent, []))

@@ -117,15 +117,19 @@ class Follower(threading.Thread):
         return True
 
     def _claim(self) -> None:
-        """Claim a little, under one id for however long it takes to hear the answer."""
+        """Claim a little, under one id for however long it takes to get the reply.
+
+        The ledger remembers only the last rejected claim. Without ONCE, a copy that this client has given up
+        could arrive after the next claim, and would cost another penalty."""
         self.book.claims += 1
-        reply = self._settle(
-            ["REWARD", "CLAIM", self.name, CLAIM, f"{self.client.session}-{self.book.claims}"]
-        )
+        claim = ["REWARD", "CLAIM", self.name, CLAIM, f"{self.client.session}-{self.book.claims}"]
+        reply = self._settle(["ONCE", self.client.session, self.book.claims, *claim])
         if code_of(reply) == "OVERCLAIM":
             self.book.refused_claims += 1
         elif reply is not None and not code_of(reply):
             self.book.claimed += CLAIM
+            if (again := self._try(claim)) not in (None, reply):  # an accepted claim needs only its id
+                self._wrong(f"CLAIM answered {again} after {reply}")
         elif reply is not None:
             self._wrong(f"CLAIM answered {reply}")
 

@@ -15,9 +15,10 @@ from super_node.commands import OK, Error, RefusedError, Reply, Words
 from super_node.fleet.board import BoardScan
 from super_node.fleet.summary import summary
 from super_node.machine.machine import Machine
-from super_node.raft.core.configuration import decode_configuration, encode_configuration
+from super_node.raft.core.configuration import Server, decode_configuration, encode_configuration
 from super_node.raft.peers.frames import MessageError
 from super_node.raft.peers.messages import ForwardReply
+from super_node.raft.request import Request
 from super_node.security.users import Users
 from super_node.server import raft_commands
 from super_node.settings import Member
@@ -161,6 +162,15 @@ def _site_seeds() -> Iterator[bytes]:
         yield piece(b"/api/v1/" + path) + piece(b"")
 
 
+class _ReadableMembership:
+    """Checks that every node can read the configuration which a RAFT ADD would lead to."""
+
+    def add(self, server: Server, _request: Request, _now: float, *, promote: bool) -> None:
+        if server.id not in (1, 2, 3):  # the real Membership refuses a member
+            changed = samples.CONFIGURATION.with_learner(server, promote=promote)
+            check(decode_configuration(encode_configuration(changed)) == changed, f"{server} cannot be read")
+
+
 def raft_arguments(data: bytes) -> None:
     """The words of RAFT ADD, TRANSFER, REMOVE and BACKUP READ: an error that can be answered, or values that
     every node can read in the configuration."""
@@ -168,10 +178,8 @@ def raft_arguments(data: bytes) -> None:
     words = [b"RAFT", b"X"]
     while feed.more and len(words) < 10:
         words.append(feed.piece())
-    server = _taken(lambda: raft_commands._server(words)) if len(words) in (7, 8) else None
-    if server is not None and server[0].id not in (1, 2, 3):  # who is there already is refused elsewhere
-        changed = samples.CONFIGURATION.with_learner(server[0], promote=server[1])
-        check(decode_configuration(encode_configuration(changed)) == changed, f"{server} cannot be read")
+    if len(words) in (7, 8):
+        _taken(lambda: raft_commands.add(_ReadableMembership(), ClientRequest([words], True, 2), 0.0))
     for word in words[2:4]:
         _taken(lambda word=word: raft_commands._number(word, "id"))
         _taken(lambda word=word: raft_commands._offset(word))

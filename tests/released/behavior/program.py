@@ -75,7 +75,11 @@ class SteppedNode:
         clocks.SystemClock.monotonic_ms = lambda clock: monotonic_ms(clock) + self._skipped_ms
         clocks.LogClock.stamp = lambda *_, **__: self._at_ms
         module("checks.process").ChildTester.begin = lambda *begun: setattr(self, "_round", begun)
-        module("fleet.fleet").Fleet.stalled = lambda *_: None  # a busy machine must not excuse a turn
+        try:
+            application = module("server.application").ServerApplication
+        except ModuleNotFoundError:  # up to 0.12.0
+            application = module("fleet.fleet").Fleet
+        application.stalled = lambda *_: None  # a busy machine must not excuse a turn
         node_type.start, node_type.iterate = started, iterated
 
     def _read_requests(self, node: Any) -> None:

@@ -70,8 +70,10 @@ def test_status_loads_no_slow_module(cluster: Cluster) -> None:
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
     assert "leader: node" in done.stdout
     slow = {"asyncio", "cryptography", "flask", "jinja2", "pymongo", "redis", "rich"}
-    slow |= {f"super_node.{name}" for name in ("clients", "ledger.money", "machine", "raft")}
-    assert slow & set(done.stderr.split()) == set()
+    slow |= {f"super_node.{name}" for name in ("clients", "ledger.money", "machine")}
+    loaded = set(done.stderr.split())
+    assert slow & loaded == set()
+    assert {name for name in loaded if name.startswith("super_node.raft.")} == {"super_node.raft.status"}
 
 
 def test_a_client_also_trusts_the_cas_of_the_system(

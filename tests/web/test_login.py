@@ -19,6 +19,7 @@ from super_node.cli.main import main
 from super_node.operations import people
 from super_node.remote.cluster import connect
 from super_node.runtime.asking import ClusterError, NoPermissionError
+from super_node.server.assembly import assembly_of
 from super_node.settings import LoginSettings, Settings, WebSettings
 from super_node.web import app, gate, server
 from super_node.web.lanes import aside
@@ -112,7 +113,7 @@ def test_a_change_of_the_user_ends_sessions_and_links(net: Network, owner: str, 
 def test_a_password_of_the_file_logs_in_until_the_file_changes(two_nodes: NodeNetwork) -> None:
     file, users, person = (
         Path(two_nodes.settings.security.users_file),
-        two_nodes.nodes.by_id[1].users,
+        assembly_of(two_nodes.nodes.by_id[1]).application.users,
         two_nodes.visitor(),
     )
     text = f"{file.read_text()}user eve on >{SECRET} ~* +@all\nuser anyone on nopass ~* +@all\n"

@@ -88,7 +88,7 @@ def is_node_session(name: bytes) -> bool:
 
 
 def batch_fingerprint(encoded_commands: bytes) -> bytes:
-    """Return the hash by which a repeated command is told from another command with the same number."""
+    """Return a hash of the commands, to detect that a number is reused for different commands."""
     return hashlib.blake2b(encoded_commands, digest_size=PRINT_BYTES).digest()
 
 

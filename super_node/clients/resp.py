@@ -1,8 +1,8 @@
 """RESP2 and RESP3 as a Redis server speaks them: replies to bytes, and bytes to commands. It does no I/O.
 
-Of the replies in runtime/replies.py, bytes and str become bulk strings, None the null, and a dict a map. Any
-thread may encode them. `encode_reply` is on the hot path, once for each command: the common cases come first,
-and headers and fixed replies are computed once.
+runtime/replies.py has the types of replies. bytes and str are encoded as bulk strings, None as null, and a
+dict as a map. Any thread may encode a reply. `encode_reply` is on the hot path, once for each command: the
+common cases come first, and headers and fixed replies are computed once.
 """
 
 from __future__ import annotations

@@ -6,8 +6,9 @@ from super_node.raft.peers.messages import ApplicationMessage
 
 
 class Found(ApplicationMessage, frozen=True, tag="fo"):
-    """For the leader: more of the sender's findings in an interval, by follower (fleet/health_checks.py).
-    Only once version 8 of the rules is in force."""
+    """Sends the leader more of a node's findings in an interval, by follower: see fleet/health_checks.py.
+
+    It is sent only once rules version 8 is in force."""
 
     interval: int
     findings: dict[str, bytes]
@@ -21,16 +22,16 @@ class Configured(ApplicationMessage, frozen=True, tag="cf", gc=False):
 
 
 class TrialRequest(ApplicationMessage, frozen=True, tag="tr"):
-    """Asks for one probe now (fleet/trials.py). Only to a node that knows version 10 of the rules.
+    """Asks a node for one probe now: see fleet/trials.py. The receiver must support rules version 10.
 
-    words: the FLEET TESTALL command."""
+    `words` is the FLEET TESTALL command."""
 
     number: int
     words: list[bytes]
 
 
 class TrialReply(ApplicationMessage, frozen=True, tag="trr", gc=False):
-    """Answer to TrialRequest, with the fields of FLEET TEST's reply."""
+    """The response to TrialRequest, with the fields of FLEET TEST's reply."""
 
     number: int
     code: str

@@ -34,8 +34,8 @@ SET = [b"SET", b"a", b"1"]
 
 
 def test_leadership_lost_and_regained_within_one_turn() -> None:
-    """A single voter hears of a higher term and is elected again at once: what the old leadership took is
-    answered, ~TERM comes again, nothing is proposed twice."""
+    """A single voter receives a higher term, and is elected again at once. The requests of its old leadership
+    are answered, ~TERM is logged again, and nothing is proposed twice."""
     bench = ProductBench(voters=1)
     bench.win()
     bench.turn()

@@ -469,7 +469,7 @@ class SimulatedReceiver(SnapshotReceiver):
 
 
 class WatchedEvents(Events):
-    """Events as they are; `applied` is told after every entry, when the application takes them."""
+    """Calls `applied` with the events of every entry, when the application takes them."""
 
     def __init__(self, applied: Callable[[Happenings], None]) -> None:
         super().__init__()

@@ -47,6 +47,8 @@ COMPILED = (
     "raft/worker/requests.py", "raft/worker/router.py", "raft/worker/snapshots.py",
     "raft/worker/disk_writer.py", "raft/worker/status_board.py", "raft/worker/writes.py",
     "raft/worker/applier.py", "raft/worker/forwarded.py", "raft/worker/versions.py",
+    "raft/adapter/application.py", "raft/adapter/calls.py", "raft/adapter/machine.py",
+    "raft/adapter/plain.py", "raft/adapter/replies.py",
 )  # fmt: skip
 
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 
 from super_node.raft.meter import RaftMeter
+from super_node.raft.modes import PRODUCT
 from super_node.raft.peers.messages import ApplicationMessage, Pong
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.request import NEVER, Request
@@ -57,8 +58,14 @@ class ReplicatedMachine:
         ~DIGEST asks the nodes to compare their states: set digest_due."""
         raise NotImplementedError
 
+    def freeze(self) -> ReplicatedMachine | None:
+        """Return a copy on which a thread calls dump() or digest(). Raises NoSnapshotError.
+
+        None means that a forked child calls them on this machine: see raft/worker/child.py."""
+        return None
+
     def dump(self) -> Iterator[bytes]:
-        """Yield the whole state in chunks. It runs in a forked child: see raft/worker/child.py."""
+        """Yield the whole state in chunks."""
         raise NotImplementedError
 
     def become(self, other: ReplicatedMachine) -> None:
@@ -66,11 +73,11 @@ class ReplicatedMachine:
         raise NotImplementedError
 
     def digest(self) -> str:
-        """Return the state's SHA-256 in hex, in a forked child unless is_small(). Raises InvariantError."""
+        """Return the state's SHA-256 in hex. Raises InvariantError."""
         raise NotImplementedError
 
     def is_small(self) -> bool:
-        """Return whether digest() takes less time than a fork."""
+        """Return whether digest() is so quick that the worker may call it."""
         return False
 
     def summary(self) -> str:
@@ -85,6 +92,8 @@ class Application:
     def __init__(self, meter: RaftMeter | None = None) -> None:
         self.meter = meter or RaftMeter()
         self.services = Services()
+        self.mode = PRODUCT
+        self.uses_sessions_on_leader = False  # then the leader's own writes survive a failover too
         self.message_types: tuple[type[ApplicationMessage], ...] = ()  # that its nodes send to each other
         self.stall_tolerance_ms = NEVER  # an idle node wakes at least this often, to notice a pause
 

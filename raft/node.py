@@ -30,6 +30,7 @@ The threads
     raft-handshake-N    Acceptor              an incoming connection, until its handshake is done
     raft-dial-N         Dialer                the connection to node N, until its handshake is done
     segment-preparer    SegmentPreparer       the log's next file, until it is used
+    snapshot            ThreadJob             a copy of a user's state, until its file or digest is complete
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
     unlink              Disk                  a deleted file, while its space is released
 
@@ -48,10 +49,14 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from functools import partial
 from threading import get_ident
+from typing import Any
 
+from super_node.raft.adapter.application import Adapter
+from super_node.raft.adapter.calls import REMOVE, TRANSFER, Calls
 from super_node.raft.application import Application
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.effects import Effects
@@ -74,11 +79,12 @@ from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import peer_addresses
 from super_node.raft.peers.messages import Forward, PeerMessage, Ping
 from super_node.raft.request import NEVER, Request
+from super_node.raft.state_machine import StateMachine
 from super_node.raft.status import NodeStatus
 from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.errors import HungDiskError
-from super_node.raft.threads import NodeThreads
+from super_node.raft.threads import WORKER, NodeThreads
 from super_node.raft.worker.clock import Clock, SystemClock
 from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
 from super_node.raft.worker.interfaces import Network, Storage
@@ -108,6 +114,10 @@ class RaftNode:
 
     `node_id` selects an entry of `cluster.nodes`. `settings` defaults to config.yaml in the working
     directory. Tests can inject `clock` and `rng`. The constructor opens no data directory and no socket.
+
+    With a `machine`, the node replicates that StateMachine and nothing else. It then calls
+    `on_leadership(True)` when it becomes the leader, and `on_leadership(False)` when that ends. The hook runs
+    on the worker thread, so it must return quickly.
     """
 
     def __init__(
@@ -117,6 +127,8 @@ class RaftNode:
         settings: Settings | None = None,
         clock: Clock | None = None,
         rng: random.Random | None = None,
+        machine: StateMachine | None = None,
+        on_leadership: Callable[[bool], object] | None = None,
     ) -> None:
         self.settings = settings if settings is not None else load_settings("config.yaml")
         self.member: Member = self.settings.member(node_id)
@@ -156,12 +168,17 @@ class RaftNode:
         self._election = Alarm(self.clock.monotonic_ms, self.settings.raft.election_timeout_ms[0])
         self._heartbeat = Alarm(self.clock.monotonic_ms, self.settings.raft.heartbeat_interval_ms)
 
-        self._application = self._new_application()
+        self._adapter: Adapter | None = None
+        if machine is not None:
+            self._adapter = Adapter(node_id, self.settings, self.clock, machine, on_leadership)
+        elif on_leadership is not None:
+            raise TypeError("on_leadership requires a machine: RaftNode(…, machine=…)")
+        self._application = self._new_application() if self._adapter is None else self._adapter
         self._services = self._application.services
         self.meter = self._application.meter
 
     def _new_application(self) -> Application:
-        """Return what this node replicates: the whole product. No other code in raft/ imports it."""
+        """Return the whole product, for a node without a `machine`. No other code in raft/ imports it."""
         from super_node.server.assembly import Assembly
 
         return Assembly(self).application
@@ -367,6 +384,8 @@ class RaftNode:
             until = self._housekeeping.next_work_ms(now, self.now, self._log_time())
         until = min(until, self._flush_due_ms)
         if self.core.state.role is Role.LEADER:
+            if self.router.forwarding.can_send_more():  # the last replies have freed its own sessions
+                return 0.0
             until = min(until, self.core.state.round_due_ms())
             if self.router.proposals.gathered:  # they wait for more writes to share their entry
                 until = min(until, now + 1)
@@ -504,6 +523,48 @@ class RaftNode:
         else:
             self.post(event)
 
+    # --- the calls of a program with its own machine: see raft/adapter/ --------------------------------
+
+    def propose(self, command: object, *, timeout: float = 5.0) -> Future[Any]:
+        """Have every node apply the command once, and return a future of the result. Any thread.
+
+        The result arrives when a majority has the command on disk. Otherwise the future ends with
+        CommandError, or within `timeout` seconds with NotAppliedError or IndeterminateError.
+
+        Raises TypeError if the command is not plain data, ValueError if it exceeds
+        `limits.max_request_bytes`, and NotAppliedError if `limits.max_pending_requests` calls are pending."""
+        return self._calls().propose(command, timeout)
+
+    def query(self, question: object, *, timeout: float = 5.0) -> Future[Any]:
+        """Ask this node's machine, and return a future of the result. Any thread.
+
+        The machine has applied every command whose result any node had before this call (linearizability).
+        The errors are those of propose(), except IndeterminateError."""
+        return self._calls().query(question, timeout)
+
+    def add_member(self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0) -> Future[None]:
+        """Add a node, which starts with an empty data directory and votes once it has caught up. Any thread.
+
+        The future ends when the change is committed. If the leader refuses, NotAppliedError says why."""
+        return self._calls().add_member(node_id, host, raft_port, timeout)
+
+    def remove_member(self, node_id: int, *, timeout: float = 5.0) -> Future[None]:
+        """Remove a node, which may be the leader or this node. Any thread.
+
+        The future ends when the change is committed. If the leader refuses, NotAppliedError says why."""
+        return self._calls().ask_leader(REMOVE, node_id, timeout)
+
+    def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> Future[None]:
+        """Make that node the leader, or by default the most up-to-date other voter. Any thread.
+
+        The future ends when another node leads. If the transfer fails, NotAppliedError says why."""
+        return self._calls().ask_leader(TRANSFER, node_id, timeout)
+
+    def _calls(self) -> Calls:
+        if self._adapter is None:
+            raise RuntimeError("this method requires a machine: RaftNode(…, machine=…)")
+        return self._adapter.calls
+
     # --- reactions to the core's decisions ------------------------------------------------------------
 
     def become_leader(self) -> None:
@@ -624,7 +685,7 @@ class RaftNode:
 
         self._running = True
         self._delays_elections = True
-        self._threads.start("raft-worker", lambda: raft_node_worker(self))
+        self._threads.start(WORKER, lambda: raft_node_worker(self))
         self._threads.start("election", self._begin_elections)
         self._threads.start("heartbeat", self.watch_heartbeats)
         self._threads.start("disk-watch", self.watch_disk)
@@ -637,7 +698,7 @@ class RaftNode:
         settings = self.settings
         certificates = self._services.prepare()
         with ExitStack() as opened:  # if a step fails, nothing stays open
-            storage = open_storage(settings, self.node_id, self._disk)
+            storage = open_storage(settings, self.node_id, self._disk, self._application.mode)
             opened.callback(storage.close)
             confirmed = ConfirmedFile(settings.storage.node_dir(self.node_id))
             self._confirmed = confirmed
@@ -666,6 +727,8 @@ class RaftNode:
         self.router = self.parts.router
         self._housekeeping = Housekeeping(self, self.parts, lambda: self.publish_status())
         self._inbox = Inbox(self, self.parts)
+        if self._adapter is not None:
+            self._adapter.attach(self.parts)
 
         self.now = self.core.state.now
         self._seen_term = self.core.state.term
@@ -687,7 +750,9 @@ class RaftNode:
         if self._running:
             self._running = False
             self._stop_threads()
-        if not self._disk_hangs:
+        if self._adapter is not None:
+            self._adapter.calls.abandon(NEVER)  # any that a blocked worker has not answered
+        if not self._disk_hangs and not self._threads.is_running(WORKER):  # a blocked worker may continue
             self._opened.close()
         self._done.set()
 
@@ -728,7 +793,7 @@ class RaftNode:
         return self._done.wait(timeout)
 
     def on_fatal(self, thread: str, error: BaseException) -> None:
-        """Report a fatal error from any thread. The process exits with `exit_code`."""
+        """Report a fatal error from any thread. wait() returns, and `exit_code` is not 0."""
         with self._fatal_lock:
             if self._stopping.is_set():
                 return
@@ -737,6 +802,9 @@ class RaftNode:
             self._stopping.set()
         traceback = None if other_release else error
         log.critical("fatal in thread %s, stopping: %s", thread, error, exc_info=traceback)
+        if self._adapter is not None:  # the program may not call stop() for a long time
+            self._adapter.calls.close(f"has stopped after a fatal error: {error}")
+            self.end_worker()
         self._done.set()
 
     # --- clients get replies even if the loop cannot run ----------------------------------------------

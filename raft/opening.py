@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from super_node.raft.modes import Mode
 from super_node.raft.peers.messages import ApplicationMessage
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.storage.disk import Disk
@@ -15,11 +16,11 @@ from super_node.security.tls import Certificates
 from super_node.settings import Settings
 
 
-def open_storage(settings: Settings, node_id: int, disk: Disk) -> NodeStorage:
+def open_storage(settings: Settings, node_id: int, disk: Disk, mode: Mode) -> NodeStorage:
     """Open the node's data directory, or create it. Raises StorageError and IdentityError."""
     return NodeStorage.open(
         settings.storage.node_dir(node_id),
-        settings.cluster.name,
+        mode.prefix + settings.cluster.name,
         node_id,
         founding=servers_of(settings.cluster.nodes),
         fsync=settings.storage.fsync,
@@ -40,7 +41,7 @@ def new_network(
     member = node.settings.member(node.node_id)
     return PeerNetwork(
         node.node_id,
-        cluster.name,
+        identity.cluster,
         {},
         member.host,
         member.raft_port,

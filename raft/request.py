@@ -46,6 +46,7 @@ class Request:
         self.on_done = on_done
         self.target = Target.MACHINE
         self.is_brief = False  # a read that its client can do without, so it waits for no election
+        self.own_deadline = 0.0  # if not 0, the monotonic time that replaces the Raft's usual deadlines
 
         # The worker's bookkeeping. Times are monotonic ms.
         self.count = len(commands)  # towards limits.max_pending_requests

@@ -63,13 +63,14 @@ _TOO_OLD = Error(
 
 
 class Limits(msgspec.Struct, frozen=True):
-    """The bounds of a table. They must be equal on all nodes, so only tests change them."""
+    """The bounds of a table. They must be equal on all nodes, so they are no settings."""
 
     sessions: int = MAX_SESSIONS
     table_bytes: int = MAX_TABLE_BYTES
     idle_ms: int = IDLE_MS
     tombstones: int = MAX_TOMBSTONES
     tombstone_ms: int = TOMBSTONE_MS
+    forwarded_bytes: int = MAX_FORWARDED_BYTES
 
 
 class Session(msgspec.Struct, array_like=True, gc=False):
@@ -80,6 +81,15 @@ class Session(msgspec.Struct, array_like=True, gc=False):
     answers: dict[
         int, bytes
     ] = {}  # by number: the fingerprint, then the packed reply unless it was too large
+
+
+class SavedSessions(msgspec.Struct):
+    """The content of a SessionTable, for a snapshot."""
+
+    by_name: dict[bytes, Session]
+    taken_bytes: int
+    tombstones: list[int]
+    hours: list[list[int]]
 
 
 def is_node_session(name: bytes) -> bool:
@@ -155,8 +165,8 @@ class SessionTable:
         """Store the first reply, after recall() has returned None. Other sessions may expire to make room."""
         packed = pack(reply)
         if is_node_session(name) and isinstance(reply, list):
-            if len(packed) > MAX_FORWARDED_BYTES:
-                packed = _encode(_fitting(reply))
+            if len(packed) > self._limits.forwarded_bytes:
+                packed = _encode(_fitting(reply, self._limits.forwarded_bytes))
         elif len(packed) > MAX_ANSWER_BYTES:
             packed = b""
 
@@ -178,6 +188,18 @@ class SessionTable:
             if len(self.by_name) == 1:
                 break
             self._expire(next(iter(self.by_name)), at_ms)
+
+    def save(self) -> SavedSessions:
+        """Return the content. Encode it before the table changes, because it is no deep copy."""
+        return SavedSessions(dict(self.by_name), self.taken_bytes, list(self.tombstones), list(self.hours))
+
+    def restore(self, saved: SavedSessions) -> None:
+        """Replace the content with what save() has returned."""
+        self.by_name = OrderedDict(saved.by_name)
+        self.taken_bytes = saved.taken_bytes
+        self.tombstones = deque(saved.tombstones)
+        self.hours = deque(saved.hours)
+        self.rebuild_derived()
 
     def rebuild_derived(self) -> None:
         """Complete a table whose public attributes have been read from a snapshot."""
@@ -246,9 +268,9 @@ def unpack(data: bytes) -> Reply:
     return reply
 
 
-def _fitting(replies: list[Reply]) -> list[Any]:
-    """Pack the replies that fit into MAX_FORWARDED_BYTES, and mark the others as lost."""
-    room = MAX_FORWARDED_BYTES - _LOST_BYTES * (len(replies) + 2)  # the array's own header takes 5 at most
+def _fitting(replies: list[Reply], max_bytes: int) -> list[Any]:
+    """Pack the replies that fit into max_bytes, and mark the others as lost."""
+    room = max_bytes - _LOST_BYTES * (len(replies) + 2)  # the array's own header takes 5 at most
     fitting: list[Any] = []
     for reply in replies:
         packed = pack(reply)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 log = logging.getLogger(__name__)
 
 JOIN_S = 5.0
+WORKER = "raft-worker"  # the name of the thread that runs a node's loop
 
 
 class NodeThreads:
@@ -32,6 +33,10 @@ class NodeThreads:
             thread.join(JOIN_S)
             if thread.is_alive():
                 log.error("thread %s did not stop within %.0f s", thread.name, JOIN_S)
+
+    def is_running(self, name: str) -> bool:
+        """Return whether a thread of this name that join() waits for has not ended."""
+        return any(thread.name == name and thread.is_alive() for thread in self._joined)
 
     def _run(self, name: str, body: Callable[[], None]) -> None:
         try:

@@ -11,13 +11,28 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from super_node.cli.main import main
     from super_node.raft.node import RaftNode, raft_node_worker
+    from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError, StateMachine
     from super_node.settings import ConfigError, load_settings
 
-__all__ = ["ConfigError", "RaftNode", "load_settings", "main", "raft_node_worker"]
+__all__ = [
+    "CommandError",
+    "ConfigError",
+    "IndeterminateError",
+    "NotAppliedError",
+    "RaftNode",
+    "StateMachine",
+    "load_settings",
+    "main",
+    "raft_node_worker",
+]
 
 _MODULES = {
+    "CommandError": "raft.state_machine",
     "ConfigError": "settings",
+    "IndeterminateError": "raft.state_machine",
+    "NotAppliedError": "raft.state_machine",
     "RaftNode": "raft.node",
+    "StateMachine": "raft.state_machine",
     "VERSION": "runtime.program",
     "load_settings": "settings",
     "main": "cli.main",

@@ -21,6 +21,7 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
+from super_node.raft.modes import configured_name
 from super_node.raft.peers.frames import (
     DECODE_ERRORS,
     MAX_HELLO_BYTES,
@@ -162,7 +163,7 @@ def check_dialer(sock: Stream, hello: Hello, certificates: Certificates | None) 
 
 
 def _check_certificate(sock: TlsSocket, cluster: str, node_id: int) -> None:
-    wanted, names = node_name(cluster, node_id), sock.names()
+    wanted, names = node_name(configured_name(cluster), node_id), sock.names()
     if wanted not in names:
         text = f"the certificate is for {' and '.join(names)[:300] or 'nobody'}, not for {wanted[:300]}"
         raise HandshakeError("certificate", f"{text}: give each node its own certificate", node_id)

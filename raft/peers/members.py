@@ -20,6 +20,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from super_node.raft.core.state import CoreState, Role
+from super_node.raft.modes import PRODUCT, Mode, how_to_replace, mode_of, other_mode
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.dialer import Dialer, Handover
 from super_node.raft.peers.handshake import (
@@ -36,7 +37,7 @@ from super_node.raft.peers.handshake import (
 from super_node.raft.peers.links import PeerStatistics
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.rules import FIRST, NEWEST
+from super_node.runtime.rules import FIRST
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import Certificates
 
@@ -86,7 +87,8 @@ class Peers:
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
-        self._own = replace(own, newest_rules=NEWEST)
+        self._mode = mode_of(own.cluster)
+        self._own = replace(own, newest_rules=self._mode.newest_rules)
         self._handover = handover
         self._quiet_log = quiet_log
         self._on_fatal = on_fatal
@@ -235,7 +237,7 @@ class Peers:
             return
         if self._has_leader() and self._leader_id != self._own.from_id:
             raise _out_of_date(self._own.from_id, peer_id)
-        raise HandshakeError("identity", _lost_directory(peer_id), peer_id)
+        raise HandshakeError("identity", _lost_directory(self._mode, peer_id), peer_id)
 
     def _check_nameless(self, hello: Hello) -> None:
         """A restored node checks a peer that names no cluster id, even while it has no leader.
@@ -256,7 +258,8 @@ class Peers:
                     dialer.stop()
             self._handover.review()
             node_id = self._own.from_id
-            raise HandshakeError("identity", f"node {node_id} {SET_BACK}: {how_to_replace(node_id)}")
+            fix = how_to_replace(self._mode, node_id)
+            raise HandshakeError("identity", f"node {node_id} {SET_BACK}: {fix}")
 
     def _note_addresses(self, hello: Hello) -> None:
         """Under the lock: where a member says that it is, and where it has found this node. Raises
@@ -264,10 +267,11 @@ class Peers:
         peer_id, address = hello.from_id, (hello.host, hello.raft_port)
         before = self._announced.get(peer_id, address)
         if before != address and peer_id in self._dialed_in and self._heard.get(peer_id) == hello.identity:
+            other_way = f": `{PROGRAM} restore` creates a second cluster" if self._mode is PRODUCT else ""
             raise HandshakeError(
                 "copy",
                 f"node {peer_id} is still connected from {before[0]}:{before[1]}. Unless it has just moved, "
-                f"stop the copy of it: `{PROGRAM} restore` creates a second cluster",
+                f"stop the copy of it{other_way}",
                 peer_id,
             )
         self.reached |= hello.dialed == (self._own.host, self._own.raft_port)
@@ -423,6 +427,9 @@ SET_BACK = "has less than it once confirmed, as after a return to an older image
 def check_hello(hello: Hello, own: Hello) -> None:
     """Whether the dialer means this node. Raises HandshakeError: cluster, target, identity (of this node) or
     sender."""
+    if owner := other_mode(hello.cluster, own.cluster):
+        text = f"node {hello.from_id} belongs to {owner}, as node {own.from_id} does"
+        raise HandshakeError("cluster", f"{text}: correct the addresses in config.yaml", hello.from_id)
     if hello.cluster != own.cluster:
         raise HandshakeError(
             "cluster",
@@ -438,7 +445,7 @@ def check_hello(hello: Hello, own: Hello) -> None:
         text = f"two nodes claim to be node {own.from_id}: each needs a unique id"
         raise HandshakeError("sender", text, hello.from_id)
     if hello.to_identity and hello.to_identity != own.identity:
-        raise HandshakeError("identity", _lost_directory(own.from_id), hello.from_id)
+        raise HandshakeError("identity", _lost_directory(mode_of(own.cluster), own.from_id), hello.from_id)
 
 
 def _may_be_one(cluster_id: str, other: str) -> bool:
@@ -453,7 +460,7 @@ def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
             "cluster",
             f"node {peer_id} and node {own.from_id} belong to different clusters: another cluster of the "
             "same name, perhaps one restored from a backup. Correct the addresses; a node changes clusters "
-            "with an empty data directory and RAFT ADD",
+            f"with an empty data directory and {mode_of(own.cluster).add}",
             peer_id,
         )
 
@@ -472,10 +479,12 @@ def check_rules(peer_id: int, newest: int, in_force: int) -> None:
 def refuse_stranger(peer_id: int, own: Hello, guests: int | None = None) -> HandshakeError:
     """The refusal of a node that is no member here. guests: how many there are, if that is the reason."""
     full = "" if guests is None else f" (which has {guests} guests already)"
+    mode = mode_of(own.cluster)
+    way_in = f"{mode.add} {peer_id} ..." if mode is PRODUCT else mode.add
     return HandshakeError(
         "sender" if guests is None else "guests",
         f"node {peer_id} is not a member in the configuration of node {own.from_id}{full}: it tries again by "
-        f"itself; if it was never added or has been removed, RAFT ADD {peer_id} ... is the way in",
+        f"itself; if it was never added or has been removed, {way_in} is the way in",
         peer_id,
     )
 
@@ -496,16 +505,11 @@ def _out_of_date(knower: int, node_id: int) -> HandshakeError:
     )
 
 
-def _lost_directory(node_id: int) -> str:
+def _lost_directory(mode: Mode, node_id: int) -> str:
     return (
         f"node {node_id} has lost its data directory (or has another one, perhaps from before a restore); "
-        f"its promises are gone: {how_to_replace(node_id)}"
+        f"its promises are gone: {how_to_replace(mode, node_id)}"
     )
-
-
-def how_to_replace(node_id: int) -> str:
-    """What to do about a node that has lost its promises."""
-    return f"stop it, then type `{PROGRAM} replace --id {node_id}` on its machine"
 
 
 def peer_addresses(state: CoreState) -> dict[int, PeerAddress]:

@@ -81,5 +81,9 @@ class DiskFullError(Exception):
     `except StorageError` means "stop the node"."""
 
 
+class NoSnapshotError(Exception):
+    """The machine cannot provide its state now. The node continues, and keeps its log."""
+
+
 class SnapshotFormatError(ValueError):
     """The content of a snapshot is not a state of this application, or not one of this cluster."""

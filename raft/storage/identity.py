@@ -11,6 +11,7 @@ from typing import Annotated
 import msgspec
 
 from super_node.raft.core.configuration import Server
+from super_node.raft.modes import mode_of, other_mode
 from super_node.raft.storage import hard_state, segments, snapshot_format
 from super_node.raft.storage.disk import Disk, read_file, replace_file
 from super_node.raft.storage.errors import (
@@ -118,6 +119,8 @@ def check_identity(
             )
         return new_identity(directory, cluster, node_id, founding=founding, disk=disk)
     found = decode_identity(content, path)
+    if owner := other_mode(found.cluster, cluster):
+        raise IdentityError(f"{path}: this directory belongs to {owner}: choose another storage.data_dir")
     if (found.cluster, found.node_id) != (cluster, node_id):
         raise IdentityError(
             f"{path}: this directory belongs to node {found.node_id} of cluster {found.cluster!r}, "
@@ -164,8 +167,9 @@ def correct_addresses(
     if ours != theirs:
         raise IdentityError(
             f"{path}: the founding nodes are {_listed(ours)}, cluster.nodes in config.yaml has "
-            f"{_listed(theirs)}: correct config.yaml; other nodes join with RAFT ADD. If the cluster has "
-            "never had a leader you can stop all its nodes and remove their data directories instead"
+            f"{_listed(theirs)}: correct config.yaml; other nodes join with "
+            f"{mode_of(identity.cluster).add}. If the cluster has never had a leader you can stop all its "
+            "nodes and remove their data directories instead"
         )
     corrected = msgspec.structs.replace(identity, founding=founders)
     _write(disk or Disk(), path, corrected)

@@ -6,8 +6,8 @@ The newest complete snapshot stands for the log's prefix. The last two are kept.
 disk, the one before (or none at all, for a log that begins at 1) may stand in for it, but only while the log
 still holds everything in between: anything else would lose entries that this node has acknowledged.
 
-Owned by the raft worker. A forked child uses its copy of the store to write one snapshot; the worker then
-calls adopt().
+Owned by the raft worker. A forked child or a thread uses its copy of the store to write one snapshot; the
+worker then calls adopt().
 """
 
 from __future__ import annotations
@@ -75,6 +75,10 @@ class SnapshotStore:
             store._remove_leftovers()
             store._recover()
         return store
+
+    def copy_for_writing(self) -> SnapshotStore:
+        """Return a store through which another thread writes one snapshot. Call adopt() afterwards."""
+        return SnapshotStore(self._disk, self._directory, self.cluster)
 
     def latest(self) -> SnapshotInfo | None:
         """The newest complete snapshot; None if there is none."""

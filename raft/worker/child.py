@@ -62,13 +62,28 @@ class Outcome:
     seconds: float
 
 
-class ChildSnapshot:
-    """A running child. Owned by the thread that forked it."""
+class Job:
+    """A snapshot or a digest in the making. Owned by the thread that has started it."""
+
+    def __init__(self, pause_s: float) -> None:
+        self.pause_s = pause_s  # how long its start has paused that thread
+        self.result: bytes | None = None  # what compute() has returned, once it is DONE
+
+    def poll(self) -> Outcome | None:
+        """Return how the job has ended, or None while it runs. Never waits."""
+        raise NotImplementedError
+
+    def cancel(self) -> Outcome:
+        """End the job if it still runs. The file that it has begun may remain."""
+        raise NotImplementedError
+
+
+class ChildSnapshot(Job):
+    """A job in a forked child."""
 
     def __init__(self, pid: int, pipe: int, timeout_s: float, pause_s: float) -> None:
+        super().__init__(pause_s)
         self.pid = pid
-        self.pause_s = pause_s  # how long fork() held this process up
-        self.result: bytes | None = None  # what compute() has returned, once it is DONE
         self._pipe = pipe
         self._started = time.monotonic()
         self._deadline = self._started + timeout_s
@@ -138,23 +153,28 @@ def take_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configuratio
     """Fork a child that writes the machine, as it is now, to the store. Once it is DONE call
     store.adopt(index), otherwise store.discard_unfinished(). configuration: the one in force at the machine's
     applied_index. Raises OSError."""
-    index, term = machine.applied_index, machine.applied_term
+    return fork_result(lambda: write_snapshot(machine, store, configuration, lambda: False))
 
-    def write() -> bytes:
-        writer = store.writer(index, term, configuration)
-        try:
+
+def write_snapshot(
+    machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes, is_cancelled: Callable[[], bool]
+) -> bytes:
+    """Write the machine to the store, slowly enough to leave the disk to the log. The result is empty."""
+    writer = store.writer(machine.applied_index, machine.applied_term, configuration)
+    try:
+        began = time.monotonic()
+        for chunk in machine.dump():
+            if is_cancelled():
+                writer.abort()
+                return b""
+            writer.write(chunk)
+            time.sleep(min(REST_S + time.monotonic() - began, LONGEST_REST_S))
             began = time.monotonic()
-            for chunk in machine.dump():
-                writer.write(chunk)
-                time.sleep(min(REST_S + time.monotonic() - began, LONGEST_REST_S))
-                began = time.monotonic()
-            writer.commit()
-        except BaseException:
-            writer.abort()
-            raise
-        return b""
-
-    return fork_result(write)
+        writer.commit()
+    except BaseException:
+        writer.abort()
+        raise
+    return b""
 
 
 # --- in the child

@@ -24,11 +24,13 @@ from dataclasses import dataclass
 
 from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.core import RaftCore
+from super_node.raft.modes import PRODUCT, Mode
 from super_node.raft.peers.messages import DigestReport
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, fork_result
+from super_node.raft.storage.errors import NoSnapshotError
+from super_node.raft.worker.child import ChildResult, Job, fork_result
 from super_node.raft.worker.interfaces import Network
+from super_node.raft.worker.thread_job import ThreadJob
 from super_node.runtime.invariants import InvariantError
-from super_node.runtime.program import PROGRAM
 
 log = logging.getLogger(__name__)
 
@@ -38,7 +40,7 @@ TIMEOUT_S = 120.0  # of a child
 _LOOK_EVERY_S = 0.005
 _GOOD, _BAD = b"+", b"-"
 
-Fork = Callable[[Callable[[], bytes]], ChildSnapshot]
+Fork = Callable[[Callable[[], bytes]], Job]
 
 
 class DivergedError(Exception):
@@ -57,7 +59,9 @@ class DigestComparison:
         *,
         interval_s: float,
         digesting: Digesting | None = None,
+        mode: Mode = PRODUCT,
     ) -> None:
+        self._mode = mode
         self._state = core.state
         self._machine = machine
         self._network = network
@@ -74,7 +78,7 @@ class DigestComparison:
         self.agreed_index = 0  # the last at which this node was found to agree with a majority of the voters
 
     @property
-    def child(self) -> ChildSnapshot | None:
+    def child(self) -> Job | None:
         """The process that is taking a digest, if any."""
         return self._digesting.child
 
@@ -167,8 +171,8 @@ class DigestComparison:
             raise DivergedError(
                 f"the state of node {me} has diverged: at index {own.index} its digest is {own.digest}, but "
                 f"that of nodes {by_digest[majority]}, a majority, is {majority}. It stops, so that nobody "
-                f"is served from it. Do not start it again on this data: `{PROGRAM} replace --id {me}` "
-                "keeps it for analysis, and has the others give this node everything again"
+                f"is served from it. Do not start it again on this data: "
+                + self._mode.diverged.replace("{id}", str(me))
             )
         self.agreed_index, self._undecided_since = own.index, 0
         for peer, digest in said.items():
@@ -186,14 +190,14 @@ class DigestComparison:
             return
         self._named.add(self._state.node_id)
         shown = ", ".join(f"nodes {who}: {digest[:12]}…" for digest, who in by_digest.items())
-        fix = f"compare their data, then `{PROGRAM} restore` a snapshot of the node that is right"
+        fix = self._mode.no_verdict
         log.error(
             "the members' states differ at index %d (%s), and there is no verdict without a majority: %s",
             index, shown, f"the next comparison needs nodes {silent}" if silent else fix,
         )  # fmt: skip
 
 
-def fork(compute: Callable[[], bytes]) -> ChildSnapshot:
+def fork(compute: Callable[[], bytes]) -> Job:
     """A child for a digest. Raises OSError."""
     return fork_result(compute, timeout_s=TIMEOUT_S)
 
@@ -212,12 +216,12 @@ class Digesting:
 
     A small state is hashed on the spot, which takes less than a fork would. Of a large one a forked child has
     a copy that nobody changes (raft/worker/child.py says why that is safe): the worker is held up while the
-    kernel copies the page tables. Worker only."""
+    kernel copies the page tables. A machine that can freeze itself gets a thread instead. Worker only."""
 
     def __init__(self, machine: ReplicatedMachine, fork: Fork = fork) -> None:
         self._machine = machine
         self._fork = fork
-        self.child: ChildSnapshot | None = None
+        self.child: Job | None = None
         self._index = 0
         self._look_at_s = 0.0
 
@@ -229,22 +233,31 @@ class Digesting:
     def begin(self) -> Taken | None:
         """The machine's digest if it is small; else a child begins, and poll() will have it. Nothing begins
         while a child still runs or if there can be none. Raises InvariantError."""
-        machine = self._machine
+        index = self._machine.applied_index
         if self.child is not None:
-            log.warning(
-                "no digest of the state at %d: the one at %d still runs", machine.applied_index, self._index
-            )
+            log.warning("no digest of the state at %d: the one at %d still runs", index, self._index)
             return None
-        if machine.is_small():
-            began = time.perf_counter()
-            digest = machine.digest()
-            return Taken(machine.applied_index, digest, time.perf_counter() - began)
+
+        began = time.perf_counter()
         try:
-            self.child = self._fork(lambda: _in_the_child(machine))
-        except OSError as error:
-            log.warning("no digest of the state at %d: no child process: %s", machine.applied_index, error)
+            frozen = self._machine.freeze()
+        except NoSnapshotError as error:
+            log.warning("no digest of the state at %d: %s", index, error)
             return None
-        self._index = machine.applied_index
+        machine = self._machine if frozen is None else frozen
+        if machine.is_small():
+            digest = machine.digest()
+            return Taken(index, digest, time.perf_counter() - began)
+
+        try:
+            if frozen is None:
+                self.child = self._fork(lambda: _compute_digest(machine))
+            else:
+                self.child = ThreadJob(lambda _: _compute_digest(machine), time.perf_counter() - began)
+        except OSError as error:
+            log.warning("no digest of the state at %d: no child process: %s", index, error)
+            return None
+        self._index = index
         return None
 
     def poll(self) -> Taken | None:
@@ -273,9 +286,9 @@ class Digesting:
             child.cancel()
 
 
-def _in_the_child(machine: ReplicatedMachine) -> bytes:
+def _compute_digest(machine: ReplicatedMachine) -> bytes:
     try:
         digest = machine.digest()
     except InvariantError as error:
         return b"%b 0 %b" % (_BAD, str(error).encode()[:1000])
-    return b"%b %d %b" % (_GOOD, time.process_time() * 1e6, digest.encode())
+    return b"%b %d %b" % (_GOOD, time.thread_time() * 1e6, digest.encode())

@@ -108,6 +108,10 @@ class Forwarding:
         """Return whether a request is queued or in flight."""
         return bool(self.queue) or bool(self.alone) or bool(self.busy)
 
+    def can_send_more(self) -> bool:
+        """Return whether a queued request can be sent at once."""
+        return (bool(self.queue) or bool(self.alone)) and bool(self._free) and self._has_leader()
+
     def flush(self, now: float) -> None:
         """Send again the Forwards that have lost their leader, and then the queue while sessions are free."""
         if not self._has_leader():
@@ -129,7 +133,7 @@ class Forwarding:
         """Return the monotonic time at which flush() has work, or NEVER if only a message can bring any."""
         if not self.has_work() or not self._has_leader():
             return NEVER
-        if self._free and (self.queue or self.alone):
+        if self.can_send_more():
             return 0.0
         return min([session.retry_at for session in self.busy if not session.asked], default=NEVER)
 
@@ -183,7 +187,7 @@ class Forwarding:
             self._propose_copy(message)
 
     def _propose_copy(self, message: Forward) -> None:
-        """Accept this node's own Forward, because the node has become the leader."""
+        """Accept this node's own Forward, because the node is the leader."""
         send_reply = partial(self.on_reply, self._state.node_id)
         request = request_in(message, self._application, send_reply)
         if request is not None and may_accept(message, request, self._machine.rules):

@@ -20,6 +20,7 @@ from super_node.raft.core.core import RaftCore
 from super_node.raft.core.reconfiguration import caught_up, is_promotion_due, may_vote, refuse_removal
 from super_node.raft.core.state import CoreState, Role
 from super_node.raft.failures import NO_SPACE, NOT_LEADER
+from super_node.raft.modes import PRODUCT, Mode
 from super_node.raft.request import NEVER, Request
 from super_node.raft.worker.interfaces import Members
 from super_node.raft.worker.requests import Requests
@@ -59,7 +60,9 @@ class Membership:
         new_cluster_id: str,
         *,
         is_managed: bool = False,
+        mode: Mode = PRODUCT,
     ) -> None:
+        self._mode = mode
         self._core = core
         self._state = core.state
         self._peers = peers
@@ -76,11 +79,11 @@ class Membership:
 
     def promote(self, node_id: int, request: Request, now: float) -> None:
         """Make a learner that has caught up a voter."""
-        self._queue(_Change(request, partial(_with_voter, self._state, node_id)), now)
+        self._queue(_Change(request, partial(_with_voter, self._state, node_id, self._mode)), now)
 
     def remove(self, node_id: int, request: Request, now: float) -> None:
         """Remove a voter or a learner."""
-        self._queue(_Change(request, partial(_without, self._state, node_id)), now)
+        self._queue(_Change(request, partial(_without, self._state, node_id, self._mode)), now)
 
     def moved(self, server: Server | None) -> None:
         """Note the new addresses of a member. The member repeats them until the log has them."""
@@ -224,8 +227,8 @@ def _with_learner(state: CoreState, server: Server, promote: bool) -> Configurat
     return configuration.with_learner(server, promote=promote)
 
 
-def _with_voter(state: CoreState, node_id: int) -> Configuration | None:
-    _require_member(state, node_id)
+def _with_voter(state: CoreState, node_id: int, mode: Mode) -> Configuration | None:
+    _require_member(state, node_id, mode)
     configuration = state.configuration
     if node_id in configuration.voters:
         return None
@@ -237,17 +240,17 @@ def _with_voter(state: CoreState, node_id: int) -> Configuration | None:
     return configuration.with_voter(node_id)
 
 
-def _without(state: CoreState, node_id: int) -> Configuration:
-    _require_member(state, node_id)
+def _without(state: CoreState, node_id: int, mode: Mode) -> Configuration:
+    _require_member(state, node_id, mode)
     changed = state.configuration.without(node_id)
     if refusal := refuse_removal(state, node_id):
         raise _NotYetError(f"ERR {refusal}") if changed.voters else RefusedError(f"ERR {refusal}")
     return changed
 
 
-def _require_member(state: CoreState, node_id: int) -> None:
+def _require_member(state: CoreState, node_id: int, mode: Mode) -> None:
     if not state.configuration.has(node_id):
-        raise RefusedError(f"ERR node {node_id} is not a member: see RAFT MEMBERS")
+        raise RefusedError(f"ERR node {node_id} is not a member: see {mode.members}")
 
 
 def _address(server: Server) -> str:

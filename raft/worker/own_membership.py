@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from super_node.raft.core.configuration import Server
 from super_node.raft.core.state import CoreState
+from super_node.raft.modes import Mode
 from super_node.raft.peers.members import peer_addresses
 from super_node.raft.worker.interfaces import Members
 from super_node.raft.worker.startup import servers_of
@@ -19,7 +20,8 @@ log = logging.getLogger(__name__)
 class OwnMembership:
     """Owned by the worker. configured: this node as its config.yaml describes it."""
 
-    def __init__(self, state: CoreState, peers: Members, configured: Member) -> None:
+    def __init__(self, state: CoreState, peers: Members, configured: Member, mode: Mode) -> None:
+        self._mode = mode
         self._state = state
         self._peers = peers
         self._server = replace(servers_of([configured])[0], identity=state.identity)
@@ -35,10 +37,11 @@ class OwnMembership:
         self.connect_members()
         if self._was_member and not state.committed_configuration.has(state.node_id):
             log.warning(
-                "node %d does not belong to the cluster any more (entry %d): stop it, or add it again with "
-                "RAFT ADD",
+                "node %d does not belong to the cluster any more (entry %d): stop it, or add it again "
+                "with %s",
                 state.node_id,
                 state.configurations[0][0],
+                self._mode.add,
             )
         self._was_member = self._is_member()
 

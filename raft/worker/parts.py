@@ -78,9 +78,9 @@ class Parts:
         state = self.core.state
         node.confirmations.own = state.term, state.log.last_index
         if not settings.cluster.managed:
-            warn_of_differences(settings.cluster.nodes, state.configuration, node.node_id)
+            warn_of_differences(settings.cluster.nodes, state.configuration, node.node_id, application.mode)
 
-        self.own_membership = OwnMembership(state, network.peers, member)
+        self.own_membership = OwnMembership(state, network.peers, member, application.mode)
         self.own_membership.connect_members()
         network.keep_house(None, False, machine.rules)
         self.versions = Versions(state, machine, network)
@@ -102,7 +102,12 @@ class Parts:
         limit = node.settings.limits.max_pending_requests
         requests = Requests(self.core.state, self.machine, self.versions, self.network.poller, limit)
         membership = Membership(
-            self.core, self.network.peers, requests, new_cluster_id, is_managed=node.settings.cluster.managed
+            self.core,
+            self.network.peers,
+            requests,
+            new_cluster_id,
+            is_managed=node.settings.cluster.managed,
+            mode=self.application.mode,
         )
         return RequestRouter(
             self.core,
@@ -120,7 +125,11 @@ class Parts:
         """Build the parts that work on the machine: entries, digests and snapshots."""
         storage = self.storage
         self.digests = DigestComparison(
-            self.core, self.machine, self.network, interval_s=node.settings.raft.digest_interval_s
+            self.core,
+            self.machine,
+            self.network,
+            interval_s=node.settings.raft.digest_interval_s,
+            mode=self.application.mode,
         )
         self.applier = Applier(
             self.core,

@@ -1,8 +1,9 @@
 """Ensures that every request which this node has accepted gets a reply, and limits their number.
 
-A request's deadline is `hold_ms` after its arrival, unless the part that works on it extends the deadline.
-Without a leader the request is *held*, so that an election is a pause and not an error. A request is given up
-when its deadline passes or the node stops. The part that still has it then drops it.
+A request's deadline is `hold_ms` after its arrival, unless the part that works on it extends the deadline, or
+the request brings its own. Without a leader the request is *held*, so that an election is a pause and not an
+error. A request is given up when its deadline passes or the node stops. The part that still has it then drops
+it.
 """
 
 from __future__ import annotations
@@ -82,9 +83,13 @@ class Requests:
         if not self.admit(request):
             request.fail(BUSY)
             return False
-        request.deadline = self.now + self.hold_ms
+        request.deadline = request.own_deadline or self.now + self.hold_ms
         request.held_until = request.deadline
         return True
+
+    def extend(self, request: Request) -> None:
+        """Give a request time for the leader's work on it."""
+        request.deadline = request.own_deadline or self.now + 2 * self.hold_ms
 
     def admit(self, request: Request) -> bool:
         """Count a request as pending if there is room. One that exceeds the limit is admitted alone."""

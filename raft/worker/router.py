@@ -1,8 +1,8 @@
 """Decides where a request goes: into the log, to a read index, to the leader, or into a wait for a leader.
 
 If the leader is lost, a forwarded write is sent again to the next leader (raft/worker/forwarding.py). If this
-node was the leader, the writes in its log fail as INDETERMINATE. raft/worker/requests.py ensures that every
-request gets a reply.
+node was the leader, the writes in its log fail as INDETERMINATE, unless the application has the leader
+forward its writes to itself. raft/worker/requests.py ensures that every request gets a reply.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class RequestRouter:
         elif leader_id is None:
             self.requests.hold(request)
         elif request.writes or self._forwards_reads(request):
-            request.deadline = self.requests.now + 2 * self.requests.hold_ms
+            self.requests.extend(request)
             if request.target is Target.MACHINE:
                 self.forwarding.queue.append(request)
             else:
@@ -91,12 +91,15 @@ class RequestRouter:
             request.fail(self.refusal)
         elif rules != NEWEST and not request.may_be_logged(rules):  # the newest rules have every command
             self.requests.hold_for_rules(request)
+        elif self._application.uses_sessions_on_leader:
+            self.requests.extend(request)
+            self.forwarding.queue.append(request)
         else:
             request.deadline = NEVER  # it is answered when its entry is applied, or when the leadership ends
             self.proposals.gathered.append(request)
 
     def _execute_on_leader(self, request: Request) -> None:
-        request.deadline = self.requests.now + 2 * self.requests.hold_ms
+        self.requests.extend(request)
         self._application.execute(request, self.requests.now)
 
     def _forwards_reads(self, request: Request) -> bool:

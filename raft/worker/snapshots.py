@@ -1,8 +1,8 @@
 """When this node takes a snapshot, and what follows from it: the log behind it goes (thesis chapter 5).
 
-A forked child writes it (raft/worker/child.py) while the worker continues. A snapshot begins on request, or
-when the entries since the last one are too many, too large, or would take too long to replay. The last two
-limits grow with the state, because the cost of a snapshot does.
+A forked child (raft/worker/child.py) or a thread (raft/worker/thread_job.py) writes it while the worker
+continues. A snapshot begins on request, or when the entries since the last one are too many, too large, or
+would take too long to replay. The last two limits grow with the state, because the cost of a snapshot does.
 
 Once a snapshot is durable, the log is removed up to the snapshot BEFORE it, one file at a time. That earlier
 snapshot can then replace a damaged one, and a follower that was briefly unreachable still finds its entries.
@@ -13,16 +13,19 @@ If the application has erased data, two snapshots in a row replace all files tha
 from __future__ import annotations
 
 import logging
+import time
 from collections.abc import Callable
+from functools import partial
 
 from super_node.raft.application import ReplicatedMachine
 from super_node.raft.request import NEVER, Request
-from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.errors import NoSnapshotError, StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker.applier import Applier
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, take_snapshot
+from super_node.raft.worker.child import ChildResult, Job, Outcome, take_snapshot, write_snapshot
 from super_node.raft.worker.interfaces import Log
 from super_node.raft.worker.snapshot_sender import SnapshotSender
+from super_node.raft.worker.thread_job import ThreadJob
 from super_node.runtime.replies import OK, Error, Reply
 
 log = logging.getLogger(__name__)
@@ -36,7 +39,7 @@ POLL_MS = 20.0  # how often a running child is looked at
 COMPACT_EVERY_MS = 20.0  # one log file at a time: each takes an fsync of the directory
 RETRY_MS = 60_000.0  # after a failure that the node outlives; a client that asks need not wait for it
 
-Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], ChildSnapshot]
+Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], Job]
 
 _ADVICE = {
     ChildResult.DISK_FULL: "free some space on this disk: until then the log keeps growing",
@@ -66,7 +69,7 @@ class Snapshots:
         sender: SnapshotSender,
     ) -> None:
         self.fork: Fork = take_snapshot
-        self.child: ChildSnapshot | None = None  # that is writing a snapshot
+        self.child: Job | None = None  # that is writing a snapshot
         self.erased_index = 0  # set by the application: the latest entry that erased data from the state
         self._machine = machine
         self._store = store
@@ -178,16 +181,29 @@ class Snapshots:
         machine = self._machine
         index = machine.applied_index
         try:
-            self.child = self.fork(machine, self._store, self._applier.configuration)
+            self.child = self._start_job()
         except OSError as error:
             self._put_off(index, f"there can be no child process: {error}", _ADVICE[ChildResult.KILLED], now)
+            return
+        except NoSnapshotError as error:
+            self._put_off(index, str(error), "correct it: until then the log keeps growing", now)
             return
         self._taking = (index, machine.summary())
         self._work_taking = (self._applier.spent_ms, self._applier.applied_bytes)
         self._poll_at = now + POLL_MS
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
-    def _poll(self, child: ChildSnapshot, now: float) -> None:
+    def _start_job(self) -> Job:
+        """Raises OSError and NoSnapshotError."""
+        configuration = self._applier.configuration
+        began = time.monotonic()
+        frozen = self._machine.freeze()
+        if frozen is None:
+            return self.fork(self._machine, self._store, configuration)
+        write = partial(write_snapshot, frozen, self._store.copy_for_writing(), configuration)
+        return ThreadJob(write, time.monotonic() - began)
+
+    def _poll(self, child: Job, now: float) -> None:
         outcome = child.poll()
         if outcome is None:
             self._poll_at = now + POLL_MS
@@ -207,7 +223,7 @@ class Snapshots:
         info = self._store.adopt(index)
         self._store.prune()
         log.info(
-            "snapshot of entry %d done: %s, %.1f MB in %.1f s; the fork held the node up for %.1f ms",
+            "snapshot of entry %d done: %s, %.1f MB in %.1f s; its start paused the node for %.1f ms",
             index,
             summary,
             info.bytes / 1e6,

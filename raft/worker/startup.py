@@ -14,6 +14,7 @@ from super_node.raft.core.configuration import (
     decode_configuration,
 )
 from super_node.raft.core.state import CoreOptions
+from super_node.raft.modes import PRODUCT, Mode
 from super_node.raft.storage.errors import IdentityError, SnapshotFormatError, StorageError
 from super_node.raft.storage.identity import Identity
 from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
@@ -65,16 +66,18 @@ def founding_configuration(identity: Identity) -> Configuration:
     )
 
 
-def warn_of_differences(listed: Iterable[Member], configuration: Configuration, node_id: int) -> None:
+def warn_of_differences(
+    listed: Iterable[Member], configuration: Configuration, node_id: int, mode: Mode = PRODUCT
+) -> None:
     """config.yaml's members are used once: say so where they are not those of the log (any more)."""
-    differs = difference(servers_of(listed), configuration)
+    differs = difference(servers_of(listed), configuration, mode)
     if differs is not None:
         log.warning("%s", differs)
     if not configuration.has(node_id):
-        log.warning("node %d is not a member according to its log: it waits for RAFT ADD", node_id)
+        log.warning("node %d is not a member according to its log: it waits for %s", node_id, mode.add)
 
 
-def difference(listed: Iterable[Server], configuration: Configuration) -> str | None:
+def difference(listed: Iterable[Server], configuration: Configuration, mode: Mode = PRODUCT) -> str | None:
     """How config.yaml's members (listed) differ from the configuration in force, in one line that says what
     counts; None if they do not. Identities and who votes are the log's alone and are not compared."""
     ours = {server.id: _address(server) for server in listed}
@@ -91,11 +94,13 @@ def difference(listed: Iterable[Server], configuration: Configuration) -> str | 
         return f"{'; '.join(details)}: nodes dial both, and the leader records where each one is found"
     return (
         f"config.yaml lists {_ids(ours)}, the cluster's log has {_ids(theirs)} ({'; '.join(details)}): "
-        "the log decides; change members with RAFT ADD / RAFT REMOVE"
+        f"the log decides; change members with {mode.add} / {mode.remove}"
     )
 
 
 def _address(server: Server) -> str:
+    if not server.client_port:
+        return f"{server.host} port {server.raft_port}"
     return f"{server.host} ports {server.raft_port}, {server.client_port}, {server.http_port}"
 
 

@@ -13,8 +13,9 @@ from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.reconfiguration import is_promotion_due
 from super_node.raft.core.state import CoreOptions, CoreState, Role
+from super_node.raft.modes import how_to_replace
 from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.members import SET_BACK, how_to_replace
+from super_node.raft.peers.members import SET_BACK
 from super_node.raft.status import NodeStatus, Timing
 from super_node.raft.worker.clock import LogClock
 from super_node.raft.worker.digests import DigestComparison
@@ -139,8 +140,9 @@ class StatusBoard:
     def _refusal(self) -> str:
         """See NodeStatus.refusal. That of a new data directory is over once the log has it as the node's."""
         state = self._state
+        mode = self._application.mode
         if self._confirmations.set_back:
-            return f"refused by the others, it {SET_BACK}: {how_to_replace(state.node_id)}"
+            return f"refused by the others, it {SET_BACK}: {how_to_replace(mode, state.node_id)}"
         if self._settings.cluster.managed and self._network.peers.disowned_by and _is_recorded(state):
             return (
                 "it was replaced or removed while it was unreachable: stop it, or run `invite-node` on a "
@@ -148,7 +150,7 @@ class StatusBoard:
             )
         if not self._network.peers.other_data_wanted or _is_recorded(state):
             return ""
-        return f"refused by the others, its data directory is new: {how_to_replace(state.node_id)}"
+        return f"refused by the others, its data directory is new: {how_to_replace(mode, state.node_id)}"
 
     def _members_of(self, configuration: Configuration) -> tuple[Member, ...]:
         """Everybody's addresses: those of the configuration, before it has any those of config.yaml."""

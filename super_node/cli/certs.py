@@ -97,6 +97,9 @@ def _node(options: argparse.Namespace, settings: Settings) -> str:
     wrote = f"Wrote {path} and {key}. Copy both and {ca} to the machine of node {number}"
     if settings.security.tls.cert:
         return f"{wrote}, and make them readable by the node's user."
+    for_clients = (
+        "" if settings.cluster.has_only_raft_ports() else "\n  client_tls: true\n  users_file: users.acl"
+    )
     return (
         f"{wrote}.\n"
         f"In config.yaml, the same for all nodes:\n"
@@ -104,9 +107,7 @@ def _node(options: argparse.Namespace, settings: Settings) -> str:
         f"  tls:\n"
         f"    cert: {options.dir}/node-{{id}}.pem\n"
         f"    key: {options.dir}/node-{{id}}.key\n"
-        f"    ca: {ca}\n"
-        f"  client_tls: true\n"
-        f"  users_file: users.acl"
+        f"    ca: {ca}{for_clients}"
     )
 
 

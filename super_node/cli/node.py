@@ -85,6 +85,7 @@ def run(options: argparse.Namespace) -> int:
     node_id, source = options.id, str(options.config)
     settings = load_settings(options.config, find_files=True)
     settings.member(node_id, source)
+    settings.cluster.require_all_ports(source)
     try:
         # The check imports pymongo. The default URI is valid.
         if settings.database.enabled or settings.database.uri != DatabaseSettings().uri:

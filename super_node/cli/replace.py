@@ -201,7 +201,7 @@ def _members(settings: Settings, listed: tuple[Member, ...], node_id: int) -> tu
 
 def read_members(reply: Any) -> tuple[Member, ...]:
     """Return the members in a reply to RAFT MEMBERS."""
-    names = [field.name for field in msgspec.structs.fields(Member) if field.required]
+    names = ("id", "host", "raft_port", "client_port", "http_port")
     listed = [{name: fields(each)[name] for name in names} for each in reply]
     return msgspec.convert(listed, tuple[Member, ...])
 
@@ -288,6 +288,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Prints how to start the node; 0, or 1 with one line on standard error. Raises ConfigError."""
     settings = load_settings(options.config, find_files=True)
+    settings.cluster.require_all_ports(str(options.config))
     require_known_members(settings, options.config)
     renew_expired_login(settings)
     settings.member(options.node_id, str(options.config))

@@ -261,6 +261,7 @@ def client_settings(config: Path, *, needed: bool = True) -> Settings:
     without a config.yaml the environment says all. Raises ConfigError."""
     missing = not needed and config == Path("config.yaml") and not config.exists()
     settings = load_settings(os.devnull if missing else config, check_security=False, find_files=True)
+    settings.cluster.require_all_ports(str(config))
     renew_expired_login(settings)
     return settings
 

@@ -17,6 +17,7 @@ import msgspec
 from super_node.machine import prerelease, prerelease_marks
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
+from super_node.raft.modes import LIBRARY, mode_of
 from super_node.raft.storage import hard_state, identity, segments, snapshot_format
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk
 from super_node.raft.storage.errors import (
@@ -137,6 +138,7 @@ def load_file(file: Path, advance: Advance) -> LoadedFile:
     if _size(file) > LARGE:
         gc.collect()  # a machine refers to itself: the one before would stay in memory
     snapshot = SnapshotFile(ReadOnlyDisk(), file)
+    _refuse_other_mode(file, snapshot.header.cluster)
     header, chunks = snapshot.header, snapshot.chunks(DoneSoFar(advance))
     first = next(chunks, b"")
     old = prerelease_marks.wrote_state(first)
@@ -184,7 +186,14 @@ def read_identity(directory: Path) -> identity.Identity:
     path = directory / identity.NAME
     if not Disk().exists(path):
         raise IdentityError(f"{path}: missing, so the node that owns this data is unknown")
-    return identity.decode_identity(path.read_bytes(), path)
+    who = identity.decode_identity(path.read_bytes(), path)
+    _refuse_other_mode(directory, who.cluster)
+    return who
+
+
+def _refuse_other_mode(path: Path, cluster: str) -> None:
+    if mode_of(cluster) is LIBRARY:
+        raise IdentityError(f"{path}: belongs to {LIBRARY.title}, and only that program can read it")
 
 
 def open_read_only(directory: Path, who: identity.Identity, disk: ReadOnlyDisk | None = None) -> NodeStorage:

@@ -79,6 +79,7 @@ class Assembly(Services):
     """raft/application.py says when the node calls each method. The constructor opens nothing."""
 
     def __init__(self, node: RaftNode) -> None:
+        node.settings.cluster.require_all_ports()
         self.application = ServerApplication(node)
         self.application.services = self
         self.certificate_watch: CertificateWatch | None = None  # set by prepare()

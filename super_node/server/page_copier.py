@@ -8,7 +8,7 @@ reads them beforehand, a batch at a time.
 from __future__ import annotations
 
 from super_node.machine.machine import Machine
-from super_node.raft.worker.child import ChildSnapshot
+from super_node.raft.worker.child import Job
 
 TOUCHED_PER_STEP = 1000  # services
 
@@ -18,10 +18,10 @@ class PageCopier:
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._children: list[ChildSnapshot] = []  # at the last step
+        self._children: list[Job] = []  # at the last step
         self._touched = 0  # services since the latest fork
 
-    def advance(self, children: list[ChildSnapshot]) -> None:
+    def advance(self, children: list[Job]) -> None:
         """Copy the pages of the next services, if one of the forked children is running."""
         if any(child not in self._children for child in children):  # a new fork shares all pages again
             self._touched = 0

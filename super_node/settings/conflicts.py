@@ -12,18 +12,28 @@ from urllib.parse import urlsplit
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.zones import zone_named
 from super_node.settings.amounts import budgets_of, steps_of
-from super_node.settings.keys import A_NETWORK, PUBLIC, ConfigError, PayoutSettings, Settings, redact_uri
+from super_node.settings.keys import (
+    A_NETWORK,
+    MISSING_PORT,
+    PUBLIC,
+    ConfigError,
+    PayoutSettings,
+    Settings,
+    redact_uri,
+)
 
 _MAKE_CERTS = (
     f"`{PROGRAM} init` creates the files of a new cluster. For an existing cluster, `{PROGRAM} certs init`, "
     "`certs node N` and `certs client NAME` create the certificates and print the settings to add"
 )
-_PROTECT = f"{_MAKE_CERTS}. On a fully trusted network, you can set insecure: true instead"
+_OR_INSECURE = "On a fully trusted network, you can set insecure: true instead"
+_PROTECT = f"{_MAKE_CERTS}. {_OR_INSECURE}"
+_PROTECT_NODES = f"`{PROGRAM} certs init` and `certs node N` create the certificates. {_OR_INSECURE}"
 
 
 def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) -> Iterator[ConfigError]:
     """wrong: keys that were refused. Their defaults stand in `settings`, so nothing is compared with them."""
-    of_members = [*_check_members(settings)]
+    of_members = [*_check_members(settings, wrong)]
     yield from of_members
     if any(error.key.endswith(".host") for error in of_members):
         check_security = False  # what it needs depends on the hosts
@@ -54,10 +64,14 @@ def is_loopback_uri(uri: str) -> bool:
     return all(is_loopback(re.sub(r":[0-9]+\Z", "", each).strip("[]")) for each in servers.split(","))
 
 
-def _check_members(settings: Settings) -> Iterator[ConfigError]:
+def _check_members(settings: Settings, wrong: Sequence[str]) -> Iterator[ConfigError]:
     """Ids once each, no two ports of one host alike, and addresses that others can dial."""
     ids: dict[int, int] = {}
     ports: dict[tuple[str, int], str] = {}
+    port_names = ["raft_port"]
+    if not settings.cluster.has_only_raft_ports():
+        port_names += ["client_port", "http_port"]
+
     for position, member in enumerate(settings.cluster.nodes):
         key = f"cluster.nodes[{position}]"
         if member.id in ids:
@@ -68,8 +82,12 @@ def _check_members(settings: Settings) -> Iterator[ConfigError]:
         ids[member.id] = position
         yield from _check_host(member.host, f"{key}.host")
         host = "127.0.0.1" if member.host.lower() == "localhost" else member.host.lower()
-        for name in ("raft_port", "client_port", "http_port"):
+        for name in port_names:
             port: int = getattr(member, name)
+            if not port:
+                if f"{key}.{name}" not in wrong:
+                    yield ConfigError(f"{key}.{name}", MISSING_PORT)
+                continue
             taken = ports.setdefault((host, port), f"cluster.nodes[{position}].{name}")
             if taken != f"{key}.{name}":
                 yield ConfigError(f"{key}.{name}", f"must be unique, but {taken} is also {port}")
@@ -185,6 +203,10 @@ def _check_security(settings: Settings) -> Iterator[ConfigError]:
         "security.users_file": security.users_file,
         "security.tls.migrating": not tls.migrating,
     }
+    fix = f"tls, client_tls and users_file; {_PROTECT}"
+    if settings.cluster.has_only_raft_ports():
+        del wanted["security.client_tls"], wanted["security.users_file"]
+        fix = f"tls; {_PROTECT_NODES}"
     lacking = [key for key, value in wanted.items() if not value]
     problem = "is true" if lacking == ["security.tls.migrating"] else "is missing"
     reached = {f"nodes[{n}].host": member.host for n, member in enumerate(settings.cluster.nodes)}
@@ -192,7 +214,6 @@ def _check_security(settings: Settings) -> Iterator[ConfigError]:
         if lacking and not is_loopback(host):
             yield ConfigError(
                 lacking[0],
-                f"{problem}: cluster.{key} {host} is reachable from other machines, which requires tls, "
-                f"client_tls and users_file; {_PROTECT}",
+                f"{problem}: cluster.{key} {host} is reachable from other machines, which requires {fix}",
             )
             return

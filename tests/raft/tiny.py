@@ -10,7 +10,6 @@ Replies are encoded as Redis encodes them, which is easy to read in an assertion
 from __future__ import annotations
 
 import hashlib
-from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
@@ -20,7 +19,7 @@ from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.configuration import Server
 from super_node.raft.node import RaftNode
 from super_node.raft.request import OnDone, Request, Target, ignore_replies
-from super_node.raft.sessions import Session
+from super_node.raft.sessions import SavedSessions
 from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.runtime.replies import OK, Error, RefusedError, Reply, Simple
 from super_node.runtime.rules import FIRST
@@ -43,10 +42,7 @@ class _State(msgspec.Struct, array_like=True):
     at_ms: int
     rules: int
     values: dict[bytes, bytes]
-    sessions: dict[bytes, Session]
-    session_bytes: int
-    tombstones: list[int]
-    tombstone_hours: list[list[int]]
+    sessions: SavedSessions
 
 
 class TinyMachine(ReplicatedMachine):
@@ -110,10 +106,8 @@ class TinyMachine(ReplicatedMachine):
         return OK
 
     def dump(self) -> Iterator[bytes]:
-        sessions = self.sessions
         state = _State(
-            *(self.applied_index, self.applied_term, self.at_ms, self.rules, self.values),
-            *(dict(sessions.by_name), sessions.taken_bytes, list(sessions.tombstones), list(sessions.hours)),
+            self.applied_index, self.applied_term, self.at_ms, self.rules, self.values, self.sessions.save()
         )
         data = msgspec.msgpack.encode(state)
         for start in range(0, len(data), CHUNK_BYTES):
@@ -131,11 +125,7 @@ class TinyMachine(ReplicatedMachine):
         machine._at_ms = state.at_ms
         machine.rules = state.rules
         machine.values = state.values
-        machine.sessions.by_name = OrderedDict(state.sessions)
-        machine.sessions.taken_bytes = state.session_bytes
-        machine.sessions.tombstones = deque(state.tombstones)
-        machine.sessions.hours = deque(state.tombstone_hours)
-        machine.sessions.rebuild_derived()
+        machine.sessions.restore(state.sessions)
         return machine
 
     def become(self, other: ReplicatedMachine) -> None:

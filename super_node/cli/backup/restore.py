@@ -63,6 +63,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Prints what was made and what to do next; 0, or 1 with one line on stderr. Raises ConfigError."""
     settings = load_settings(options.config)
+    settings.cluster.require_all_ports(str(options.config))
     # The storage logs repairs, which reading a survivor's directory does not make.
     logging.getLogger("super_node.raft.storage").setLevel(logging.CRITICAL)
     paid = None if options.backup_only or options.drill else options.paid

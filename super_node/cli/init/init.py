@@ -290,6 +290,7 @@ def _one_machine(options: argparse.Namespace, directory: Path) -> None:
         if getattr(options, option) is not None:
             raise ConfigError(f"--{option}", f"cannot be used with --machine, which reads {config}", "init")
     settings = load_settings(config, {})
+    settings.cluster.require_all_ports(str(config))
     if all(each.id != number for each in settings.cluster.nodes):
         raise ConfigError(
             "cluster.nodes", f"has no node {number}: add a line for it there first", str(config)

@@ -154,13 +154,13 @@ LAYERS = (
 )
 # The same inside raft/.
 RAFT_LAYERS = (
-    ("raft.core",),
+    ("raft.core", "raft.modes", "raft.state_machine"),
     ("raft.storage", "raft.peers"),
     ("raft.batch", "raft.failures", "raft.meter", "raft.status"),
     ("raft.request", "raft.sessions", "raft.threads"),
     ("raft.application",),
     ("raft.worker",),
-    ("raft.housekeeping", "raft.inbox", "raft.opening"),
+    ("raft.adapter", "raft.housekeeping", "raft.inbox", "raft.opening"),
     ("raft.node",),
     ("raft",),
 )

@@ -1,0 +1,158 @@
+"""The application of a node that replicates a user's StateMachine.
+
+RaftNode.propose and the other calls become requests (calls.py), which the worker routes like any other. The
+worker applies them to the user's machine (machine.py), and ends their futures. All of the user's code runs on
+the worker: the machine's methods, the leadership hook and the futures' callbacks.
+"""
+
+from __future__ import annotations
+
+import inspect
+import logging
+from collections.abc import Callable, Iterable
+from typing import Final
+
+import msgspec
+
+from super_node.raft.adapter import plain
+from super_node.raft.adapter.calls import ADD, PROTOCOL, REMOVE, TARGETS, Calls, MachineRequest
+from super_node.raft.adapter.machine import AdaptedMachine, is_user_command
+from super_node.raft.adapter.services import AdapterServices
+from super_node.raft.application import Application, ReplicatedMachine
+from super_node.raft.core.state import Role
+from super_node.raft.modes import LIBRARY
+from super_node.raft.request import Request
+from super_node.raft.state_machine import StateMachine
+from super_node.raft.worker.applier import COMMANDS_PER_ITERATION
+from super_node.raft.worker.clock import Clock
+from super_node.raft.worker.parts import Parts
+from super_node.raft.worker.startup import servers_of
+from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS
+from super_node.runtime.replies import Error
+from super_node.settings import Member, Settings
+
+log = logging.getLogger(__name__)
+
+STEP_MS: Final = 20.0  # how long the user's machine should keep the worker from its heartbeats
+ENTRY_RESULT_BYTES: Final = 1 << 20  # how large the results of one entry should be; the limit is 8 MiB
+
+
+class Adapter(Application):
+    """raft/application.py says when the node calls each method."""
+
+    def __init__(
+        self,
+        node_id: int,
+        settings: Settings,
+        clock: Clock,
+        machine: StateMachine,
+        on_leadership: Callable[[bool], object] | None,
+    ) -> None:
+        _check_arguments(machine, on_leadership)
+        super().__init__()
+        self.mode = LIBRARY
+        self.uses_sessions_on_leader = True
+        self.calls = Calls(node_id, settings.limits, clock)
+        self.services = AdapterServices(node_id, settings, clock, machine, self.calls)
+        self._user_machine = machine
+        self._on_leadership = on_leadership
+        self._clock = clock
+        self._leads = False  # what the hook was last told
+        self._spent_ms = 0.0  # Applier.spent_ms after the previous entry
+
+    def attach(self, parts: Parts) -> None:
+        """Restore the user's machine, and accept calls. Raises StorageError, and what snapshot() raises."""
+        machine = parts.machine
+        assert isinstance(machine, AdaptedMachine)
+        self._parts = parts
+        self._machine = machine
+        if machine.applied_index == 0:
+            machine.encode_state()  # a faulty snapshot() would otherwise show only much later
+        machine.restore_loaded()
+        self.calls.open(parts.router.requests)
+
+    def new_machine(self) -> ReplicatedMachine:
+        return AdaptedMachine(self._user_machine)
+
+    def load_machine(
+        self,
+        chunks: Iterable[bytes],
+        source: str,  # noqa: ARG002
+        on_progress: Callable[[int, int], None] | None,  # noqa: ARG002
+    ) -> ReplicatedMachine:
+        machine = AdaptedMachine(self._user_machine)
+        machine.load(chunks)
+        return machine
+
+    # --- requests -------------------------------------------------------------------------------------
+
+    def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
+        if protocol != PROTOCOL:
+            return None
+        request = MachineRequest(commands, True, self.calls)
+        first = commands[0]
+        if first[0] in TARGETS and len(first) == 2:
+            request.target = TARGETS[first[0]]
+            return request
+        return request if all(is_user_command(command) for command in commands) else None
+
+    def read(self, request: Request, at_ms: int) -> None:  # noqa: ARG002
+        assert isinstance(request, MachineRequest)
+        request.end([self._machine.query(request.commands[0][1])])
+        request.ends_iteration = self._clock.monotonic_ms() - self._parts.router.requests.now > STEP_MS
+
+    def execute(self, request: Request, now: float) -> None:
+        router = self._parts.router
+        name, data = request.commands[0]
+        try:
+            argument = plain.decode(data)
+            if name == ADD:
+                server = servers_of([msgspec.convert(argument, Member)])[0]
+                router.membership.add(server, request, now, promote=True)
+            elif name == REMOVE:
+                router.membership.remove(msgspec.convert(argument, int), request, now)
+            else:
+                router.transfers.begin(msgspec.convert(argument, int | None), request, now)
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, TypeError) as error:
+            request.fail(Error(f"ERR {error}"))
+
+    def after_apply(self) -> int:
+        """Measure the last entry, so that the next ones have fewer commands if those are slow or large."""
+        machine = self._machine
+        took_ms = self._parts.applier.spent_ms - self._spent_ms
+        self._spent_ms = self._parts.applier.spent_ms
+        if machine.entry_commands:
+            entries = max(took_ms / STEP_MS, machine.entry_result_bytes / ENTRY_RESULT_BYTES)
+            self.calls.command_weight = 1 + int(entries * MAX_ENTRY_COMMANDS / machine.entry_commands)
+        return int(took_ms / STEP_MS * COMMANDS_PER_ITERATION)
+
+    # --- the leadership hook --------------------------------------------------------------------------
+
+    def leader_elected(self, now: float, at_ms: int) -> None:  # noqa: ARG002
+        self._notify(leads=self._parts.core.state.role is Role.LEADER)
+
+    def stepped_down(self) -> None:
+        self._notify(leads=False)
+
+    def disconnect_clients(self) -> None:
+        self._notify(leads=False)  # the worker ends
+
+    def _notify(self, *, leads: bool) -> None:
+        if leads == self._leads or self._on_leadership is None:
+            return
+        self._leads = leads
+        self._parts.board.publish()  # the hook may read status()
+        try:
+            self._on_leadership(leads)
+        except Exception:
+            log.exception("on_leadership(%s) has raised an exception", leads)
+
+
+def _check_arguments(machine: object, on_leadership: object) -> None:
+    if not isinstance(machine, StateMachine):
+        raise TypeError(f"machine must be an instance of a subclass of StateMachine, got {machine!r}")
+    if on_leadership is not None and not callable(on_leadership):
+        raise TypeError(f"on_leadership must be a function, got {on_leadership!r}")
+    for function in (machine.apply, machine.query, machine.snapshot, machine.restore, on_leadership):
+        if inspect.iscoroutinefunction(function):
+            raise TypeError(f"{function.__name__} cannot be async: the node calls it on its own thread")

@@ -1,0 +1,165 @@
+"""A user's calls, such as propose(). Each becomes a Request, and ends its future exactly once."""
+
+from __future__ import annotations
+
+from concurrent.futures import Future
+from typing import Any, Final
+
+import msgspec
+
+from super_node.raft.adapter import plain
+from super_node.raft.adapter.future import CallFuture
+from super_node.raft.adapter.machine import APPLY
+from super_node.raft.adapter.replies import FAILED, decode_failure, encode_reply
+from super_node.raft.request import NEVER, Request, Target
+from super_node.raft.state_machine import IndeterminateError, NotAppliedError
+from super_node.raft.worker.clock import Clock
+from super_node.raft.worker.requests import Requests
+from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS
+from super_node.runtime.replies import Reply
+from super_node.settings import LimitSettings, Member
+
+PROTOCOL: Final = 1  # of the replies: raft/adapter/replies.py
+
+# The commands beside APPLY. None of them is logged. Each has one argument, which is encoded plain data.
+QUERY: Final = b"QUERY"  # the question
+ADD: Final = b"ADD"  # the fields of a Member
+REMOVE: Final = b"REMOVE"  # an id
+TRANSFER: Final = b"TRANSFER"  # an id, or None
+TARGETS: Final = {ADD: Target.LEADER, REMOVE: Target.LEADER, TRANSFER: Target.TRANSFER}
+
+
+class MachineRequest(Request):
+    """Commands for the user's machine or for the leader, from this node or from another."""
+
+    def __init__(self, commands: list[list[bytes]], writes: bool, calls: Calls) -> None:
+        super().__init__(commands, writes, PROTOCOL)
+        self.calls = calls
+        self.ends_iteration = False  # the queries of this iteration have taken long enough
+
+    def encode(self, replies: list[Reply]) -> list[bytes]:
+        return [encode_reply(reply) for reply in replies]
+
+    def weight(self) -> int:
+        return len(self.commands) * self.calls.command_weight
+
+    def is_slow(self) -> bool:
+        return self.ends_iteration
+
+
+class Call(MachineRequest):
+    """One command of this node's program."""
+
+    def end(self, encoded_replies: list[bytes]) -> None:
+        if not self.done:
+            self.done = True
+            self.calls.finish(self, encoded_replies[0])
+
+
+class Calls:
+    """Any thread may call these methods. The thread that removes a call from `_pending` ends its future."""
+
+    def __init__(self, node_id: int, limits: LimitSettings, clock: Clock) -> None:
+        self.command_weight = MAX_ENTRY_COMMANDS  # see Adapter.after_apply, which measures it
+        self._node_id = node_id
+        self._max_bytes = limits.max_request_bytes
+        self._max_pending = limits.max_pending_requests
+        self._clock = clock
+        self._pending: dict[Call, Future[Any]] = {}
+        self._requests: Requests | None = None
+        self._closed_because = ""
+
+    def open(self, requests: Requests) -> None:
+        """Accept calls from now on."""
+        self._requests = requests
+        self._closed_because = ""
+
+    def close(self, reason: str) -> None:
+        """Fail every later call. The first reason stays."""
+        self._closed_because = self._closed_because or reason
+
+    def has_pending(self) -> bool:
+        """Return whether a future has not ended yet."""
+        return bool(self._pending)
+
+    def iteration_ms(self) -> float:
+        """Return when the worker began its latest iteration."""
+        return 0.0 if self._requests is None else self._requests.now
+
+    # --- beginning ------------------------------------------------------------------------------------
+
+    def propose(self, command: object, timeout_s: float) -> Future[Any]:
+        return self._submit(Call([[APPLY, self._encode(command, "command")]], True, self), timeout_s)
+
+    def query(self, question: object, timeout_s: float) -> Future[Any]:
+        return self._submit(Call([[QUERY, self._encode(question, "question")]], False, self), timeout_s)
+
+    def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> Future[Any]:
+        fields = {"id": node_id, "host": host, "raft_port": raft_port}
+        try:
+            msgspec.convert(fields, Member)
+        except msgspec.ValidationError as error:
+            raise ValueError(f"node {node_id} cannot be at {host!r}, port {raft_port}: {error}") from None
+        return self.ask_leader(ADD, fields, timeout_s)
+
+    def ask_leader(self, name: bytes, argument: object, timeout_s: float) -> Future[Any]:
+        """Send one of the commands in TARGETS."""
+        call = Call([[name, self._encode(argument, "node_id")]], True, self)
+        call.target = TARGETS[name]
+        return self._submit(call, timeout_s)
+
+    def _encode(self, value: object, name: str) -> bytes:
+        data = plain.encode(value, name)
+        if len(data) > self._max_bytes:
+            raise ValueError(
+                f"the {name} takes {len(data)} bytes, but limits.max_request_bytes is {self._max_bytes}: "
+                "split it, or raise that limit"
+            )
+        return data
+
+    def _submit(self, call: Call, timeout_s: float) -> Future[Any]:
+        requests = self._requests
+        if requests is None:
+            raise RuntimeError(f"node {self._node_id} is not running: call start() first")
+        if not 0 < timeout_s < NEVER:
+            raise ValueError(f"timeout must be a positive number of seconds, got {timeout_s}")
+        if len(self._pending) >= self._max_pending:
+            raise NotAppliedError(
+                f"{self._max_pending} calls are pending on node {self._node_id}: wait for some of their "
+                "results, or raise limits.max_pending_requests"
+            )
+
+        future: Future[Any] = CallFuture()
+        call.own_deadline = self._clock.monotonic_ms() + timeout_s * 1000
+        self._pending[call] = future
+        if self._closed_because or not requests.submit(call):
+            reason = self._closed_because or "is stopping"
+            self._fail(call, NotAppliedError(f"node {self._node_id} {reason}"))
+        return future
+
+    # --- ending ---------------------------------------------------------------------------------------
+
+    def finish(self, call: Call, reply: bytes) -> None:
+        """End the call with the worker's reply."""
+        if reply.startswith(FAILED):
+            self._fail(call, decode_failure(reply, is_command=call.commands[0][0] == APPLY))
+            return
+        future = self._pending.pop(call, None)
+        if future is not None:
+            future.set_result(plain.decode(reply))
+
+    def abandon(self, until_ms: float) -> None:
+        """End the calls whose deadline is before this time, because the worker is blocked."""
+        reason = f"node {self._node_id} is blocked, probably by a slow method of its machine"
+        for call in list(self._pending):
+            if call.own_deadline >= until_ms:
+                continue
+            if call.writes:
+                self._fail(call, IndeterminateError(f"{reason}; the call may still take effect"))
+            else:
+                self._fail(call, NotAppliedError(reason))
+
+    def _fail(self, call: Call, error: Exception) -> None:
+        future = self._pending.pop(call, None)
+        if future is not None:
+            future.set_exception(error)

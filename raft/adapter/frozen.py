@@ -1,0 +1,110 @@
+"""A user's state at one log index, encoded, so that another thread can write it or compute its digest.
+
+The data of the snapshot's chunks (raft/storage/snapshot_format.py), joined, is:
+
+    0  length  u32, little endian   of the header
+    4  header  msgpack              Header
+       state   msgpack              what StateMachine.snapshot has returned: raft/adapter/plain.py
+
+This module is not compiled, so the worker can take the interpreter's lock during a digest.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import math
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import msgspec
+
+from super_node.raft.adapter import plain
+from super_node.raft.application import ReplicatedMachine
+from super_node.raft.sessions import SavedSessions
+from super_node.raft.storage.errors import SnapshotFormatError
+from super_node.raft.storage.snapshot_format import MAX_CHUNK
+
+VERSION = 1
+SMALL_BYTES = 16 << 10  # the digest of such a state takes a few milliseconds at most
+_LENGTH_BYTES = 4
+
+
+class Header(msgspec.Struct, frozen=True):
+    """The Raft's own part of the state."""
+
+    version: int
+    applied_index: int
+    applied_term: int
+    at_ms: int
+    sessions: SavedSessions
+
+
+class _Versioned(msgspec.Struct):
+    version: int
+
+
+class FrozenMachine(ReplicatedMachine):
+    """A copy of the machine, with the encoded state of the user's class. Any thread may use it."""
+
+    def __init__(self, machine: ReplicatedMachine, state: bytes) -> None:
+        super().__init__()
+        self.applied_index = machine.applied_index
+        self.applied_term = machine.applied_term
+        sessions = machine.sessions.save()
+        header = Header(VERSION, machine.applied_index, machine.applied_term, machine.at_ms, sessions)
+        self._header = msgspec.msgpack.encode(header)
+        self._state = state
+
+    def dump(self) -> Iterator[bytes]:
+        for part in (len(self._header).to_bytes(_LENGTH_BYTES, "little"), self._header, self._state):
+            for start in range(0, len(part), MAX_CHUNK):
+                yield part[start : start + MAX_CHUNK]
+
+    def digest(self) -> str:
+        """Hash only the user's state. The sessions hold results, which may differ without any harm."""
+        return _hash(plain.decode(self._state)).hex()
+
+    def is_small(self) -> bool:
+        return len(self._state) <= SMALL_BYTES
+
+
+def load(chunks: Iterable[bytes]) -> tuple[Header, Any, int]:
+    """Return a snapshot's header, its state, and the state's size in bytes. Raises SnapshotFormatError."""
+    data = memoryview(b"".join(chunks))
+    end = _LENGTH_BYTES + int.from_bytes(data[:_LENGTH_BYTES], "little")
+    encoded_header = data[_LENGTH_BYTES:end]
+    try:
+        version = msgspec.msgpack.decode(encoded_header, type=_Versioned).version
+        if version == VERSION:
+            header = msgspec.msgpack.decode(encoded_header, type=Header)
+            return header, plain.decode(data[end:]), len(data) - end
+    except (ValueError, TypeError, RecursionError) as error:
+        raise SnapshotFormatError(f"not a snapshot of a StateMachine: {error}") from error
+    raise SnapshotFormatError(
+        f"has format version {version}, this release reads version {VERSION}: install the release that "
+        "wrote it, or a newer one"
+    )
+
+
+def _hash(value: Any) -> bytes:
+    """Return a SHA-256 that is the same for equal values. Like `==`, it ignores the order of a dict."""
+    kind = type(value)
+    if kind is dict:
+        # A sum needs no order. Sorting a large dict would hold the interpreter's lock for too long.
+        total = sum(int.from_bytes(_hash([key, item])) for key, item in value.items())
+        return hashlib.sha256(b"dict%x" % total).digest()
+    if kind is list:
+        return hashlib.sha256(b"list" + b"".join([_comparable(item) for item in value])).digest()
+    return hashlib.sha256(_comparable(value)).digest()
+
+
+def _comparable(value: Any) -> bytes:
+    """Return bytes that are the same for equal values, such as 1, 1.0 and True, and that show their end."""
+    kind = type(value)
+    if kind is dict or kind is list:
+        return b"\xc1" + _hash(value)  # no msgpack value begins with this byte
+    if kind is bool or (kind is float and value.is_integer()):
+        value = int(value)
+    elif kind is float and math.isnan(value):
+        value = math.nan  # the bits of a computed NaN differ between processors
+    return plain.encode(value, "state")

@@ -1,0 +1,158 @@
+"""Wraps a user's StateMachine in what the Raft needs of a machine: indexes, sessions and encoded replies.
+
+A user's command is logged as `APPLY data` inside a ~ONCE (raft/sessions.py). raft/adapter/plain.py encodes
+the data.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable
+from typing import Final
+
+from super_node.raft.adapter import frozen, plain
+from super_node.raft.adapter.replies import encode_exception
+from super_node.raft.application import ReplicatedMachine
+from super_node.raft.batch import BatchFormatError
+from super_node.raft.modes import LIBRARY
+from super_node.raft.sessions import Limits, SessionTable
+from super_node.raft.state_machine import StateMachine
+from super_node.raft.storage.errors import NoSnapshotError, StorageError
+from super_node.raft.worker.forwarded import MAX_REPLY_BYTES
+from super_node.runtime.replies import OK, RefusedError, Reply
+
+log = logging.getLogger(__name__)
+
+APPLY: Final = b"APPLY"
+BYTES_PER_ROW: Final = 100
+# A command that is sent again after a failover gets every result that it could have got the first time.
+SESSION_LIMITS: Final = Limits(forwarded_bytes=MAX_REPLY_BYTES)
+
+
+class AdaptedMachine(ReplicatedMachine):
+    """Owned by the worker."""
+
+    def __init__(self, user_machine: StateMachine) -> None:
+        super().__init__()
+        self.newest_rules = LIBRARY.newest_rules
+        self.sessions = SessionTable(SESSION_LIMITS)
+        self.entry_commands = 0  # how many commands the last entry has applied
+        self.entry_result_bytes = 0  # and the size of their results
+        self._user_machine = user_machine
+        self._at_ms = 0
+        self._state_bytes = 0  # at the last snapshot or digest
+        self._loaded: list[object] = []  # the state from a snapshot, until restore_loaded()
+
+    @property
+    def at_ms(self) -> int:
+        return self._at_ms
+
+    @property
+    def rows(self) -> int:
+        return self._state_bytes // BYTES_PER_ROW
+
+    def summary(self) -> str:
+        return f"a state of {self._state_bytes} bytes"
+
+    def apply_commands(
+        self,
+        index: int,
+        term: int,
+        at_ms: int,
+        commands: list[list[bytes]],
+        want_replies: bool = True,  # noqa: ARG002 - every node keeps the replies in its sessions
+    ) -> list[Reply]:
+        self.applied_index = index
+        self.applied_term = term
+        self._at_ms = max(self._at_ms, at_ms)
+        self.entry_commands = 0
+        self.entry_result_bytes = 0
+        return [self._apply_logged(command) for command in commands]
+
+    def _apply_logged(self, command: list[bytes]) -> Reply:
+        if command[0] == b"~ONCE" and len(command) == 4:
+            try:
+                return self.sessions.apply_once(command, self._at_ms, self._apply_all)
+            except RefusedError as refused:
+                return refused.error
+        if command == [b"~DIGEST"]:
+            self.digest_due = True
+            return OK
+        raise self._unknown(command)
+
+    def _apply_all(self, commands: list[list[bytes]]) -> list[Reply]:
+        apply = self._user_machine.apply
+        replies: list[Reply] = []
+        for command in commands:
+            if not is_user_command(command):
+                raise self._unknown(command)
+            try:
+                reply = plain.encode(apply(plain.decode(command[1])), "result")
+            except BaseException as error:  # noqa: BLE001 - also SystemExit, which would stop every node
+                reply = encode_exception(error)
+            self.entry_result_bytes += len(reply)
+            replies.append(reply)
+        self.entry_commands += len(commands)
+        return replies
+
+    def _unknown(self, command: list[bytes]) -> BatchFormatError:
+        return BatchFormatError(f"entry {self.applied_index} has the unknown command {command[0][:40]!r}")
+
+    def query(self, question: bytes) -> bytes:
+        """Return the encoded reply to an encoded question."""
+        try:
+            return plain.encode(self._user_machine.query(plain.decode(question)), "result")
+        except BaseException as error:  # noqa: BLE001 - the caller gets it
+            return encode_exception(error)
+
+    # --- snapshots ------------------------------------------------------------------------------------
+
+    def encode_state(self) -> bytes:
+        """Return the user's state. Raises what snapshot() raises, and TypeError."""
+        state = plain.encode(self._user_machine.snapshot(), "snapshot()")
+        self._state_bytes = len(state)
+        return state
+
+    def freeze(self) -> ReplicatedMachine:
+        try:
+            state = self.encode_state()
+        except Exception as error:
+            log.exception("the machine's snapshot() has failed at entry %d", self.applied_index)
+            raise NoSnapshotError(f"snapshot() has failed with {type(error).__name__}") from error
+        return frozen.FrozenMachine(self, state)
+
+    def load(self, chunks: Iterable[bytes]) -> None:
+        """Read a snapshot without calling the user's machine, on any thread. Raises SnapshotFormatError."""
+        header, state, self._state_bytes = frozen.load(chunks)
+        self.applied_index = header.applied_index
+        self.applied_term = header.applied_term
+        self._at_ms = header.at_ms
+        self.sessions.restore(header.sessions)
+        self._loaded = [state]
+
+    def become(self, other: ReplicatedMachine) -> None:
+        assert isinstance(other, AdaptedMachine)
+        self.applied_index = other.applied_index
+        self.applied_term = other.applied_term
+        self.sessions = other.sessions
+        self._at_ms = other._at_ms
+        self._state_bytes = other._state_bytes
+        self._loaded = other._loaded
+        self.restore_loaded()
+
+    def restore_loaded(self) -> None:
+        """Pass the state that load() has read, if any, to the user's machine. Raises StorageError."""
+        if not self._loaded:
+            return
+        try:
+            self._user_machine.restore(self._loaded.pop())
+        except Exception as error:
+            raise StorageError(
+                f"the machine's restore() has raised {error!r} for the snapshot of entry "
+                f"{self.applied_index}: correct restore(), and start the node again; no data is lost"
+            ) from error
+
+
+def is_user_command(command: list[bytes]) -> bool:
+    """Return whether the command has the form in which propose() logs it."""
+    return len(command) == 2 and command[0] == APPLY

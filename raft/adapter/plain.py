@@ -1,0 +1,86 @@
+"""Plain data, and its encoding: msgpack, with an extension type for integers beyond 64 bits.
+
+Only the exact built-in types are accepted. Anything else would be decoded as another type, such as a tuple as
+a list, and a node that has restored a snapshot would then behave differently from the others.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+MAX_DEPTH: Final = 100
+_BIG_INTEGER: Final = 1  # the extension type; its data is the number in two's complement, little endian
+_SCALARS: Final = frozenset((type(None), bool, int, float, str, bytes))
+_ADVICE: Final = "use None, bool, int, float, str, bytes, list or dict, and no subclass of these"
+
+
+class _BigInteger:
+    """Takes the place of an integer that msgpack cannot encode, also as a dict's key."""
+
+    def __init__(self, number: int) -> None:
+        self.data = number.to_bytes(number.bit_length() // 8 + 1, "little", signed=True)
+
+
+def _to_extension(value: _BigInteger) -> msgspec.msgpack.Ext:
+    return msgspec.msgpack.Ext(_BIG_INTEGER, value.data)
+
+
+def _from_extension(code: int, data: memoryview) -> int:
+    if code != _BIG_INTEGER:
+        raise msgspec.DecodeError(f"unknown extension type {code}")
+    return int.from_bytes(data, "little", signed=True)
+
+
+_encode: Final = msgspec.msgpack.Encoder(enc_hook=_to_extension).encode
+decode: Final = msgspec.msgpack.Decoder(ext_hook=_from_extension).decode
+
+
+def encode(value: object, name: str) -> bytes:
+    """Return the bytes of plain data. Raises TypeError, in which `name` stands for the value."""
+    flaw = _find_flaw(value, 0)
+    if flaw is not None:
+        raise TypeError(f"{name}{flaw}")
+    try:
+        return _encode(value)
+    except OverflowError:
+        return _encode(_with_big_integers(value))
+
+
+def _find_flaw(value: Any, depth: int) -> str | None:
+    """Return the path to the first part that is not plain data, and what is wrong with that part."""
+    kind = type(value)
+    if kind in _SCALARS:
+        return None
+    if depth == MAX_DEPTH:
+        return f" is nested more than {MAX_DEPTH} deep, or contains itself"
+
+    if kind is list:
+        items: list[object] = value
+        for index, item in enumerate(items):
+            flaw = _find_flaw(item, depth + 1)
+            if flaw is not None:
+                return f"[{index}]{flaw}"
+    elif kind is dict:
+        pairs: dict[object, object] = value
+        for key, item in pairs.items():
+            if type(key) not in _SCALARS:
+                return f" has a key of type {type(key).__name__}, which is not plain data: {_ADVICE}"
+            flaw = _find_flaw(item, depth + 1)
+            if flaw is not None:
+                return f"[{repr(key)[:60]}]{flaw}"
+    else:
+        return f" is of type {kind.__name__}, which is not plain data: {_ADVICE}"
+    return None
+
+
+def _with_big_integers(value: Any) -> Any:
+    kind = type(value)
+    if kind is list:
+        return [_with_big_integers(item) for item in value]
+    if kind is dict:
+        return {_with_big_integers(key): _with_big_integers(item) for key, item in value.items()}
+    if kind is int and not -(2**63) <= value < 2**64:
+        return _BigInteger(value)
+    return value

@@ -1,0 +1,69 @@
+"""The replies to a user's calls, as they are kept in sessions and sent between nodes.
+
+A reply is an encoded result (raft/adapter/plain.py), or FAILED and then a list of strings in msgpack:
+
+    ["RAISED", class, text, place]    the machine has raised an exception
+    [code, text]                      an error of the Raft: raft/failures.py
+"""
+
+from __future__ import annotations
+
+import traceback
+from typing import Final
+
+from super_node.raft.adapter import plain
+from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError
+from super_node.runtime.replies import Error, Reply
+
+FAILED: Final = b"\xc1"  # no msgpack value begins with this byte
+MAX_TEXT: Final = 2000  # characters
+_NONE: Final = plain.encode(None, "result")
+
+
+def encode_reply(reply: Reply) -> bytes:
+    """Return the bytes of the machine's reply, of the Raft's error, or of OK for a change of the cluster."""
+    if isinstance(reply, bytes):
+        return reply
+    if isinstance(reply, Error):
+        code, _, text = reply.partition(" ")
+        return _failure([code, text])
+    return _NONE
+
+
+def encode_exception(error: BaseException) -> bytes:
+    """Return the reply for an exception of the user's machine."""
+    try:
+        text = str(error)
+    except Exception:  # noqa: BLE001 - a faulty __str__ would stop every node at the same entry
+        text = ""
+    place = ""
+    for frame, line in traceback.walk_tb(error.__traceback__):
+        if not frame.f_globals.get("__name__", "").startswith("super_node."):
+            place = f"{frame.f_code.co_filename}, line {line}, in {frame.f_code.co_name}"
+    return _failure(["RAISED", type(error).__name__, text, place])
+
+
+def _failure(fields: list[str]) -> bytes:
+    texts = [field[:MAX_TEXT].encode("utf-8", "backslashreplace").decode() for field in fields]
+    return FAILED + plain.encode(texts, "failure")
+
+
+def decode_failure(reply: bytes, *, is_command: bool) -> Exception:
+    """Return the exception for a reply that begins with FAILED. `is_command`: the call was propose()."""
+    fields: list[str] = plain.decode(reply[1:])
+    code = fields[0]
+    if code == "RAISED":
+        _, type_name, text, place = fields
+        error = CommandError(f"{type_name}: {text}" if text else type_name, type_name)
+        if place:
+            error.add_note(f"raised at {place}")
+        return error
+
+    if code == "INDETERMINATE":
+        return IndeterminateError("no majority confirmed the call in time; it may or may not take effect")
+    if code == "ERR" and is_command:
+        return IndeterminateError(
+            "the command was applied, but its result is lost, because the results of one log entry exceeded "
+            "8 MiB; do not repeat it, and read large results with query()"
+        )
+    return NotAppliedError(fields[1])

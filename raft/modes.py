@@ -1,0 +1,82 @@
+"""A node runs either the whole product or a user's StateMachine. The two must never share data or peers.
+
+A mode therefore puts its prefix before the cluster's name in identity.json, in snapshots and in handshakes.
+No `cluster.name` contains a colon, so every release refuses the other mode as another cluster.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from super_node.runtime.program import PROGRAM
+from super_node.runtime.rules import FIRST, NEWEST
+
+
+class Mode(NamedTuple):
+    """What differs between the modes, including what messages tell an operator to do."""
+
+    prefix: str
+    title: str
+    newest_rules: int  # the newest version of its log entries that this release supports
+    add: str  # how a member is added
+    remove: str
+    members: str  # where the members are listed
+    replace: str  # how node {id} gets all data again
+    diverged: str  # what to do if the digest of node {id} differs from that of a majority
+    no_verdict: str  # what to do if no majority has the same digest
+
+
+_REPLACE_MEMBER = (
+    "move its data directory away, call remove_member({id}) and add_member({id}, …) on another node, and "
+    "start it"
+)
+_FIND_CAUSE = (
+    "check that all nodes run the same code, that apply() uses no clock, random number or order of a set, "
+    "that query() changes nothing, and that restore() restores the whole state"
+)
+
+PRODUCT = Mode(
+    prefix="",
+    title="the super node program",
+    newest_rules=NEWEST,
+    add="RAFT ADD",
+    remove="RAFT REMOVE",
+    members="RAFT MEMBERS",
+    replace=f"type `{PROGRAM} replace --id {{id}}` on its machine",
+    diverged=f"`{PROGRAM} replace --id {{id}}` keeps it for analysis, and has the others give this node "
+    "everything again",
+    no_verdict=f"compare their data, then `{PROGRAM} restore` a snapshot of the node that is right",
+)
+LIBRARY = Mode(
+    prefix="machine:",
+    title="a program with its own StateMachine",
+    newest_rules=FIRST,
+    add="add_member()",
+    remove="remove_member()",
+    members="status().members",
+    replace=_REPLACE_MEMBER,
+    diverged=f"{_FIND_CAUSE}. Then {_REPLACE_MEMBER}",
+    no_verdict=_FIND_CAUSE,
+)
+
+
+def mode_of(stored_name: str) -> Mode:
+    """Return the mode of the cluster that has this name in a file or a handshake."""
+    return LIBRARY if stored_name.startswith(LIBRARY.prefix) else PRODUCT
+
+
+def configured_name(stored_name: str) -> str:
+    """Return the `cluster.name` in a name from a file or a handshake."""
+    return stored_name.removeprefix(LIBRARY.prefix)
+
+
+def other_mode(found: str, wanted: str) -> str | None:
+    """Return the words after "belongs to" if the two stored names have different modes."""
+    if mode_of(found) is mode_of(wanted):
+        return None
+    return f"{mode_of(found).title}, not to {mode_of(wanted).title}"
+
+
+def how_to_replace(mode: Mode, node_id: int) -> str:
+    """Return what to do about a node that has lost its votes and entries."""
+    return "stop it, then " + mode.replace.replace("{id}", str(node_id))

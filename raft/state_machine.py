@@ -1,0 +1,54 @@
+"""What a program needs to replicate a class of its own: docs/guides/state-machine.md."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import Any
+
+
+class StateMachine(ABC):
+    """The base class of a replicated state. Pass a new instance to RaftNode as `machine`.
+
+    Commands, questions, results and states are *plain data*: None, bool, int, float, str, bytes, and lists
+    and dicts of these. The node never calls two of these methods at once, so they need no lock. The node does
+    nothing else during a call, so each must return quickly.
+    """
+
+    @abstractmethod
+    def apply(self, command: Any) -> Any:
+        """Change the state, and return the result for RaftNode.propose.
+
+        Every node calls it with the same commands in the same order, and again after a restart. It must
+        depend only on the state and the command. If it raises, the changes that it has made remain."""
+
+    @abstractmethod
+    def query(self, question: Any) -> Any:
+        """Return the result for RaftNode.query, without changing the state."""
+
+    @abstractmethod
+    def snapshot(self) -> Any:
+        """Return the whole state as plain data. The node encodes it at once, so it need not be a copy."""
+
+    @abstractmethod
+    def restore(self, state: Any) -> None:
+        """Replace the whole state with one that snapshot() has returned, on this node or on another."""
+
+
+class NotAppliedError(Exception):
+    """The call has changed nothing and never will, so it is safe to repeat."""
+
+
+class IndeterminateError(Exception):
+    """The command may have been applied, or may be applied later. A repetition could apply it twice."""
+
+
+class CommandError(Exception):
+    """The machine's `apply` or `query` has raised an exception, or returned something that is not plain data.
+
+    The message is the exception's class and text, such as "KeyError: 'job-7'". The attribute `type_name` is
+    the name of that class.
+    """
+
+    def __init__(self, message: str, type_name: str = "") -> None:
+        super().__init__(message)
+        self.type_name = type_name

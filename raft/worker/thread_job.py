@@ -1,0 +1,48 @@
+"""Writes a snapshot or computes a digest on a thread, for a machine that must not be forked.
+
+It takes the place of the child process of raft/worker/child.py, and works on ReplicatedMachine.freeze().
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+
+from super_node.raft.storage.errors import DiskFullError
+from super_node.raft.threads import JOIN_S
+from super_node.raft.worker.child import ChildResult, Job, Outcome
+
+Compute = Callable[[Callable[[], bool]], bytes]
+
+
+class ThreadJob(Job):
+    """Runs compute(is_cancelled), which should return soon after a cancellation. Raises OSError."""
+
+    def __init__(self, compute: Compute, pause_s: float) -> None:
+        super().__init__(pause_s)
+        self._cancelled = threading.Event()
+        self._outcome: Outcome | None = None
+        self._thread = threading.Thread(target=self._run, args=(compute,), name="snapshot", daemon=True)
+        try:
+            self._thread.start()
+        except RuntimeError as error:
+            raise OSError(str(error)) from error
+
+    def poll(self) -> Outcome | None:
+        return self._outcome
+
+    def cancel(self) -> Outcome:
+        self._cancelled.set()
+        self._thread.join(JOIN_S)
+        return Outcome(ChildResult.CANCELLED, "cancelled", 0.0)
+
+    def _run(self, compute: Compute) -> None:
+        began = time.monotonic()
+        try:
+            self.result = compute(self._cancelled.is_set)
+        except BaseException as error:  # noqa: BLE001 - the worker gets it from poll()
+            result = ChildResult.DISK_FULL if isinstance(error, DiskFullError) else ChildResult.FAILED
+            self._outcome = Outcome(result, f"{type(error).__name__}: {error}", time.monotonic() - began)
+        else:
+            self._outcome = Outcome(ChildResult.DONE, "", time.monotonic() - began)

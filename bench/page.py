@@ -8,7 +8,7 @@ from statistics import median
 from textwrap import fill
 from typing import Any
 
-from bench import comparison, cost_page, distance, probes, small_machine
+from bench import comparison, cost_page, distance, own_machine, probes, small_machine
 from bench.checks import A_MINUTE
 from bench.comeback import PATIENCE_S
 from bench.figures import percentile
@@ -521,6 +521,7 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "cost": ("Compared with Prometheus and blackbox_exporter", cost_page.section),
     "speed": ("Compared with redis-server", _speed),
     "etcd": ("Compared with etcd", _etcd),
+    "machine": ("A state machine of your own, compared with PySyncObj", own_machine.section),
     "sizes": ("Reads through a Raft follower, large values, five nodes", _sizes),
     "scripts": ("Scripts", _scripts),
     "keys": ("Many keys", _keys),

@@ -61,6 +61,7 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
     ("case", "row"),
     [
         ("etcd", "|  | etcd |"),
+        ("machine", "| 1,000 in flight |"),
         ("scripts", "| unlock, by EVAL, pipeline 16 |"),
         ("sizes", "| SET, 50 clients, 5 nodes |"),
         ("keys", "| SET, 50 clients, 1,000 keys |"),

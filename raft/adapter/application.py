@@ -35,6 +35,7 @@ log = logging.getLogger(__name__)
 
 STEP_MS: Final = 20.0  # how long the user's machine should keep the worker from its heartbeats
 ENTRY_RESULT_BYTES: Final = 1 << 20  # how large the results of one entry should be; the limit is 8 MiB
+LOG_CACHE_BYTES: Final = 4 << 20  # small, because the memory belongs to the user's program
 
 
 class Adapter(Application):
@@ -51,6 +52,7 @@ class Adapter(Application):
         _check_arguments(machine, on_leadership)
         super().__init__()
         self.mode = LIBRARY
+        self.log_cache_bytes = LOG_CACHE_BYTES
         self.uses_sessions_on_leader = True
         self.calls = Calls(node_id, settings.limits, clock)
         self.services = AdapterServices(node_id, settings, clock, machine, self.calls)

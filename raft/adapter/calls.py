@@ -65,7 +65,7 @@ class Calls:
         self._max_bytes = limits.max_request_bytes
         self._max_pending = limits.max_pending_requests
         self._clock = clock
-        self._pending: dict[Call, Future[Any]] = {}
+        self._pending: dict[Call, CallFuture] = {}
         self._requests: Requests | None = None
         self._closed_because = ""
 
@@ -129,7 +129,7 @@ class Calls:
                 "results, or raise limits.max_pending_requests"
             )
 
-        future: Future[Any] = CallFuture()
+        future = CallFuture()
         call.own_deadline = self._clock.monotonic_ms() + timeout_s * 1000
         self._pending[call] = future
         if self._closed_because or not requests.submit(call):
@@ -146,6 +146,7 @@ class Calls:
             return
         future = self._pending.pop(call, None)
         if future is not None:
+            future.has_ended = True
             future.set_result(plain.decode(reply))
 
     def abandon(self, until_ms: float) -> None:
@@ -162,4 +163,5 @@ class Calls:
     def _fail(self, call: Call, error: Exception) -> None:
         future = self._pending.pop(call, None)
         if future is not None:
+            future.has_ended = True
             future.set_exception(error)

@@ -155,7 +155,9 @@ class Forwarding:
         weight = first.weight()
         size = 0
         while queue and queue[0].protocol == first.protocol:
-            size += sum([len(word) for command in taken[-1].commands for word in command])
+            for command in taken[-1].commands:
+                for word in command:
+                    size += len(word)
             weight += queue[0].weight()
             if size >= MAX_JOINED_BYTES or weight > MAX_ENTRY_COMMANDS:
                 break

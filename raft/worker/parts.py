@@ -74,7 +74,7 @@ class Parts:
 
         machine, applied, snapshot_index = restore(storage.snapshots, self.application, founding)
         self.machine = machine
-        self.core = _new_core(node, storage, applied, snapshot_index)
+        self.core = _new_core(node, storage, applied, snapshot_index, application.log_cache_bytes)
         state = self.core.state
         node.confirmations.own = state.term, state.log.last_index
         if not settings.cluster.managed:
@@ -178,13 +178,15 @@ class Parts:
         self.snapshot_receiver.close()
 
 
-def _new_core(node: OwningNode, storage: Storage, applied: Configuration, snapshot_index: int) -> RaftCore:
+def _new_core(
+    node: OwningNode, storage: Storage, applied: Configuration, snapshot_index: int, cache_bytes: int
+) -> RaftCore:
     return RaftCore(
         node.node_id,
         applied,
         storage.log,
         hard_state=storage.hard_state,
-        options=core_options(node.settings.raft),
+        options=core_options(node.settings.raft, cache_bytes),
         rng=node.rng,
         now=node.clock.monotonic_ms(),
         identity=storage.identity.identity,

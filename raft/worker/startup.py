@@ -28,7 +28,7 @@ TELL_EVERY_S = 2.0  # of the progress of a long load
 LEAVE_OUT_MS = 10.0  # raft/core/replication.py
 
 
-def core_options(raft: RaftSettings) -> CoreOptions:
+def core_options(raft: RaftSettings, cache_bytes: int) -> CoreOptions:
     """The `raft` section as the core wants it."""
     low, high = raft.election_timeout_ms
     return CoreOptions(
@@ -37,7 +37,7 @@ def core_options(raft: RaftSettings) -> CoreOptions:
         heartbeat_interval_ms=raft.heartbeat_interval_ms,
         leave_out_ms=LEAVE_OUT_MS,
         lease_reads=raft.lease_reads,
-        cache_bytes=64 << 20,
+        cache_bytes=cache_bytes,
     )
 
 

@@ -75,8 +75,8 @@ test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the
 test-released: setup  ## test that the data, interfaces and cron jobs of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
 
-smoke: setup dist  ## install the wheel, and test the path from a sheet to a payment file while the leader is killed
-	$(BIN)/python -m pytest tests/proof/release/test_main_job.py -k wheel
+smoke: setup dist  ## install the wheel, and test the path from a sheet to a payment file, and the guide's job queue, while the leader is killed
+	$(BIN)/python -m pytest tests/proof/release/test_main_job.py tests/proof/release/test_guide.py -k wheel
 
 test-python:  ## test the setup, the demo and version-sensitive code on another Python: PYTHON=python3.14
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
@@ -90,6 +90,7 @@ released: setup  ## record this release's data, formats, interfaces and behavior
 	$(BIN)/python -m tests.released.formats
 	$(BIN)/python -m tests.released.surface
 	$(BIN)/python -m tests.released.write
+	$(BIN)/python -m tests.released.own_machine
 	$(BIN)/python -m tests.released.behavior
 
 proof: release proof-readme proof-clusters libraries proof-search test-stand-in  ## run the long tests: release, proof-*, libraries, test-stand-in and test-python
@@ -161,14 +162,14 @@ bench-peers: setup
 
 SEEDS ?= 20000
 FIRST ?= 0
-sim: setup  ## simulate clusters under faults: SEEDS=20000 FIRST=0 JOBS= (default: all cores)
-	$(BIN)/python -m tests.proof.simulation --first $(FIRST) --seeds $(SEEDS) $(if $(JOBS),--jobs $(JOBS))
+sim: setup  ## simulate clusters under faults: SEEDS=20000 FIRST=0 JOBS= (default: all cores) ADAPTER= (1: only a user's StateMachine)
+	$(BIN)/python -m tests.proof.simulation --first $(FIRST) --seeds $(SEEDS) $(if $(JOBS),--jobs $(JOBS)) $(if $(ADAPTER),--adapter)
 
 MINUTES ?= 5
 NODES ?= 3
 FAULTS ?= all
-chaos: setup  ## inject faults into a real cluster: MINUTES=5 NODES=3 FAULTS=all SEED= SECURE= OLDER= (requires root)
-	$(BIN)/python -m tests.proof.chaos --minutes $(MINUTES) --nodes $(NODES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure) $(if $(OLDER),--older $(OLDER))
+chaos: setup  ## inject faults into a real cluster: MINUTES=5 NODES=3 FAULTS=all SEED= SECURE= OLDER= MACHINE= (requires root)
+	$(BIN)/python -m tests.proof.chaos --minutes $(MINUTES) --nodes $(NODES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure) $(if $(OLDER),--older $(OLDER)) $(if $(MACHINE),--machine)
 
 MIXES ?= all
 chaos-mixes: setup  ## run each mix of faults in sequence: MINUTES=30 MIXES=all OUT=chaos-mixes SEED= SECURE= (requires root)

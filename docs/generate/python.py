@@ -13,6 +13,7 @@ from docs.generate.fields import DATA, YAML_LOADER, of_entry
 from docs.generate.markdown import Blocks, code, code_block, escaped, link, sentence, table
 from super_node.database import client
 from super_node.raft import RaftNode
+from super_node.raft.state_machine import StateMachine
 from super_node.runtime.program import ROOT
 from super_node.status import NodeStatus
 
@@ -31,9 +32,10 @@ node.stop()
 ```"""
 
 _METHODS = """\
-To embed a node, you need only `start`, `wait`, `status` and `stop`. The other methods are the steps of the
-Raft protocol, which the node's own threads call. "Paper" and "thesis" refer to the Raft paper and to Diego
-Ongaro's dissertation.
+To embed a node, you need only `start`, `wait`, `status` and `stop`. With a `machine`, there are also
+`propose`, `query`, `add_member`, `remove_member` and `transfer_leadership`: see
+[the guide](../guides/state-machine.md). The other methods are the steps of the Raft protocol, which the
+node's own threads call. "Paper" and "thesis" refer to the Raft paper and to Diego Ongaro's dissertation.
 
 A subclass can override these methods. An override must keep the method's parameters and return type."""
 
@@ -41,23 +43,32 @@ _CLIENT = """\
 Creates MongoDB clients with the node's timeouts and write concern. Import this module as
 `super_node.database.client`. The name `database.client` leads to the same module."""
 
+_CALLS = ("propose", "query", "add_member", "remove_member", "transfer_leadership")
+
 
 def page() -> Blocks:
     promised = yaml.load((ROOT / "tests/released/surface.yaml").read_bytes(), YAML_LOADER)["python"]
     yield _INTRODUCTION
-    yield "\n".join(f"- {link(each)}" for each in ("super_node", "RaftNode", "NodeStatus", "database.client"))
+    yield "\n".join(
+        f"- {link(each)}"
+        for each in ("super_node", "RaftNode", "StateMachine", "NodeStatus", "database.client")
+    )
     yield "## super_node"
-    yield f"The package exports {link('RaftNode')} and the following names."
+    yield f"The package exports {link('RaftNode')}, {link('StateMachine')} and the following names."
     for name in super_node.__all__:
-        if name != "RaftNode":
+        if name not in ("RaftNode", "StateMachine"):
             yield from _member(name, getattr(super_node, name))
     yield "## RaftNode"
     yield code_block(_signature("class RaftNode", RaftNode).removesuffix(" -> None"), "python")
     yield _docstring(RaftNode)
     yield _METHODS
-    for name in dict.fromkeys(("start", "stop", "wait", *vars(RaftNode))):
+    for name in dict.fromkeys(("start", "stop", "wait", *_CALLS, *vars(RaftNode))):
         if name in promised["raft"]["RaftNode"] and name != "__init__":
             yield from _member(f"RaftNode.{name}", getattr(RaftNode, name))
+    yield "## StateMachine"
+    yield _docstring(StateMachine)
+    for name in promised["super_node"]["StateMachine"]:
+        yield from _member(f"StateMachine.{name}", getattr(StateMachine, name))
     yield from _node_status()
     yield "## database.client"
     yield _CLIENT

@@ -29,7 +29,8 @@ from super_node.raft.worker.parts import Parts
 from super_node.raft.worker.startup import servers_of
 from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS
 from super_node.runtime.replies import Error
-from super_node.settings import Member, Settings
+from super_node.settings import Settings
+from super_node.settings.keys import RaftMember
 
 log = logging.getLogger(__name__)
 
@@ -109,7 +110,7 @@ class Adapter(Application):
         try:
             argument = plain.decode(data)
             if name == ADD:
-                server = servers_of([msgspec.convert(argument, Member)])[0]
+                server = servers_of([msgspec.convert(argument, RaftMember)])[0]
                 router.membership.add(server, request, now, promote=True)
             elif name == REMOVE:
                 router.membership.remove(msgspec.convert(argument, int), request, now)
@@ -146,7 +147,7 @@ class Adapter(Application):
         self._parts.board.publish()  # the hook may read status()
         try:
             self._on_leadership(leads)
-        except Exception:
+        except BaseException:
             log.exception("on_leadership(%s) has raised an exception", leads)
 
 

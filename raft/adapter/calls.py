@@ -17,13 +17,14 @@ from super_node.raft.worker.clock import Clock
 from super_node.raft.worker.requests import Requests
 from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS
 from super_node.runtime.replies import Reply
-from super_node.settings import LimitSettings, Member
+from super_node.settings import LimitSettings
+from super_node.settings.keys import RaftMember
 
 PROTOCOL: Final = 1  # of the replies: raft/adapter/replies.py
 
 # The commands beside APPLY. None of them is logged. Each has one argument, which is encoded plain data.
 QUERY: Final = b"QUERY"  # the question
-ADD: Final = b"ADD"  # the fields of a Member
+ADD: Final = b"ADD"  # the fields of a RaftMember
 REMOVE: Final = b"REMOVE"  # an id
 TRANSFER: Final = b"TRANSFER"  # an id, or None
 TARGETS: Final = {ADD: Target.LEADER, REMOVE: Target.LEADER, TRANSFER: Target.TRANSFER}
@@ -97,7 +98,7 @@ class Calls:
     def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> Future[Any]:
         fields = {"id": node_id, "host": host, "raft_port": raft_port}
         try:
-            msgspec.convert(fields, Member)
+            msgspec.convert(fields, RaftMember)
         except msgspec.ValidationError as error:
             raise ValueError(f"node {node_id} cannot be at {host!r}, port {raft_port}: {error}") from None
         return self.ask_leader(ADD, fields, timeout_s)
@@ -133,7 +134,7 @@ class Calls:
         call.own_deadline = self._clock.monotonic_ms() + timeout_s * 1000
         self._pending[call] = future
         if self._closed_because or not requests.submit(call):
-            reason = self._closed_because or "is stopping"
+            reason = self._closed_because or "is stopping or blocked"
             self._fail(call, NotAppliedError(f"node {self._node_id} {reason}"))
         return future
 

@@ -3,7 +3,7 @@
 The data of the snapshot's chunks (raft/storage/snapshot_format.py), joined, is:
 
     0  length  u32, little endian   of the header
-    4  header  msgpack              Header
+    4  header  msgpack              MachineHeader
        state   msgpack              what StateMachine.snapshot has returned: raft/adapter/plain.py
 
 This module is not compiled, so the worker can take the interpreter's lock during a digest.
@@ -29,7 +29,7 @@ SMALL_BYTES = 16 << 10  # the digest of such a state takes a few milliseconds at
 _LENGTH_BYTES = 4
 
 
-class Header(msgspec.Struct, frozen=True):
+class MachineHeader(msgspec.Struct, frozen=True):
     """The Raft's own part of the state."""
 
     version: int
@@ -51,7 +51,7 @@ class FrozenMachine(ReplicatedMachine):
         self.applied_index = machine.applied_index
         self.applied_term = machine.applied_term
         sessions = machine.sessions.save()
-        header = Header(VERSION, machine.applied_index, machine.applied_term, machine.at_ms, sessions)
+        header = MachineHeader(VERSION, machine.applied_index, machine.applied_term, machine.at_ms, sessions)
         self._header = msgspec.msgpack.encode(header)
         self._state = state
 
@@ -68,7 +68,7 @@ class FrozenMachine(ReplicatedMachine):
         return len(self._state) <= SMALL_BYTES
 
 
-def load(chunks: Iterable[bytes]) -> tuple[Header, Any, int]:
+def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, int]:
     """Return a snapshot's header, its state, and the state's size in bytes. Raises SnapshotFormatError."""
     data = memoryview(b"".join(chunks))
     end = _LENGTH_BYTES + int.from_bytes(data[:_LENGTH_BYTES], "little")
@@ -76,9 +76,9 @@ def load(chunks: Iterable[bytes]) -> tuple[Header, Any, int]:
     try:
         version = msgspec.msgpack.decode(encoded_header, type=_Versioned).version
         if version == VERSION:
-            header = msgspec.msgpack.decode(encoded_header, type=Header)
+            header = msgspec.msgpack.decode(encoded_header, type=MachineHeader)
             return header, plain.decode(data[end:]), len(data) - end
-    except (ValueError, TypeError, RecursionError) as error:
+    except (msgspec.DecodeError, ValueError, TypeError, RecursionError) as error:
         raise SnapshotFormatError(f"not a snapshot of a StateMachine: {error}") from error
     raise SnapshotFormatError(
         f"has format version {version}, this release reads version {VERSION}: install the release that "

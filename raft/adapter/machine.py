@@ -116,7 +116,7 @@ class AdaptedMachine(ReplicatedMachine):
     def freeze(self) -> ReplicatedMachine:
         try:
             state = self.encode_state()
-        except Exception as error:
+        except BaseException as error:
             log.exception("the machine's snapshot() has failed at entry %d", self.applied_index)
             raise NoSnapshotError(f"snapshot() has failed with {type(error).__name__}") from error
         return frozen.FrozenMachine(self, state)

@@ -60,7 +60,10 @@ def decode_failure(reply: bytes, *, is_command: bool) -> Exception:
         return error
 
     if code == "INDETERMINATE":
-        return IndeterminateError("no majority confirmed the call in time; it may or may not take effect")
+        return IndeterminateError(
+            "no leader confirmed the call before its timeout, a failover or the node's stop; it may or may "
+            "not take effect"
+        )
     if code == "ERR" and is_command:
         return IndeterminateError(
             "the command was applied, but its result is lost, because the results of one log entry exceeded "

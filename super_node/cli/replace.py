@@ -201,7 +201,7 @@ def _members(settings: Settings, listed: tuple[Member, ...], node_id: int) -> tu
 
 def read_members(reply: Any) -> tuple[Member, ...]:
     """Return the members in a reply to RAFT MEMBERS."""
-    names = ("id", "host", "raft_port", "client_port", "http_port")
+    names = [field.name for field in msgspec.structs.fields(Member) if field.required]
     listed = [{name: fields(each)[name] for name in names} for each in reply]
     return msgspec.convert(listed, tuple[Member, ...])
 

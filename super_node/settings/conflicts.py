@@ -14,7 +14,6 @@ from super_node.runtime.zones import zone_named
 from super_node.settings.amounts import budgets_of, steps_of
 from super_node.settings.keys import (
     A_NETWORK,
-    MISSING_PORT,
     PUBLIC,
     ConfigError,
     PayoutSettings,
@@ -33,7 +32,7 @@ _PROTECT_NODES = f"`{PROGRAM} certs init` and `certs node N` create the certific
 
 def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) -> Iterator[ConfigError]:
     """wrong: keys that were refused. Their defaults stand in `settings`, so nothing is compared with them."""
-    of_members = [*_check_members(settings, wrong)]
+    of_members = [*_check_members(settings)]
     yield from of_members
     if any(error.key.endswith(".host") for error in of_members):
         check_security = False  # what it needs depends on the hosts
@@ -64,7 +63,7 @@ def is_loopback_uri(uri: str) -> bool:
     return all(is_loopback(re.sub(r":[0-9]+\Z", "", each).strip("[]")) for each in servers.split(","))
 
 
-def _check_members(settings: Settings, wrong: Sequence[str]) -> Iterator[ConfigError]:
+def _check_members(settings: Settings) -> Iterator[ConfigError]:
     """Ids once each, no two ports of one host alike, and addresses that others can dial."""
     ids: dict[int, int] = {}
     ports: dict[tuple[str, int], str] = {}
@@ -84,10 +83,6 @@ def _check_members(settings: Settings, wrong: Sequence[str]) -> Iterator[ConfigE
         host = "127.0.0.1" if member.host.lower() == "localhost" else member.host.lower()
         for name in port_names:
             port: int = getattr(member, name)
-            if not port:
-                if f"{key}.{name}" not in wrong:
-                    yield ConfigError(f"{key}.{name}", MISSING_PORT)
-                continue
             taken = ports.setdefault((host, port), f"cluster.nodes[{position}].{name}")
             if taken != f"{key}.{name}":
                 yield ConfigError(f"{key}.{name}", f"must be unique, but {taken} is also {port}")

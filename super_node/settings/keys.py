@@ -13,7 +13,6 @@ from msgspec import Meta
 DEMO_CLUSTER = "super-node-demo"
 PUBLIC = "public"  # in checks.networks: all addresses that the internet routes
 A_NETWORK = f"the word {PUBLIC}, an IP address, or a network such as 10.0.0.0/8"
-MISSING_PORT = "is missing: it must be a whole number from 1 to 65535"
 DECIMAL = r"^[0-9]+(\.[0-9]+)?\Z"
 AMOUNT = r"^[0-9]+([.,][0-9]+)?( \S+)?\Z"
 PERCENT = r"^[0-9]+(\.[0-9]+)?%?\Z"
@@ -119,16 +118,21 @@ class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
 
 
 class Member(Section, frozen=True, omit_defaults=True):
-    """One node of the cluster: `host` is where the others and clients reach its ports.
-
-    A cluster that replicates a user's StateMachine needs only `raft_port`. The other two are then 0."""
+    """One node of the cluster: `host` is where the others and clients reach its three ports."""
 
     id: Annotated[int, Meta(ge=1, le=2**31 - 1)]
     host: Host
     raft_port: Port
-    client_port: Port = 0
-    http_port: Port = 0
+    client_port: Port
+    http_port: Port
     priority: Annotated[int, Meta(ge=-1000, le=1000)] = 0
+
+
+class RaftMember(Member, frozen=True, kw_only=True):
+    """The keys of a node that replicates a user's StateMachine. Its Member has two ports of 0."""
+
+    client_port: int = 0
+    http_port: int = 0
 
 
 class ClusterSettings(Section, frozen=True):
@@ -145,13 +149,13 @@ class ClusterSettings(Section, frozen=True):
     managed: bool = False
 
     def has_only_raft_ports(self) -> bool:
-        """Return whether no node has a port for clients or HTTP, as with a user's StateMachine."""
-        return not any(member.client_port or member.http_port for member in self.nodes)
+        """Return whether the nodes have no ports for clients and HTTP."""
+        return not self.nodes[0].client_port
 
     def require_all_ports(self, source: str = "settings") -> None:
         """Raise ConfigError, naming `source`, if the nodes lack the ports of the super node program."""
         if self.has_only_raft_ports():
-            problem = f"{MISSING_PORT}; only RaftNode(machine=…) runs without client_port and http_port"
+            problem = "is missing: only RaftNode(machine=…) runs without client_port and http_port"
             raise ConfigError("cluster.nodes[0].client_port", problem, source)
 
 

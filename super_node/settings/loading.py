@@ -17,7 +17,7 @@ from super_node.runtime.program import PROGRAM
 from super_node.settings.amounts import with_exact_amounts
 from super_node.settings.conflicts import conflicts
 from super_node.settings.files import parse_yaml, read_yaml
-from super_node.settings.keys import ConfigError, Settings
+from super_node.settings.keys import ConfigError, Member, RaftMember, Settings
 from super_node.settings.managed import completed
 from super_node.settings.values import WRONG, Reading, all_keys, bare, choices, meant_key, scalar, shown
 from super_node.settings.written import record_omitted
@@ -76,6 +76,7 @@ def settings_from(
 
 
 def _checked(tree: Mapping[str, Any], reading: Reading, check_security: bool) -> Settings:
+    tree = _with_raft_members(tree, reading)
     settings = msgspec.convert(reading.value(tree, all_keys()[""], "") or {}, Settings)
     wrong = [error.key for error in reading.errors]
     for error in conflicts(settings, wrong, check_security):
@@ -83,6 +84,23 @@ def _checked(tree: Mapping[str, Any], reading: Reading, check_security: bool) ->
     if reading.errors:
         raise ConfigError.of_all(reading.errors)
     return msgspec.structs.replace(settings, payouts=with_exact_amounts(settings.payouts))
+
+
+def _with_raft_members(tree: Mapping[str, Any], reading: Reading) -> Mapping[str, Any]:
+    """Return the tree with its nodes already read, if none of them has a client_port or an http_port."""
+    cluster = tree.get("cluster")
+    if not isinstance(cluster, Mapping) or not isinstance(cluster.get("nodes"), list):
+        return tree
+    for node in cluster["nodes"]:
+        if not isinstance(node, Mapping) or "client_port" in node or "http_port" in node:
+            return tree
+
+    nodes = reading.value(cluster["nodes"], inspect.type_info(tuple[RaftMember, ...]), "cluster.nodes")
+    others = {key: value for key, value in cluster.items() if key != "nodes"}
+    if nodes is WRONG:
+        return {**tree, "cluster": others}
+    members = [Member(**node, client_port=0, http_port=0) for node in nodes]
+    return {**tree, "cluster": {**others, "nodes": members}}
 
 
 def _take_out_old_keys(tree: dict[str, Any], reading: Reading) -> None:

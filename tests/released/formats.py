@@ -53,6 +53,7 @@ from super_node.machine import snapshot
 from super_node.machine.transactions import MultiTransaction
 from super_node.operations import joining
 from super_node.operations.sender import Sender
+from super_node.raft.adapter import frozen
 from super_node.raft.batch import CommandBatch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers import frames, handshake
@@ -161,6 +162,7 @@ def stored() -> dict[str, Fields]:
             )
             for rules in range(FIRST, NEWEST + 1)
         },
+        f"a user's state in a snapshot {frozen.VERSION}": structs([frozen.MachineHeader]),
         f"term and vote {hard_state.VERSION}": {"file": hard_state._LAYOUT.format},
         f"identity {identity.VERSION}": structs([identity.Identity]),
         f"frame between nodes {frames.WIRE_VERSION}": {"header": frames._HEADER.format},

@@ -5806,3 +5806,19 @@ state in a snapshot 15:
     kept: tuple[tuple[int, int], ...]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
+a user's state in a snapshot 1:
+  MachineHeader:
+    version: int
+    applied_index: int
+    applied_term: int
+    at_ms: int
+    sessions: SavedSessions
+  SavedSessions:
+    by_name: dict[bytes, Session]
+    taken_bytes: int
+    tombstones: list[int]
+    hours: list[list[int]]
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]

@@ -107,7 +107,8 @@ SUBCOMMANDS = {
 }
 NODE = """__init__ start stop wait status handle_client start_election send_heartbeat handle_append_entries
 handle_request_vote send_ping_request send_request_vote_request reset_election reset_election_timeout
-become_leader has_responded is_raft_leader ping_nodes turn iterate measure ping_all publish_status"""
+become_leader has_responded is_raft_leader ping_nodes turn iterate measure ping_all publish_status
+propose query add_member remove_member transfer_leadership"""
 
 
 def lost(before: Any, now: Any, name: str = "") -> Iterator[str]:
@@ -265,7 +266,12 @@ def python() -> Tree:
         and each.__module__ == database_client.__name__
         and not name.startswith("_")
     }
+    machine = {
+        name: parameters(getattr(super_node.StateMachine, name))
+        for name in sorted(super_node.StateMachine.__abstractmethods__)
+    }
     return {
+        "super_node": dict.fromkeys(super_node.__all__, "exported") | {"StateMachine": machine},
         "raft": {"RaftNode": node, "raft_node_worker": parameters(raft.raft_node_worker)},
         "what RaftNode.status() returns": dict.fromkeys(NodeStatus.__struct_fields__, "field"),
         "settings": {"load_settings": parameters(settings.load_settings), "ConfigError": "class"},

@@ -1951,9 +1951,17 @@ python:
       __init__:
         (must be given): node_id
         clock: by name = None
+        machine: by name = None
         node_id: argument 1
+        on_leadership: by name = None
         rng: by name = None
         settings: by name = None
+      add_member:
+        (must be given): node_id, host, raft_port
+        host: argument 2
+        node_id: argument 1
+        raft_port: argument 3
+        timeout: by name = 5.0
       become_leader:
         (must be given): nothing
       handle_append_entries:
@@ -1987,8 +1995,20 @@ python:
         (must be given): nothing
       ping_nodes:
         (must be given): nothing
+      propose:
+        (must be given): command
+        command: argument 1
+        timeout: by name = 5.0
       publish_status:
         (must be given): nothing
+      query:
+        (must be given): question
+        question: argument 1
+        timeout: by name = 5.0
+      remove_member:
+        (must be given): node_id
+        node_id: argument 1
+        timeout: by name = 5.0
       reset_election:
         (must be given): nothing
       reset_election_timeout:
@@ -2010,6 +2030,10 @@ python:
         (must be given): nothing
       stop:
         (must be given): nothing
+      transfer_leadership:
+        (must be given): nothing
+        node_id: argument 1 = None
+        timeout: by name = 5.0
       turn:
         (must be given): messages
         messages: argument 1
@@ -2028,6 +2052,27 @@ python:
       environ: argument 2 = None
       find_files: by name = False
       path: argument 1
+  super_node:
+    CommandError: exported
+    ConfigError: exported
+    IndeterminateError: exported
+    NotAppliedError: exported
+    RaftNode: exported
+    StateMachine:
+      apply:
+        (must be given): command
+        command: argument 1
+      query:
+        (must be given): question
+        question: argument 1
+      restore:
+        (must be given): state
+        state: argument 1
+      snapshot:
+        (must be given): nothing
+    load_settings: exported
+    main: exported
+    raft_node_worker: exported
   what RaftNode.status() returns:
     applied_index: field
     clocks_ahead_s: field

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.proof.fuzz import (
+    adapter_targets,
     check_targets,
     client_targets,
     config_targets,
@@ -33,6 +34,7 @@ TARGETS: dict[str, Target] = {
         check_targets,
         money_targets,
         setup_targets,
+        adapter_targets,
     )
     for target in module.TARGETS
 }

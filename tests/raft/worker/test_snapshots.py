@@ -144,7 +144,7 @@ def test_one_begins_after_so_many_entries(tmp_path: Path, caplog: pytest.LogCapt
     assert (
         said[1].startswith("snapshot of entry 10 done: ")
         and f"{bench.machine.rows} rows" in said[1]
-        and "fork" in said[1]
+        and "paused" in said[1]
     )
     write(bench, 9)
     assert not bench.snapshots.running

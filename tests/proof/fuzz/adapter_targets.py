@@ -1,0 +1,57 @@
+"""What a node with a user's StateMachine decodes: a snapshot's state, and a command in its log."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from super_node.raft.adapter import plain
+from super_node.raft.adapter.machine import APPLY, AdaptedMachine
+from super_node.raft.adapter.replies import FAILED, decode_failure
+from super_node.raft.batch import encode_commands
+from super_node.raft.storage.errors import SnapshotFormatError
+from tests.proof.fuzz.target import Target, check
+from tests.raft.adapter.support import Notes, notes_with
+
+VALUES = (None, 2**70, [1.5, "é", b"b"], {"a": {1: [True]}})
+
+
+def _apply(machine: AdaptedMachine, data: bytes) -> bytes:
+    index = machine.applied_index + 1
+    once = [b"~ONCE", b"~fuzz", b"%d" % index, encode_commands([[APPLY, data]])]
+    (replies,) = machine.apply_commands(index, 1, 0, [once])
+    assert isinstance(replies, list) and isinstance(replies[0], bytes)
+    return replies[0]
+
+
+def command(data: bytes) -> None:
+    """No command stops the node, and its proposer can decode every reply."""
+    reply = _apply(AdaptedMachine(notes_with(apply=lambda value: value)), data)
+    if reply.startswith(FAILED):
+        check(str(decode_failure(reply, is_command=True)), "an error without a text")
+    else:
+        check(repr(plain.decode(reply)) == repr(plain.decode(data)), "another value came back")
+
+
+def state(data: bytes) -> None:
+    """A snapshot's content is refused, or restored."""
+    machine = AdaptedMachine(Notes())
+    machine.load([data])
+    machine.restore_loaded()
+
+
+def _command_seeds() -> Iterator[bytes]:
+    for value in VALUES:
+        yield plain.encode(value, "seed")
+
+
+def _state_seeds() -> Iterator[bytes]:
+    machine = AdaptedMachine(Notes())
+    for data in _command_seeds():
+        _apply(machine, data)
+        yield b"".join(machine.freeze().dump())
+
+
+TARGETS = (
+    Target("user-command", command, (), _command_seeds, packed=True),
+    Target("user-state", state, (SnapshotFormatError,), _state_seeds),
+)

@@ -1,0 +1,271 @@
+"""What a user's program gets from three real nodes in this process."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import shutil
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
+from typing import Any
+
+import pytest
+
+from super_node import IndeterminateError, NotAppliedError
+from super_node.cli.certs import certify_node
+from super_node.raft.adapter.frozen import SMALL_BYTES
+from super_node.security.authority import make_ca
+from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
+from tests.support.waiting import eventually
+
+QUICK_DIGESTS = {"digest_interval_s": 1}
+
+
+def change(call: Callable[..., Future[None]], *arguments: Any) -> None:
+    """Repeat a change that is idempotent, because a busy machine can cause an election at any time."""
+    eventually(lambda: call(*arguments).exception() is None, "the change")
+
+
+def write_until(nodes: Nodes, is_done: Callable[[], object]) -> None:
+    """Keep writing, because only a state that has changed gets a new digest."""
+
+    def write_and_check() -> object:
+        nodes.leader().propose("more").exception()
+        return is_done()
+
+    eventually(write_and_check, "the comparison of digests")
+
+
+def test_any_node_and_any_thread_writes_and_reads(nodes: Nodes) -> None:
+    nodes.start_all()
+
+    def write_then_read_elsewhere(number: int) -> int:
+        place: int = write(nodes[number % 3 + 1], number)
+        assert read(nodes[(number + 1) % 3 + 1])[place - 1] == number
+        return place
+
+    with ThreadPoolExecutor(8) as pool:
+        assert sorted(pool.map(write_then_read_elsewhere, range(90))) == list(range(1, 91))
+
+
+def test_futures_work_with_asyncio_and_as_completed(nodes: Nodes) -> None:
+    node = nodes.start_alone()
+
+    async def main() -> list[int]:
+        cancelled = asyncio.wrap_future(node.propose("a", timeout=PATIENT_S))
+        cancelled.cancel()
+        return await asyncio.gather(
+            *(asyncio.wrap_future(node.propose(n, timeout=PATIENT_S)) for n in (1, 2))
+        )
+
+    assert asyncio.run(main()) == [2, 3]
+    futures = [node.propose(number, timeout=PATIENT_S) for number in range(3)]
+    assert sorted(future.result() for future in as_completed(futures)) == [4, 5, 6]
+
+
+def test_a_deposed_leader_gets_its_own_writes_applied_once(nodes: Nodes) -> None:
+    """The leader's worker pauses in a query, right after it has logged the writes."""
+    resumed = threading.Event()
+    pause_next = threading.Event()
+
+    class Pausing(Notes):
+        def query(self, question: Any) -> Any:
+            if pause_next.is_set():
+                pause_next.clear()
+                resumed.wait()
+            return self.notes
+
+    nodes.start_all(Pausing)
+    leader = nodes.leader()
+    other = nodes.follower()
+    pause_next.set()
+    try:
+        leader.query(None, timeout=PATIENT_S)
+        futures = [leader.propose(number, timeout=PATIENT_S) for number in range(500)]
+        eventually(lambda: other.status().leader_id not in (None, leader.node_id), "another leader")
+    finally:
+        resumed.set()
+    assert sorted(future.result() for future in futures) == list(range(1, 501))
+    assert sorted(read(other)) == list(range(500))
+
+
+def test_writes_in_flight_survive_transfers_and_the_leaders_stop(nodes: Nodes) -> None:
+    nodes.start_all()
+    futures: dict[str, Future[Any]] = {}
+    for round_number in range(4):
+        for node in nodes.running.values():
+            for number in range(200):
+                command = f"{round_number} {node.node_id} {number}"
+                futures[command] = node.propose(command, timeout=PATIENT_S)
+        if round_number < 3:
+            change(nodes[1].transfer_leadership)
+    stopped = nodes.leader().node_id
+    nodes.stop(stopped)
+
+    errors = {command: future.exception() for command, future in futures.items()}
+    applied = Counter(read(nodes.leader()))
+    for command, error in errors.items():
+        assert error is None or command.split()[1] == str(stopped)
+        allowed = {type(None): [1], NotAppliedError: [0], IndeterminateError: [0, 1]}[type(error)]
+        assert applied[command] in allowed
+
+
+def test_futures_end_without_a_majority_and_at_stop(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("super_node.raft.node.CLIENTS_S", 0.05)
+    node = nodes.start(1)
+    for future in (node.propose("a", timeout=0.1), node.query(None, timeout=0.1)):
+        assert isinstance(future.exception(PATIENT_S), NotAppliedError)
+
+    pending = node.propose("b", timeout=PATIENT_S)
+    nodes.stop(1)
+    for future in (pending, node.propose("c")):
+        assert isinstance(future.exception(0), NotAppliedError)
+    nodes.start_all()
+    assert read(nodes[1]) == []
+
+
+def test_a_write_in_the_log_of_a_leader_without_a_majority_is_indeterminate(nodes: Nodes) -> None:
+    nodes.size = 2
+    nodes.sections["raft"] = {"election_timeout_ms": [1000, 2000]}
+    nodes.start_all()
+    leader = nodes.leader()
+    nodes.stop(nodes.follower().node_id)
+    assert isinstance(leader.propose("a", timeout=1).exception(), IndeterminateError)
+
+
+def test_a_node_that_was_down_gets_a_snapshot_without_a_fork(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr(os, "fork")
+    nodes.sections["storage"] = {"snapshot_every_entries": 10}
+    nodes.start_all()
+    absent = nodes.follower()
+    nodes.stop(absent.node_id)
+
+    def write_and_check() -> bool:
+        write(nodes.leader(), b"x" * 10_000)
+        return all(node.status().first_log_index > last_index + 1 for node in nodes.running.values())
+
+    last_index = absent.core.state.log.last_index
+    eventually(write_and_check, "compaction")
+    faulty = nodes.start(absent.node_id, notes_with(restore=lambda _state: 1 / 0))
+    assert faulty.wait(PATIENT_S) and faulty.exit_code == 1
+    assert "restore()" in str(faulty.propose("lost").exception(0))
+    nodes.stop(absent.node_id)
+    assert read(nodes.start(absent.node_id)) == read(nodes.leader())
+
+
+def test_members_are_added_replaced_and_removed(nodes: Nodes) -> None:
+    nodes.start_all()
+    write(nodes[1], "a")
+    change(nodes[1].add_member, 4, "127.0.0.1", nodes.ports[4])
+    nodes.size = 4
+    assert read(nodes.start(4)) == ["a"]
+    eventually(lambda: nodes[1].status().voters == (1, 2, 3, 4), "the promotion")
+
+    nodes.stop(2)
+    shutil.rmtree(nodes.directory / "node-2")
+    empty = nodes.start(2)
+    eventually(lambda: "remove_member(2)" in empty.status().refusal, "the advice")
+    eventually(lambda: nodes[1].remove_member(2).exception() is None or 2 not in nodes[1].status().voters)
+    change(nodes[1].add_member, 2, "127.0.0.1", nodes.ports[2])
+    assert write(empty, "b") == 2
+    eventually(lambda: nodes[1].status().voters == (1, 2, 3, 4), "the promotion")
+
+    with pytest.raises(NotAppliedError, match="node 9 is not a member"):
+        nodes.leader().remove_member(9).result()
+
+
+def test_the_hook_follows_the_leadership(nodes: Nodes) -> None:
+    calls: dict[int, list[bool]] = {1: [], 2: [], 3: []}
+    for node_id, received in calls.items():
+        nodes.start(node_id, on_leadership=received.append)
+    for node_id, received in calls.items():
+        eventually(lambda n=node_id: nodes[1].transfer_leadership(n).exception() is None or calls[n])
+        eventually(lambda received=received: received, "the hook")
+
+    nodes.stop(1, 2, 3)
+    for received in calls.values():
+        assert received == [True, False] * (len(received) // 2)
+
+
+@pytest.mark.parametrize("padding", [0, SMALL_BYTES], ids=["on the worker", "on a thread"])
+def test_a_random_state_is_reported(nodes: Nodes, caplog: pytest.LogCaptureFixture, padding: int) -> None:
+    class Gambling(Notes):
+        def apply(self, command: Any) -> Any:
+            self.notes = [random.random(), bytes(padding)]
+
+    nodes.sections["raft"] = QUICK_DIGESTS
+    nodes.start_all(Gambling)
+    write_until(nodes, lambda: "states differ at index" in caplog.text)
+    assert "nodes [1]" in caplog.text and "random number" in caplog.text
+
+
+def test_a_node_that_differs_from_the_majority_stops(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
+    nodes.sections["raft"] = QUICK_DIGESTS
+    nodes.start(1)
+    nodes.start(2)
+    diverging = nodes.start(3, notes_with(apply=lambda _command: None))
+    write_until(nodes, lambda: diverging.wait(0))
+    assert "node 3 has diverged: at index" in caplog.text
+    assert isinstance(diverging.query(None).exception(0), NotAppliedError)
+    nodes.stop(3)
+    assert write(nodes[1], "a")
+
+
+def test_equal_states_are_not_reported(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
+    """The order of the state's keys, the results and the texts of exceptions all differ between the nodes."""
+
+    class Shuffling(Notes):
+        def apply(self, command: Any) -> Any:
+            if command == "raise":
+                raise ValueError(id(self))
+            return time.monotonic_ns()
+
+        def snapshot(self) -> Any:
+            return dict.fromkeys(random.sample(range(100), 100))
+
+    nodes.sections["raft"] = QUICK_DIGESTS
+    nodes.start_all(Shuffling)
+    nodes[1].propose("raise", timeout=PATIENT_S).exception()
+    index = nodes[1].core.state.log.last_index
+    write_until(
+        nodes, lambda: all(node.status().last_digest_index > index for node in nodes.running.values())
+    )
+    assert "differ" not in caplog.text
+
+
+def test_many_large_results_all_arrive(nodes: Nodes) -> None:
+    nodes.start_all(lambda: notes_with(apply=bytes))
+    follower = nodes.follower()
+    futures = [follower.propose(100_000, timeout=PATIENT_S) for _ in range(300)]
+    assert {len(future.result()) for future in futures} == {100_000}
+    with pytest.raises(IndeterminateError, match="was applied"):
+        write(follower, 9 << 20)
+
+
+def test_slow_commands_get_entries_of_their_own(nodes: Nodes) -> None:
+    node = nodes.start_alone(notes_with(apply=time.sleep))
+    futures = [node.propose(0.02, timeout=PATIENT_S) for _ in range(20)]
+    assert [future.result() for future in futures] == [None] * 20
+    assert node.core.state.log.last_index > 20
+
+
+def test_nodes_use_tls(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
+    certs = nodes.directory / "certs"
+    make_ca(certs, "super-node")
+    for node_id in (1, 2):
+        certify_node(certs, "super-node", node_id, "127.0.0.1")
+    files = {"cert": f"{certs}/node-{{id}}.pem", "key": f"{certs}/node-{{id}}.key", "ca": f"{certs}/ca.pem"}
+    nodes.sections["security"] = {"tls": files}
+    nodes.start(1)
+    write(nodes.start(2), "a")
+    assert read(nodes[1]) == ["a"]
+
+    del nodes.sections["security"]
+    nodes.start(3)
+    eventually(lambda: "node 3 connects without TLS" in caplog.text, "the refusal")

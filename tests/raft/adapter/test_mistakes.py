@@ -1,0 +1,230 @@
+"""A user's mistakes get a clear error, and lose nothing. One real node runs in this process."""
+
+from __future__ import annotations
+
+import socket
+import sys
+import threading
+from concurrent.futures import wait
+from queue import SimpleQueue
+from typing import Any
+
+import pytest
+
+from super_node import CommandError, IndeterminateError, NotAppliedError, RaftNode
+from super_node.raft.storage.errors import StorageError
+from super_node.settings import Settings
+from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
+from tests.support.waiting import eventually
+
+
+class UnprintableError(Exception):
+    def __str__(self) -> str:
+        raise RuntimeError
+
+
+def test_a_wrong_argument_fails_at_the_call(nodes: Nodes) -> None:
+    nodes.sections["limits"] = {"max_request_bytes": 1024}
+    node = nodes.start_alone()
+    for call in (node.propose, node.query):
+        with pytest.raises(TypeError, match="set"):
+            call({1})
+        with pytest.raises(ValueError, match=r"limits\.max_request_bytes"):
+            call(b"x" * 1024)
+        for timeout in (0, -1, float("inf"), float("nan")):
+            with pytest.raises(ValueError, match="timeout"):
+                call(1, timeout=timeout)
+    with pytest.raises(ValueError, match="raft_port"):
+        node.add_member(2, "127.0.0.1", 70_000)
+    assert read(node) == []
+
+
+def test_too_many_pending_calls_fail_at_the_call(nodes: Nodes) -> None:
+    nodes.sections["limits"] = {"max_pending_requests": 5}
+    node = nodes.start(1)
+    futures = [node.propose(number, timeout=PATIENT_S) for number in range(5)]
+    with pytest.raises(NotAppliedError, match=r"limits\.max_pending_requests"):
+        node.propose(5)
+
+    nodes.start(2)
+    wait(futures)
+    assert write(node, 6) == 6
+    assert sorted(read(node)) == [0, 1, 2, 3, 4, 6]
+
+
+def test_the_constructor_names_a_wrong_machine_or_hook(nodes: Nodes) -> None:
+    async def hook(_is_leader: bool) -> None:
+        pass
+
+    for options in (
+        {"machine": Notes},
+        {"machine": Notes(), "on_leadership": hook},
+        {"on_leadership": print},
+    ):
+        with pytest.raises(TypeError):
+            RaftNode(1, settings=nodes.settings(), **options)
+
+
+def test_a_call_requires_a_machine_and_a_start(nodes: Nodes) -> None:
+    with pytest.raises(RuntimeError, match="machine"):
+        RaftNode(1, settings=Settings()).propose(1)
+    node = RaftNode(1, settings=nodes.settings(), machine=Notes())
+    with pytest.raises(RuntimeError, match=r"start\(\)"):
+        node.propose(1)
+
+
+def test_a_port_in_use_fails_the_start_and_every_call(nodes: Nodes) -> None:
+    nodes.size = 1
+    node = RaftNode(1, settings=nodes.settings(), machine=Notes())
+    with socket.create_server(("127.0.0.1", nodes.ports[1])), pytest.raises(OSError, match="in use"):
+        node.start()
+    assert isinstance(node.propose(1).exception(0), NotAppliedError)
+
+    nodes.running[1] = node
+    node.start()
+    assert write(node, "a") == 1
+
+
+def test_a_machine_serves_one_node_once(nodes: Nodes) -> None:
+    machine = Notes()
+    write(nodes.start_alone(machine), "a")
+    nodes.stop(1)
+    with pytest.raises(ValueError, match="new machine"):
+        nodes.start_alone(machine)
+    assert read(nodes.start_alone()) == ["a"]
+
+
+@pytest.mark.parametrize(
+    "error", [KeyError("a"), SystemExit(3), UnprintableError(), ValueError("\ud800" * 9999)]
+)
+def test_an_exception_reaches_the_caller(nodes: Nodes, error: BaseException) -> None:
+    def fail_for_one(argument: Any) -> Any:
+        if argument == 1:
+            raise error
+        return argument
+
+    node = nodes.start_alone(notes_with(apply=fail_for_one, query=fail_for_one))
+    for call in (node.propose, node.query):
+        before, failing, after = (call(number, timeout=PATIENT_S) for number in range(3))
+        with pytest.raises(CommandError, match="in fail_for_one") as raised:
+            failing.result()
+        assert raised.value.type_name == type(error).__name__
+        assert (before.result(), after.result()) == (0, 2)
+
+
+def test_a_result_that_is_not_plain_is_a_command_error(nodes: Nodes) -> None:
+    node = nodes.start_alone(notes_with(apply=lambda _command: (1, 2)))
+    with pytest.raises(CommandError, match="result is of type tuple"):
+        write(node, None)
+
+
+def test_later_changes_to_a_command_or_a_result_do_not_reach_the_state(nodes: Nodes) -> None:
+    node = nodes.start_alone()
+    command = ["a"]
+    future = node.propose(command, timeout=PATIENT_S)
+    command.append("changed")
+    future.result()
+    read(node)[0].append("changed")
+    assert read(node) == [["a"]]
+
+
+def test_waiting_on_the_worker_raises(nodes: Nodes) -> None:
+    errors: SimpleQueue[Exception] = SimpleQueue()
+    started = threading.Event()
+
+    def wait_for_result(_argument: object) -> None:
+        started.wait()
+        for block in (lambda: node.query(None).result(), lambda: node.query(None).exception(), node.stop):
+            try:
+                block()
+            except RuntimeError as error:
+                errors.put(error)
+
+    node = nodes.start_alone(notes_with(apply=wait_for_result), on_leadership=wait_for_result)
+    future = node.propose(None, timeout=PATIENT_S)
+    future.add_done_callback(wait_for_result)
+    started.set()
+    for _ in range(9):  # three from the hook, from apply and from the callback
+        errors.get(timeout=PATIENT_S)
+    assert read(node) == []
+
+
+def test_a_hook_that_raises_is_logged(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
+    node = nodes.start_alone(on_leadership=sys.exit)
+    assert write(node, "a") == 1
+    assert "on_leadership(True)" in caplog.text
+
+
+def test_futures_end_while_apply_blocks(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
+    entered = threading.Event()
+    released = threading.Event()
+
+    def block(_command: Any) -> None:
+        entered.set()
+        released.wait()
+
+    node = nodes.start_alone(notes_with(apply=block))
+    try:
+        blocking = node.propose(None, timeout=PATIENT_S)
+        entered.wait(PATIENT_S)
+        command = node.propose(None, timeout=0.1)
+        question = node.query(None, timeout=0.1)
+        assert isinstance(command.exception(PATIENT_S), IndeterminateError)
+        assert isinstance(question.exception(PATIENT_S), NotAppliedError)
+        assert "blocked" in caplog.text
+    finally:
+        released.set()
+    assert blocking.result() is None
+
+
+def test_stop_ends_the_futures_of_a_blocked_node(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("super_node.raft.threads.JOIN_S", 0.05)
+    monkeypatch.setattr("super_node.raft.node.CLIENTS_S", 0.05)
+    entered = threading.Event()
+    released = threading.Event()
+    node = nodes.start_alone(notes_with(apply=lambda _command: entered.set() or released.wait()))
+    try:
+        future = node.propose("a", timeout=PATIENT_S)
+        entered.wait(PATIENT_S)
+        node.stop()
+        assert isinstance(future.exception(0), IndeterminateError)
+        with pytest.raises(StorageError):  # the worker may still write to the directory
+            nodes.start_alone()
+    finally:
+        released.set()
+
+
+def test_a_faulty_snapshot_fails_the_first_start(nodes: Nodes) -> None:
+    with pytest.raises(TypeError, match=r"snapshot\(\)\['seen'\] is of type set"):
+        nodes.start_alone(notes_with(snapshot=lambda: {"seen": set()}))
+    assert write(nodes.start_alone(), "a") == 1
+
+
+@pytest.mark.parametrize("snapshot", [lambda: 1 / 0, set, sys.exit])
+def test_a_node_outlives_a_snapshot_that_fails_later(
+    nodes: Nodes, caplog: pytest.LogCaptureFixture, snapshot: Any
+) -> None:
+    nodes.sections["storage"] = {"snapshot_every_entries": 5}
+    machine = Notes()
+    node = nodes.start_alone(machine)
+    vars(machine)["snapshot"] = snapshot
+    for number in range(10):
+        write(node, number)
+    eventually(lambda: "no snapshot of entry" in caplog.text, "the warning")
+    assert write(node, 10) == 11
+
+    nodes.stop(1)
+    assert read(nodes.start_alone()) == list(range(11))
+
+
+def test_a_faulty_restore_fails_the_start_and_loses_nothing(nodes: Nodes) -> None:
+    nodes.sections["storage"] = {"snapshot_every_entries": 5}
+    node = nodes.start_alone()
+    for number in range(10):
+        write(node, number)
+    eventually(lambda: node.status().snapshot_index, "a snapshot")
+    nodes.stop(1)
+
+    with pytest.raises(StorageError, match=r"restore\(\).*ZeroDivisionError"):
+        nodes.start_alone(notes_with(restore=lambda _state: 1 / 0))
+    assert read(nodes.start_alone()) == list(range(10))

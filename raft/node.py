@@ -557,7 +557,8 @@ class RaftNode:
     def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> Future[None]:
         """Make that node the leader, or by default the most up-to-date other voter. Any thread.
 
-        The future ends when another node leads. If the transfer fails, NotAppliedError says why."""
+        The future ends when the leader has changed, or at once if that node leads already. If the transfer
+        fails, NotAppliedError says why."""
         return self._calls().ask_leader(TRANSFER, node_id, timeout)
 
     def _calls(self) -> Calls:

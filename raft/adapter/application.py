@@ -28,7 +28,7 @@ from super_node.raft.worker.clock import Clock
 from super_node.raft.worker.parts import Parts
 from super_node.raft.worker.startup import servers_of
 from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS
-from super_node.runtime.replies import Error
+from super_node.runtime.replies import OK, Error
 from super_node.settings import Settings
 from super_node.settings.keys import RaftMember
 
@@ -114,6 +114,8 @@ class Adapter(Application):
                 router.membership.add(server, request, now, promote=True)
             elif name == REMOVE:
                 router.membership.remove(msgspec.convert(argument, int), request, now)
+            elif argument == self._parts.core.state.node_id:
+                request.answer([OK])  # that node leads already
             else:
                 router.transfers.begin(msgspec.convert(argument, int | None), request, now)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, TypeError) as error:

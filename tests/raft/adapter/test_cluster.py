@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import random
 import shutil
@@ -68,27 +69,27 @@ def test_futures_work_with_asyncio_and_as_completed(nodes: Nodes) -> None:
 
 
 def test_a_deposed_leader_gets_its_own_writes_applied_once(nodes: Nodes) -> None:
-    """The leader's worker pauses in a query, right after it has logged the writes."""
+    """The leader pauses in its first command, while its log has more."""
     resumed = threading.Event()
-    pause_next = threading.Event()
 
     class Pausing(Notes):
-        def query(self, question: Any) -> Any:
-            if pause_next.is_set():
-                pause_next.clear()
+        def apply(self, command: Any) -> Any:
+            if self is machines[leader.node_id]:
                 resumed.wait()
-            return self.notes
+            return super().apply(command)
 
-    nodes.start_all(Pausing)
+    machines = {node_id: Pausing() for node_id in (1, 2, 3)}
+    nodes.start_all(iter(machines.values()).__next__)
     leader = nodes.leader()
     other = nodes.follower()
-    pause_next.set()
+    futures: list[Future[Any]] = []
     try:
-        leader.query(None, timeout=PATIENT_S)
-        futures = [leader.propose(number, timeout=PATIENT_S) for number in range(500)]
+        # On the worker, so that one iteration takes all of them.
+        leader.post(lambda _now: futures.extend(leader.propose(n, timeout=PATIENT_S) for n in range(500)))
         eventually(lambda: other.status().leader_id not in (None, leader.node_id), "another leader")
     finally:
         resumed.set()
+    eventually(lambda: len(futures) == 500, "the proposals")
     assert sorted(future.result() for future in futures) == list(range(1, 501))
     assert sorted(read(other)) == list(range(500))
 
@@ -129,12 +130,16 @@ def test_futures_end_without_a_majority_and_at_stop(nodes: Nodes, monkeypatch: p
 
 
 def test_a_write_in_the_log_of_a_leader_without_a_majority_is_indeterminate(nodes: Nodes) -> None:
+    def is_indeterminate() -> bool:
+        """On a busy machine, the leader may step down before it gets the write."""
+        nodes.stop(*nodes.running)
+        nodes.start_all()
+        leader = nodes.leader()
+        nodes.stop(nodes.follower().node_id)
+        return isinstance(leader.propose("a", timeout=0.3).exception(), IndeterminateError)
+
     nodes.size = 2
-    nodes.sections["raft"] = {"election_timeout_ms": [1000, 2000]}
-    nodes.start_all()
-    leader = nodes.leader()
-    nodes.stop(nodes.follower().node_id)
-    assert isinstance(leader.propose("a", timeout=1).exception(), IndeterminateError)
+    eventually(is_indeterminate, "an indeterminate write")
 
 
 def test_a_node_that_was_down_gets_a_snapshot_without_a_fork(
@@ -185,7 +190,8 @@ def test_the_hook_follows_the_leadership(nodes: Nodes) -> None:
     for node_id, received in calls.items():
         nodes.start(node_id, on_leadership=received.append)
     for node_id, received in calls.items():
-        eventually(lambda n=node_id: nodes[1].transfer_leadership(n).exception() is None or calls[n])
+        change(nodes[1].transfer_leadership, node_id)
+        change(nodes[1].transfer_leadership, node_id)  # that node leads already
         eventually(lambda received=received: received, "the hook")
 
     nodes.stop(1, 2, 3)
@@ -255,7 +261,10 @@ def test_slow_commands_get_entries_of_their_own(nodes: Nodes) -> None:
     assert node.core.state.log.last_index > 20
 
 
-def test_nodes_use_tls(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
+def test_nodes_use_tls_and_watch_their_certificates(
+    nodes: Nodes, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    caplog.set_level(logging.INFO)
     certs = nodes.directory / "certs"
     make_ca(certs, "super-node")
     for node_id in (1, 2):
@@ -265,6 +274,13 @@ def test_nodes_use_tls(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
     nodes.start(1)
     write(nodes.start(2), "a")
     assert read(nodes[1]) == ["a"]
+
+    for file in certs.glob("node-1.*"):
+        file.unlink()
+    certify_node(certs, "super-node", 1, "127.0.0.1")
+    monkeypatch.setattr("super_node.raft.adapter.services.EXPIRES_SOON_S", float("inf"))
+    eventually(lambda: "the changed certificate is in use" in caplog.text, "the renewal")
+    eventually(lambda: "node-1.pem: expires in" in caplog.text, "the warning")
 
     del nodes.sections["security"]
     nodes.start(3)

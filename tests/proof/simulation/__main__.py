@@ -2,6 +2,8 @@
 
 python -m tests.proof.simulation --seeds 20000 [--first N] [--jobs N]     many; failures are shrunk
 python -m tests.proof.simulation --seed 17 [--only f5-crash,...]          one, with its timeline
+
+For every five schedules of the product, one runs a user's StateMachine. With --adapter, all of them do.
 """
 
 from __future__ import annotations
@@ -19,9 +21,10 @@ from tests.proof.simulation.runner import Report, run_seeds
 from tests.proof.simulation.schedule import STEPS, Schedule, command_of, describe, execute
 from tests.proof.simulation.shrink import shrink
 from tests.proof.simulation.simulation import Simulation
-from tests.proof.simulation.timeline import RecordedSimulation
+from tests.proof.simulation.timeline import RecordedAdapterSimulation, RecordedSimulation
 
 LAST_LINES = 60  # of a timeline that are printed
+ADAPTER_EVERY = 5  # seeds of the product
 
 
 def parser() -> argparse.ArgumentParser:
@@ -39,6 +42,7 @@ def parser() -> argparse.ArgumentParser:
     made.add_argument(
         "--shrink", type=float, default=60.0, metavar="SECONDS", help="of processor time; 0: not"
     )
+    made.add_argument("--adapter", action="store_true", help="only schedules with a user's StateMachine")
     made.add_argument("--seed", type=int, help="one schedule, with its timeline")
     made.add_argument(
         "--only", type=_events, metavar="EVENTS", help="of --seed: no other fault events; or none"
@@ -60,9 +64,19 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Exit 1 if a schedule failed."""
     options = parser().parse_args(arguments)
     if options.seed is not None:
-        return look_at(Schedule(options.seed, options.steps, options.only))
+        return look_at(Schedule(options.seed, options.steps, options.only, options.adapter))
     seeds = range(options.first, options.first + options.seeds)
-    report = run_seeds(seeds, options.steps, options.jobs, options.failures)
+    status = run_many(seeds, options, adapter=options.adapter)
+    fewer = range(seeds.start // ADAPTER_EVERY, seeds.stop // ADAPTER_EVERY)
+    if status or options.adapter or not fewer:
+        return status
+    print()
+    return run_many(fewer, options, adapter=True)
+
+
+def run_many(seeds: range, options: argparse.Namespace, *, adapter: bool) -> int:
+    """Run schedules of one kind, print their report, and return the exit status."""
+    report = run_seeds(seeds, options.steps, options.jobs, options.failures, adapter=adapter)
     print(report, flush=True)
     explain(report, options.steps, options.shrink)
     if lacking := report.lacking():
@@ -74,7 +88,7 @@ def explain(report: Report, steps: int, budget_s: float) -> None:
     """Every failing seed with its reason; the first of each kind is shrunk, and shown."""
     seen: set[str] = set()
     for seed, failure in sorted(report.failures.items()):
-        schedule = Schedule(seed, steps)
+        schedule = Schedule(seed, steps, adapter=report.adapter)
         print(f"\nFAILED seed {seed}, {failure}\n  {command_of(schedule)}", flush=True)
         if failure.signature in seen or budget_s <= 0 or not failure.step:
             continue
@@ -91,7 +105,8 @@ def look_at(schedule: Schedule) -> int:
     made: list[RecordedSimulation] = []
 
     def build(seed: int, plan: Plan) -> Simulation:
-        made.append(RecordedSimulation(seed, plan))
+        recorded = RecordedAdapterSimulation if schedule.adapter else RecordedSimulation
+        made.append(recorded(seed, plan))
         return made[0]
 
     outcome = execute(schedule, build)

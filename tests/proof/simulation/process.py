@@ -225,15 +225,11 @@ class SimulatedNode:
         self.load_job = self.loaded = self.child = None
         self.compact_to = 0
         self.connections = Connections(self)
-        process = RaftNode(self.node_id, settings=self.settings, clock=Clock(self), rng=rng)
-        tester = self.outside.tester()
-        process.build(StoppingStorage(self), self.connections, self.founding)
-        process.parts.application.attach(self._published, tester)
+        process = self._build(rng)
         process.core.state.options = self.options
         process.core.state.log.cache_bytes = self.disk.options.cache_bytes
         process.machine.newest_rules = self.newest_rules
         self._refuse_unknown_rules(process.machine)
-        process.parts.application.feed = SimulatedFeed(self.connections.wake)
         process.parts.snapshot_receiver = SimulatedReceiver(self, process)
         process.parts.snapshot_sender.repeat_ms = REPEAT_MS
         # A child process cannot write to the simulated disk, so an erasure only seals the log.
@@ -245,6 +241,15 @@ class SimulatedNode:
         self.observer.started(self)
         if snapshot.machine:
             self.watcher.loaded(self, process.machine)
+
+    def _build(self, rng: random.Random) -> RaftNode:
+        """Return a node of the whole product, on this disk and these connections."""
+        process = RaftNode(self.node_id, settings=self.settings, clock=Clock(self), rng=rng)
+        tester = self.outside.tester()
+        process.build(StoppingStorage(self), self.connections, self.founding)
+        process.parts.application.attach(self._published, tester)
+        process.parts.application.feed = SimulatedFeed(self.connections.wake)
+        return process
 
     def crash(self, rng: random.Random, *, power_cut: bool) -> None:
         """The process dies, perhaps in the middle of a turn."""
@@ -285,12 +290,15 @@ class SimulatedNode:
     def _entry_applied(self, events: Happenings) -> None:
         assert self.process is not None
         self.look()
+        self._record_entry()
+        self.watcher.applied(self, self.process.machine, events)
+
+    def _record_entry(self) -> None:
         entry = self.disk.entry(len(self.applied) + 1)
         self.observer.applying(self, entry)
         self.applied.append(entry)
         if entry.kind == EntryKind.CONFIGURATION:
             self.applied_configuration = entry.data
-        self.watcher.applied(self, self.process.machine, events)
 
     # --- turns ------------------------------------------------------------------------------------------
 
@@ -382,7 +390,8 @@ class SimulatedNode:
         if last.index <= self.disk.snapshot.index:
             return False
         configuration = self.applied_configuration or encode_configuration(self.founding)
-        dump = b"".join(process.machine.dump())
+        frozen = process.machine.freeze() or process.machine
+        dump = b"".join(frozen.dump())
         self.watcher.dumped(self, process.machine, dump)
         snapshot = Snapshot(last.index, last.term, configuration, tuple(self.applied), dump)
         self.observer.saving(self, snapshot)
@@ -421,9 +430,12 @@ class SimulatedNode:
         self.loaded = self.disk.library.snapshot_of(data)
         self.observer.saving(self, self.loaded)
         self.disk.candidates[self.loaded.index] = self.loaded
-        machine = Machine.load(CLUSTER, data)
+        machine = self._read_machine(data)
         self._refuse_unknown_rules(machine)
         return machine
+
+    def _read_machine(self, data: list[bytes]) -> Machine:
+        return Machine.load(CLUSTER, data)
 
     def _refuse_unknown_rules(self, machine: Machine) -> None:
         """As the release that is installed here would, when it reads such a snapshot."""

@@ -221,6 +221,9 @@ class Races:
             return
         answer = str(reply) if isinstance(reply, hiredis.ReplyError) else reply
         self.workload.written(number, machines.index_of(words, answer))
+        self._acknowledged(host)
+
+    def _acknowledged(self, host: Host) -> None:
         if self.simulation.now >= self.until or self.simulation.calm:
             return
         if self.cut_at_answer and host is self.old:

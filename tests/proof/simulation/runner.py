@@ -51,6 +51,15 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "leaders chosen by priority": 0.8, "leaders moved to a better site": 0.2, "retransmissions": 25,
     "fault: reroute": 10, "fault: cold_start": 8, "pings with different timeouts in force": 300,
 }  # fmt: skip
+MANY_WITH_ADAPTER = 200
+LEAST_WITH_ADAPTER = {  # the same for a user's StateMachine
+    "terms": 200, "restarts": 200, "propose: result": 3000, "query: result": 3000,
+    "propose: NotAppliedError": 500, "propose: IndeterminateError": 400, "propose: CommandError": 200,
+    "indeterminate commands applied": 200, "snapshots taken": 800,
+    "snapshots restored at a start": 100, "snapshots installed": 15, "members added": 20,
+    "members removed": 20, "transfer_leadership: result": 3, "digests sent": 2000, "fault: stop": 50,
+    "fault: race": 10,
+}  # fmt: skip
 
 
 @dataclass
@@ -64,6 +73,7 @@ class Report:
     figures: Counter[str] = field(default_factory=Counter)
     failures: dict[int, Failure] = field(default_factory=dict)
     interrupted: bool = False
+    adapter: bool = False  # see Schedule
 
     def add(self, seed: int, outcome: Outcome) -> None:
         """One more schedule is over."""
@@ -74,31 +84,37 @@ class Report:
 
     def lacking(self) -> list[str]:
         """What has not happened often enough."""
-        if self.done < MANY:
+        many = MANY_WITH_ADAPTER if self.adapter else MANY
+        minimums = LEAST_WITH_ADAPTER if self.adapter else LEAST
+        if self.done < many:
             return []
-        return [name for name, least in LEAST.items() if self.figures[name] * 100 < least * self.done]
+        return [name for name, least in minimums.items() if self.figures[name] * 100 < least * self.done]
 
     def __str__(self) -> str:
         """Several lines."""
         width = max(map(len, self.figures), default=0)
+        kind = "schedules with a user's StateMachine" if self.adapter else "schedules"
         return "\n".join((
-            f"{self.done:,} of {self.wanted:,} schedules{' (interrupted)' * self.interrupted}, "
+            f"{self.done:,} of {self.wanted:,} {kind}{' (interrupted)' * self.interrupted}, "
             f"{len(self.failures)} failed",
             f"{self.steps:,} steps in {self.seconds:.1f} s",
             *(f"  {name:{width}} {count:12,}" for name, count in sorted(self.figures.items())),
         ))  # fmt: skip
 
 
-def run_seeds(seeds: Sequence[int], steps: int, jobs: int, most_failures: int = 5) -> Report:
+def run_seeds(
+    seeds: Sequence[int], steps: int, jobs: int, most_failures: int = 5, *, adapter: bool = False
+) -> Report:
     """Run them all, or until so many have failed, or Ctrl-C.
 
     The processes are forked: what a test has patched in this one holds in them too. If one dies, its schedule
     and those that had not begun count as failed.
     """
-    report, began = Report(len(seeds)), time.monotonic()
+    report = Report(len(seeds), adapter=adapter)
+    began = time.monotonic()
     pool = ProcessPoolExecutor(jobs, multiprocessing.get_context("fork"), _prepare)
     try:
-        futures = {pool.submit(_run, seed, steps): seed for seed in seeds}
+        futures = {pool.submit(_run, Schedule(seed, steps, adapter=adapter)): seed for seed in seeds}
         with progress_bar() as (stage, advance):  # after the fork, since it has a thread
             stage("schedules", len(seeds))
             for future in as_completed(futures):
@@ -131,11 +147,11 @@ def _prepare() -> None:
     signal.signal(signal.SIGPROF, hangs)
 
 
-def _run(seed: int, steps: int) -> Outcome:
+def _run(schedule: Schedule) -> Outcome:
     signal.alarm(MAX_WALL_S)
     signal.setitimer(signal.ITIMER_PROF, MAX_CPU_S)
     try:
-        return execute(Schedule(seed, steps))
+        return execute(schedule)
     finally:
         signal.alarm(0)
         signal.setitimer(signal.ITIMER_PROF, 0)

@@ -11,9 +11,10 @@ from dataclasses import dataclass, field
 from pprint import pformat
 
 from super_node.runtime.rules import NEWEST
+from tests.proof.simulation.adapter.simulation import AdapterSimulation
 from tests.proof.simulation.checker import SafetyViolation
 from tests.proof.simulation.events import Event, Plan
-from tests.proof.simulation.simulation import Simulation, scenario_of
+from tests.proof.simulation.simulation import Simulation
 
 STEPS = 2000
 
@@ -21,11 +22,17 @@ STEPS = 2000
 @dataclass(frozen=True, slots=True)
 class Schedule:
     """What decides everything that happens. steps: with faults, before a majority is healed. only: the names
-    of the fault events that happen, None for all."""
+    of the fault events that happen, None for all. adapter: the nodes replicate a user's StateMachine."""
 
     seed: int
     steps: int = STEPS
     only: tuple[str, ...] | None = None
+    adapter: bool = False
+
+    @property
+    def simulation(self) -> type[Simulation]:
+        """The class that runs it."""
+        return AdapterSimulation if self.adapter else Simulation
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +65,7 @@ def execute(schedule: Schedule, build: Callable[[int, Plan], Simulation] | None 
     simulation: Simulation | None = None
     gc.disable()  # little becomes garbage before the schedule ends
     try:
-        simulation = (build or Simulation)(schedule.seed, Plan(schedule.seed, schedule.only))
+        simulation = (build or schedule.simulation)(schedule.seed, Plan(schedule.seed, schedule.only))
         simulation.run(schedule.steps)
     except Exception as error:  # noqa: BLE001 - whatever it is, it is a finding
         step, at_ms = (simulation.steps, simulation.now) if simulation else (0, 0.0)
@@ -114,6 +121,8 @@ def figures_of(simulation: Simulation) -> Counter[str]:
         }
     )
     figures.update(books.verdicts.cases)
+    if isinstance(simulation, AdapterSimulation):
+        figures = figures + simulation.cases  # the sum omits the product's figures, which are 0
     figures.update(f"fault: {event.kind}" for event in simulation.plan.happened)
     return figures
 
@@ -137,6 +146,8 @@ def signature_of(error: BaseException) -> str:
 def command_of(schedule: Schedule) -> str:
     """What repeats it exactly."""
     command = f"python -m tests.proof.simulation --seed {schedule.seed}"
+    if schedule.adapter:
+        command += " --adapter"
     if schedule.steps != STEPS:
         command += f" --steps {schedule.steps}"
     if schedule.only is not None:
@@ -146,6 +157,7 @@ def command_of(schedule: Schedule) -> str:
 
 def describe(schedule: Schedule, events: tuple[Event, ...]) -> str:
     """The cluster, what may go wrong in it all the time, and the single faults, one line each."""
-    lines = [pformat(scenario_of(schedule.seed), width=110, compact=True), f"{len(events)} fault events"]
+    scenario = schedule.simulation.draw(schedule.seed)
+    lines = [pformat(scenario, width=110, compact=True), f"{len(events)} fault events"]
     lines.extend(f"  {event.at_ms:9.1f} ms  {event.name:18} {event.told}" for event in events)
     return "\n".join(lines)

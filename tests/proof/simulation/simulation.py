@@ -104,10 +104,12 @@ class Surroundings:
 class Simulation(FaultEvents, Aftermath):
     """One schedule. Raises SafetyViolation, or whatever the core raises, at the step where it went wrong."""
 
+    draw = staticmethod(scenario_of)
+
     def __init__(self, seed: int, plan: Plan | None = None) -> None:
         self.seed = seed
         self.plan = plan or Plan(seed)
-        self.scenario = scenario_of(seed)
+        self.scenario = self.draw(seed)
         self.faults = self.scenario.faults
         self.now = 0.0
         self.steps = 0
@@ -143,6 +145,10 @@ class Simulation(FaultEvents, Aftermath):
         self.operator = Operator(self)
         self.cashier = Cashier(self)
         self.cold_starts = ColdStarts(self)
+        self._populate()
+
+    def _populate(self) -> None:
+        """Start the nodes, and schedule the first action of each client and each series of faults."""
         configuration = self.scenario.configuration
         for node_id in (*configuration.voters, *configuration.learners, *self.scenario.spares):
             self._add_host(node_id)
@@ -180,17 +186,16 @@ class Simulation(FaultEvents, Aftermath):
     def _new_checker(self) -> Checker:
         return Checker(self.nodes)
 
+    def _new_node(self, node_id: int, disk: StoredDisk, identity: str) -> SimulatedNode:
+        outside = Surroundings(self, node_id)
+        return SimulatedNode(node_id, self.scenario, outside, disk, self.checker, self.machines, identity)
+
     def _add_host(self, node_id: int) -> None:
         scenario = self.scenario
-        node = self.nodes[node_id] = SimulatedNode(
-            node_id,
-            scenario,
-            Surroundings(self, node_id),
-            StoredDisk(node_id, scenario.storage, self.library),
-            self.checker,
-            self.machines,
-            identity=f"{node_id}.1" if scenario.changes is not None and scenario.changes.identities else "",
-        )
+        disk = StoredDisk(node_id, scenario.storage, self.library)
+        identity = f"{node_id}.1" if scenario.changes is not None and scenario.changes.identities else ""
+        node = self._new_node(node_id, disk, identity)
+        self.nodes[node_id] = node
         self.hosts[node_id] = Host(
             node,
             scenario.clock_rates[node_id],

@@ -15,6 +15,8 @@ from typing import Any
 from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse, InstallSnapshot, RequestVote
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import PeerMessage
+from tests.proof.simulation.adapter.callers import Call
+from tests.proof.simulation.adapter.simulation import AdapterSimulation
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.network import Link
 from tests.proof.simulation.process import SimulatedNode
@@ -66,6 +68,17 @@ class RecordedSimulation(Simulation):
     def _answered(self, request: Request, replies: list[Any]) -> None:
         words = b" ".join(request.commands[0]).decode("ascii", "backslashreplace")
         self._tell(request.node.node_id, f"answers {replies[0]!r} to {words}")
+
+
+class RecordedAdapterSimulation(RecordedSimulation, AdapterSimulation):
+    """The same for a user's StateMachine. Its timeline shows how each future has ended."""
+
+    def __init__(self, seed: int, plan: Plan) -> None:
+        super().__init__(seed, plan)
+        self.workload.on_end = self._ended
+
+    def _ended(self, call: Call) -> None:
+        self._add(f"--- {call}")
 
 
 def _state(node: SimulatedNode) -> str:

@@ -1,0 +1,164 @@
+"""The user's machine, the simulated node that runs it, and the checks that compare the nodes' machines.
+
+The adapter catches whatever a machine or a hook raises, so these only record, and the checks come afterwards.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from typing import Any
+
+from msgspec.structs import replace
+
+from super_node.raft.application import ReplicatedMachine
+from super_node.raft.core.state import Role
+from super_node.raft.modes import LIBRARY
+from super_node.raft.node import RaftNode, application_of
+from super_node.raft.peers.messages import DigestReport
+from super_node.raft.state_machine import StateMachine
+from tests.proof.chaos.linearizability import MODELS
+from tests.proof.simulation.checker import violated
+from tests.proof.simulation.process import Clock, Happenings, SimulatedNode, StoppingStorage
+
+RAISE = "raise"  # the command for which apply() raises
+DIGEST_INTERVAL_S = 0.3
+
+
+class Registers(StateMachine):
+    """A command is [number, key, operation, argument], with an operation of the linearizability checker."""
+
+    def __init__(self) -> None:
+        self.values: dict[str, Any] = {}
+        self.commands = 0  # how many were applied
+        self.unchecked: list[tuple[int, int]] = []  # (number, position) of the latest; no part of the state
+
+    def apply(self, command: Any) -> Any:
+        number, key, what, argument = command
+        self.commands += 1
+        self.unchecked.append((number, self.commands))
+        if what == RAISE:
+            raise LookupError(number)
+        self.values[key], result = MODELS[what](self.values.get(key), argument)
+        return result
+
+    def query(self, question: Any) -> Any:
+        return self.values.get(question)
+
+    def snapshot(self) -> Any:
+        return {"values": self.values, "commands": self.commands}
+
+    def restore(self, state: Any) -> None:
+        self.values = dict(reversed(state["values"].items()))  # an equal state, so the digest must be equal
+        self.commands = state["commands"]
+
+
+class AdapterNode(SimulatedNode):
+    """Its process is a RaftNode(machine=…, on_leadership=…)."""
+
+    registers: Registers
+    has_run: bool  # this process has finished an iteration
+    notices: list[tuple[bool, int]]  # this process' calls of on_leadership, each with its term
+
+    def _build(self, rng: random.Random) -> RaftNode:
+        self.newest_rules = LIBRARY.newest_rules
+        self.registers = Registers()
+        self.has_run = False
+        self.notices = []
+        raft = replace(self.settings.raft, digest_interval_s=DIGEST_INTERVAL_S)
+        process = RaftNode(
+            self.node_id,
+            settings=replace(self.settings, raft=raft),
+            clock=Clock(self),
+            rng=rng,
+            machine=self.registers,
+            on_leadership=lambda leads: self.notices.append((leads, self.running.state.term)),
+        )
+        process.build(StoppingStorage(self), self.connections, self.founding)
+        return process
+
+    def look(self) -> None:
+        super().look()
+        self._record_applied()
+
+    def pause(self, step: str) -> None:
+        self._record_applied()
+        super().pause(step)
+
+    def _record_applied(self) -> None:
+        """Record the entries applied since the last call. A compiled adapter takes no hook for each entry."""
+        process = self.process
+        if process is None or len(self.applied) >= process.machine.applied_index:
+            return
+        super().look()
+        while len(self.applied) < process.machine.applied_index:
+            self._record_entry()
+        self.watcher.applied(self, process.machine, [])
+
+    def _watch_machine(self, machine: ReplicatedMachine) -> None:
+        machine.sessions._limits = self.scenario.service.limits
+
+    def _read_machine(self, data: list[bytes]) -> ReplicatedMachine:
+        assert self.process is not None
+        return application_of(self.process).load_machine(data, "the leader", None)
+
+    def end_turn(self) -> float:
+        self.has_run = True
+        self.check_notices(leads=self.role is Role.LEADER)
+        return super().end_turn()
+
+    def check_notices(self, *, leads: bool) -> None:
+        """Check that on_leadership alternates, begins with True, and is up to date."""
+        for position, (notice, _term) in enumerate(self.notices):
+            if notice != (position % 2 == 0):
+                violated(f"on_leadership of {self.node_id} does not alternate: {self.notices}")
+
+        term = self.running.state.term
+        last_notice, last_term = self.notices[-1] if self.notices else (False, 0)
+        if last_notice != leads or (leads and last_term != term):
+            violated(f"on_leadership of {self.node_id} is out of date: term {term}, {self.notices}")
+
+
+class Replicas:
+    """Watches all machines (process.Watcher). The first state seen at an index is the reference."""
+
+    def __init__(self, cases: Counter[str]) -> None:
+        self.applied_at: dict[int, int] = {}  # by a command's number, an index at which it was applied
+        self._positions: dict[int, int] = {}  # by a command's number, its position among all commands
+        self._cases = cases
+        self._states: dict[int, tuple[int, dict[str, Any]]] = {}  # by index
+        self._digests: dict[int, str] = {}  # by index
+
+    def applied(self, node: AdapterNode, machine: ReplicatedMachine, _events: Happenings) -> None:
+        """Check that the entries have repeated no command, and have led to the other nodes' state."""
+        index = machine.applied_index
+        for number, position in node.registers.unchecked:
+            self.applied_at.setdefault(number, index)
+            first = self._positions.setdefault(number, position)
+            if position != first:
+                violated(f"{node.node_id} applies call {number} twice: as command {first} and {position}")
+        node.registers.unchecked.clear()
+        self._compare(node, index)
+
+    def dumped(self, node: AdapterNode, machine: ReplicatedMachine, _dump: bytes) -> None:
+        """Check the state of which a snapshot is taken."""
+        self._cases["snapshots taken"] += 1
+        self._compare(node, machine.applied_index)
+
+    def loaded(self, node: AdapterNode, machine: ReplicatedMachine) -> None:
+        """Check the state that restore() has left, at a start or from the leader's snapshot."""
+        if not node.has_run:
+            self._cases["snapshots restored at a start"] += 1
+        self._compare(node, machine.applied_index)
+
+    def reported(self, node_id: int, report: DigestReport) -> None:
+        """Check a digest that a node sends. The states are equal, so a difference would be a false alarm."""
+        self._cases["digests sent"] += 1
+        if self._digests.setdefault(report.index, report.digest) != report.digest:
+            violated(f"{node_id} reports another digest of an equal state at {report.index}")
+
+    def _compare(self, node: AdapterNode, index: int) -> None:
+        state = (node.registers.commands, dict(node.registers.values))
+        first = self._states.setdefault(index, state)
+        if state != first:
+            violated(f"the machine of {node.node_id} differs at {index}: {state}, not {first}")

@@ -2,6 +2,7 @@
 
 python -m tests.proof.chaos --minutes 5 [--nodes 3|5] [--faults disk,…] [--seed S]     one run
 python -m tests.proof.chaos --minutes 30 --mixes all [--out DIR]     all mixes, one after the other
+python -m tests.proof.chaos --minutes 5 --machine     the nodes replicate a user's StateMachine
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from tests.proof.chaos.machine import MachineRun
 from tests.proof.chaos.mixes import MIXES, Mix, names_of
 from tests.proof.chaos.nemesis import GROUPS, KINDS, NEEDS, kinds_of
 from tests.proof.chaos.run import Options, Run
@@ -30,21 +32,23 @@ def main() -> int:
     failed = []
     try:
         mixes = {name: MIXES[name] for name in names_of(given.mixes)} if given.mixes else {}
-        mixes = mixes or {"run": Mix(given.nodes, given.faults)}
+        mixes = mixes or {"run": Mix(given.nodes, given.faults, power=given.machine)}
         kinds = {name: _usable(mix.faults, given.older) for name, mix in mixes.items()}
     except ValueError as error:
         parser.error(str(error))
+    run_class = MachineRun if given.machine else Run
     for number, (name, mix) in enumerate(mixes.items()):
         options = Options(
             out / name, given.minutes * 60, given.seed + number, mix.nodes, kinds[name],
             lease_reads=mix.lease_reads, power=mix.power, secure=given.secure, older=given.older,
         )  # fmt: skip
-        print(f"=== {name}: seed {options.seed}, {mix.nodes} nodes: {', '.join(options.kinds)}", flush=True)
         shutil.rmtree(options.directory, ignore_errors=True)
-        report = Run(options, _progress(options.seconds)).run()
+        run = run_class(options, _progress(options.seconds))
+        print(f"=== {name}: seed {options.seed}, {mix.nodes} nodes: {', '.join(options.kinds)}", flush=True)
+        report = run.run()
         print()
         for what, value in vars(report).items():
-            if what not in ("growth", "violations"):
+            if what not in ("growth", "violations") and value != {}:
                 print(f"{what}: {value}")
         print("\n".join(["VIOLATIONS:", *report.violations] if report.violations else ["no violations"]))
         if report.violations:
@@ -91,8 +95,12 @@ def _arguments() -> tuple[argparse.Namespace, argparse.ArgumentParser]:
     seed = random.SystemRandom().randrange(10**6)
     parser.add_argument("--seed", type=int, default=seed, help="decides the schedule; default: drawn anew")
     parser.add_argument("--secure", action="store_true", help="TLS on all ports, and users")
-    parser.add_argument(
+    program = parser.add_mutually_exclusive_group()
+    program.add_argument(
         "--older", default="", metavar="COMMIT", help="the nodes with odd ids run this release"
+    )
+    program.add_argument(
+        "--machine", action="store_true", help="each node is a program with its own StateMachine"
     )
     parser.add_argument("--out", type=Path, metavar="DIR", help="for the runs in which something was wrong")
     return parser.parse_args(), parser

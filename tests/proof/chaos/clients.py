@@ -157,8 +157,7 @@ class Worker(threading.Thread):
     def run(self) -> None:
         """The thread's body."""
         rng = self.client.rng
-        kinds = (self._read, self._read, self._write, self._write, self._compare, self._set_new,
-                 self._count, self._count_once, self._count_once, self._read_counter, self._pair)  # fmt: skip
+        kinds = self._kinds()
         try:
             while not self._stopped.is_set():
                 if self.rest.is_set():
@@ -175,6 +174,10 @@ class Worker(threading.Thread):
             self.client.hang_up()
 
     # --- what it does -------------------------------------------------------------------------------------
+
+    def _kinds(self) -> Sequence[Callable[[], None]]:
+        return (self._read, self._read, self._write, self._write, self._compare, self._set_new,
+                self._count, self._count_once, self._count_once, self._read_counter, self._pair)  # fmt: skip
 
     def _key(self, kind: str, count: int) -> str:
         return f"{kind}:{self.client.targets().generation}:{self.client.rng.randrange(count)}"

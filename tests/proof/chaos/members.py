@@ -144,9 +144,10 @@ class Rot(Fault):
         logged = len(cluster.log_of(node))
         cluster.start(node)
         process = cluster.processes[node]
+        advice = cluster.replace_advice.format(id=node)
 
         def wants_replacing() -> bool:
-            return process.poll() is not None or f"replace --id {node}" in cluster.log_of(node)[logged:]
+            return process.poll() is not None or advice in cluster.log_of(node)[logged:]
 
         eventually(
             lambda: wants_replacing() or self._caught_up(),

@@ -119,6 +119,7 @@ class Nemesis:
 
     def __init__(self, scene: Scene, watch: Callable[[], None]) -> None:
         self.scene, self._watch = scene, watch
+        self.kinds = dict(KINDS)  # a run may replace the class of a kind
         self.strikes: list[Strike] = []
         self.counts: dict[str, int] = {}
         self._going: list[tuple[Strike, Fault, float]] = []
@@ -149,7 +150,7 @@ class Nemesis:
             self._end(going)
 
     def _begin(self, planned: Planned, start: float) -> None:
-        fault = KINDS[planned.kind](self.scene)
+        fault = self.kinds[planned.kind](self.scene)
         began = time.monotonic_ns()
         told = fault.begin()
         if told is None:

@@ -7,14 +7,17 @@ CHAOS_ROUTES: a file {raft port: port to dial instead}; used only where there ar
 CHAOS_DEADLINES: a file that gets a line for each request deadline in force: time.monotonic_ns() and the ms.
 CHAOS_PERIODS: the arguments of short_days in tests/support/zones.py.
 CHAOS_POWER: kill -9 takes what was not synced (tests/proof/chaos/power.py).
+CHAOS_PROGRAM: a program to run instead of super_node.py.
 """
 
 from __future__ import annotations
 
+import argparse
 import json
 import os
 import random
 import runpy
+import signal
 import sys
 import threading
 import time
@@ -29,6 +32,7 @@ from super_node.fleet import calendar  # noqa: E402
 from super_node.raft.core.core import RaftCore  # noqa: E402
 from super_node.raft.peers.dialer import Dialer  # noqa: E402
 from super_node.raft.worker.clock import SystemClock  # noqa: E402
+from super_node.runtime.sockets import end_with_parent  # noqa: E402
 from tests.support.zones import short_days  # noqa: E402
 
 
@@ -98,6 +102,16 @@ def record_deadlines(file: Path) -> None:
     RaftCore.set_round_trip = set_round_trip  # type: ignore[method-assign]
 
 
+def run_users_program(program: str) -> None:
+    """Run the program with all arguments except --die-with-parent, which only super_node.py knows."""
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--die-with-parent", type=int, required=True)
+    options, others = parser.parse_known_args()
+    end_with_parent(options.die_with_parent, signal.SIGKILL)
+    sys.argv[1:] = others
+    runpy.run_path(program, run_name="__main__")
+
+
 if __name__ == "__main__":
     if deadlines := os.environ.get("CHAOS_DEADLINES"):
         record_deadlines(Path(deadlines))
@@ -111,5 +125,8 @@ if __name__ == "__main__":
         bend_clock(Path(clock))
     if routes := os.environ.get("CHAOS_ROUTES"):
         bend_routes(Path(routes))
-    sys.argv[0] = "super_node.py"
-    runpy.run_path(str(ROOT / "super_node.py"), run_name="__main__")
+    if program := os.environ.get("CHAOS_PROGRAM"):
+        run_users_program(program)
+    else:
+        sys.argv[0] = "super_node.py"
+        runpy.run_path(str(ROOT / "super_node.py"), run_name="__main__")

@@ -26,10 +26,12 @@ from tests.support.waiting import eventually
 ELECTION_S = 0.6  # the longest election timeout
 DISK = "256m"
 MAX_RSS_MB, MAX_DESCRIPTORS, MAX_THREADS = 200, 150, 50
-THREADS = {  # what every node must have, beside a dialer for each peer
-    "MainThread", "raft-worker", "election", "heartbeat", "disk-watch", "ping", "meter", "ingress", "backup",
-    "projector", "segment-preparer", "raft-accept", "clients-acceptor", "client-handler", "http",
-    "former-urls",
+RAFT_THREADS = {  # what every node must have, beside a dialer for each peer
+    "MainThread", "raft-worker", "election", "heartbeat", "disk-watch", "ping", "meter", "segment-preparer",
+    "raft-accept",
+}  # fmt: skip
+PRODUCT_THREADS = {
+    "ingress", "backup", "projector", "clients-acceptor", "client-handler", "http", "former-urls",
 }  # fmt: skip
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT[\d:.]+Z")
 TIMING = {
@@ -65,6 +67,9 @@ class ChaosCluster(Cluster):
     clocks: whether their wall clocks can be set; power: whether a kill loses what was not synced; secure: see
     Cluster; period_s: the length of a pay period, or 0 for no pay plan and no health checks; older: the
     checkout of another release, which the nodes with odd ids run."""
+
+    threads = RAFT_THREADS | PRODUCT_THREADS
+    replace_advice = "replace --id {id}"  # in the log of a node that the others refuse
 
     def __init__(
         self, directory: Path, network: Network, count: int, *, disks: bool, clocks: bool, mongo_port: int,
@@ -221,7 +226,7 @@ class ChaosCluster(Cluster):
         just learned of a peer, is given some time."""
         wrong = []
         for n in self.ids:
-            wanted = THREADS | {f"raft-dial-{peer}" for peer in self.ids if peer != n}
+            wanted = self.threads | {f"raft-dial-{peer}" for peer in self.ids if peer != n}
             missing: set[str] = set()
 
             def complete(n: int = n, wanted: set[str] = wanted, missing: set[str] = missing) -> bool:

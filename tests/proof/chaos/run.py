@@ -90,6 +90,7 @@ class Report:
     ledger: dict[str, int] = field(default_factory=dict)  # how often its rules came into play
     fleet: dict[str, int] = field(default_factory=dict)  # see Office.figures_of_the_run
     terms_led: dict[str, int] = field(default_factory=dict)  # by release, if there are two
+    machine: dict[str, int] = field(default_factory=dict)  # the counts of a MachineRun
     mongo_looks: int = 0
     unread: int = 0  # acknowledged reports whose outcome was not read in time (MongoDB was asked)
     seconds: float = 0.0
@@ -149,14 +150,16 @@ class Run:
         self.cluster.leader()
         self.scene = Scene(self.cluster, self.rng, self.mongo)
         self.nemesis = Nemesis(self.scene, self._watch)
-        kinds: list[type[Follower]] = [*[Follower] * FOLLOWERS, Sleeper, Pest]
-        seed, file = f"{options.seed}", self.directory / "history.jsonl"
-        self.work = work = stack.enter_context(Work(self.cluster, seed, options.clients, kinds, file))
+        self.work = work = stack.enter_context(self._new_work(self.directory / "history.jsonl"))
         if options.period_s:
             self.office = Office(self.cluster, work)
         if self.mongo is not None:
             self.mongo_watch = MongoWatch(self.mongo.uri, work.findings, work.stopped)
             self.mongo_watch.start()
+
+    def _new_work(self, file: Path) -> Work:
+        kinds: list[type[Follower]] = [*[Follower] * FOLLOWERS, Sleeper, Pest]
+        return Work(self.cluster, str(self.options.seed), self.options.clients, kinds, file)
 
     def _start_cluster(self, stack: contextlib.ExitStack, mongo_port: int) -> ChaosCluster:
         options = self.options

@@ -22,6 +22,9 @@ class Work:
 
     followers: what kinds of them; the n-th is called wN. file: where all operations are kept."""
 
+    worker_class = Worker
+    listens = True  # to what the nodes publish
+
     def __init__(
         self, cluster: Cluster, seed: str, clients: int, followers: Sequence[type[Follower]],
         file: Path | None = None,
@@ -29,7 +32,8 @@ class Work:
         self._cluster, self._seed = cluster, seed
         self.findings, self.history, self.stopped = Findings(), History(file), threading.Event()
         self.aim(0)
-        self.workers = [Worker(self.client(f"c{n}"), self.history, self.stopped) for n in range(clients)]
+        names = [f"c{n}" for n in range(clients)]
+        self.workers = [self.worker_class(self.client(name), self.history, self.stopped) for name in names]
         self.followers = [kind(self.client(f"w{n}"), self.stopped) for n, kind in enumerate(followers)]
         self.threads: list[Worker | Follower | Clerk] = [*self.workers, *self.followers]
         self.ear = Ear(seed, lambda: self.targets, self.findings, self.stopped)
@@ -44,8 +48,10 @@ class Work:
         self.targets = Targets({n: (it["host"], it["client_port"]) for n, it in found.items()}, generation)
 
     def __enter__(self) -> Work:
-        for thread in (*self.threads, self.ear):
+        for thread in self.threads:
             thread.start()
+        if self.listens:
+            self.ear.start()
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -72,8 +78,10 @@ class Work:
     def stop(self) -> None:
         """End them all."""
         self.stopped.set()
-        for thread in (*self.threads, self.ear):
+        for thread in self.threads:
             thread.join(30)
+        if self.listens:
+            self.ear.join(30)
 
     def check_follower(self, follower: Follower, node: int, *, later: bool) -> list[str]:
         """What is wrong between a resting follower's book and what this node says. later: see check_book."""

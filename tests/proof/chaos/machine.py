@@ -1,0 +1,298 @@
+"""A run whose nodes are machine_program.py: a user's StateMachine behind propose() and query().
+
+The faults and the rounds are those of run.py. Each write also has a tag, whose applications the machine
+counts. After each round, the counts must agree with what the clients were told.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import threading
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from super_node.settings import SecuritySettings
+from tests.proof.chaos import machine_program
+from tests.proof.chaos.clients import Client, Worker
+from tests.proof.chaos.history import FAILED, OK, UNKNOWN, History, Operation
+from tests.proof.chaos.judge import check_growth
+from tests.proof.chaos.members import Rot
+from tests.proof.chaos.nodes import RAFT_THREADS, ChaosCluster
+from tests.proof.chaos.run import Options, Run
+from tests.proof.chaos.work import Work
+from tests.support.cluster import NAME, written
+from tests.support.waiting import eventually
+
+PROGRAM = machine_program.__file__
+NOT_APPLICABLE = ("mongo", "snapshot")  # kinds of faults: there is no MongoDB, and no call for a snapshot
+STORAGE = {"segment_bytes": 65536, "snapshot_every_entries": 100}
+ALLOWED_APPLICATIONS = {OK: (1,), FAILED: (0,), UNKNOWN: (0, 1)}
+DIGEST_REPORT = re.compile(r".*(?:has diverged|differs?:? at index).*")
+EXTRA_ROUNDS = 10  # for a run that has not seen everything in REQUIRED when its time is over
+REPLACED = "members replaced after a lost disk"
+# What a run must have seen if it has all of these kinds of faults.
+REQUIRED = {
+    "agreed digest index": (),
+    "snapshots taken": (),
+    "snapshots installed on lagging nodes": ("kill",),
+    "members added": ("grow",),
+    "members removed": ("grow", "shrink"),
+    REPLACED: ("rot",),
+    "leadership transfers": ("transfer",),
+}
+
+
+class MachineCluster(ChaosCluster):
+    """Each node has a config.yaml with only what this mode requires. `client_port` is the program's own."""
+
+    threads = RAFT_THREADS | {"server"}
+    replace_advice = "call remove_member({id})"
+
+    def protect(self, secure: bool, settings: dict[str, Any]) -> None:
+        """Use TLS between the nodes only."""
+        super().protect(secure, settings)
+        if secure:
+            self.security = SecuritySettings(tls=self.security.tls)
+        settings["security"] = written(self.security)
+
+    def start(self, *ids: int, before: Sequence[str] = ()) -> None:
+        """See ChaosCluster."""
+        for node in ids or self.ids:
+            if not (self.data(node) / "identity.json").exists():
+                self._write_config(node)
+            address = self.addresses[node]
+            variables = [
+                f"CHAOS_PROGRAM={PROGRAM}",
+                f"CHAOS_HOST={address['host']}",
+                f"CHAOS_PORT={address['client_port']}",
+            ]
+            super().start(node, before=[*variables, *before])
+
+    def _write_config(self, node: int) -> None:
+        """List the current members, for a node that starts with an empty data directory."""
+        members = []
+        for member in self.ids:
+            address = self.addresses[member]
+            members.append({"id": member, "host": address["host"], "raft_port": address["raft_port"]})
+
+        shared = yaml.safe_load(self.config.read_text())
+        settings = {
+            "cluster": {"name": NAME, "nodes": members},
+            "raft": shared["raft"],
+            "storage": shared["storage"] | STORAGE,
+            "security": shared["security"],
+        }
+        self.configs[node] = self.directory / f"config-{node}.yaml"
+        self.configs[node].write_text(yaml.safe_dump(settings))
+
+    def founded(self) -> None:
+        """Wait for a comparison of digests. The leader records the founders' identities long before that."""
+        eventually(lambda: all(map(self.agreed_index, self.ids)), "a comparison of digests")
+
+    def agreed_index(self, node: int) -> int:
+        """Return the last index at which the node had the digest of a majority."""
+        return int(self.info(node)["last_digest_index"])
+
+    def may_have_waited(self, node: int, began: int, ended: int) -> bool:
+        """Return False, because a slow network does not extend the timeout of a call."""
+        return False
+
+
+class RotOrLoss(Rot):
+    """Every second time, beginning with the first, the node loses its whole disk instead of some bytes."""
+
+    is_lost = False
+
+    def _damage(self) -> str:
+        tally = self.scene.tally
+        self.is_lost = (tally["rot: refused"] + tally["rot: harmless"]) % 2 == 0
+        if not self.is_lost:
+            return super()._damage()
+        self.cluster.empty(self.node)
+        return "its disk is lost"
+
+    def _caught_up(self) -> bool:
+        """The other nodes must refuse a member that has lost its votes."""
+        return not self.is_lost and super()._caught_up()
+
+    def _replace(self) -> None:
+        super()._replace()
+        if self.is_lost:
+            self.scene.tally[REPLACED] += 1
+
+
+class TaggingWorker(Worker):
+    """A client that tags each write, and never repeats one. `writes` has them by tag."""
+
+    def __init__(self, client: Client, history: History, stopped: threading.Event) -> None:
+        super().__init__(client, history, stopped)
+        self.writes: dict[str, Operation] = {}
+
+    def _kinds(self) -> Sequence[Callable[[], None]]:
+        return self._read, self._write, self._compare, self._set_new, self._count, self._read_counter
+
+    def _do(
+        self, operation: Operation, words: Sequence[Any], result: Callable[[Any], Any], *more: Sequence[Any]
+    ) -> Operation:
+        if operation.what != "get":
+            tag = f"{self.name}.{len(self.writes)}"
+            self.writes[tag] = operation
+            words = ["TAGGED", tag, *words]
+        return super()._do(operation, words, result, *more)
+
+
+class MachineWork(Work):
+    """Only clients: the program publishes nothing, so nobody listens."""
+
+    worker_class = TaggingWorker
+    listens = False
+
+    def writes(self) -> dict[str, Operation]:
+        """Return every write of the run by its tag. The clients must rest."""
+        writes: dict[str, Operation] = {}
+        for worker in self.workers:
+            assert isinstance(worker, TaggingWorker)
+            writes.update(worker.writes)
+        return writes
+
+
+def check_applications(writes: Mapping[str, Operation], applied: Counter[str]) -> list[str]:
+    """Return the first writes that were applied more or less often than their outcome allows."""
+    wrong = []
+    for tag, operation in writes.items():
+        if applied[tag] not in ALLOWED_APPLICATIONS[operation.outcome]:
+            wrong.append(f"write {tag} was applied {applied[tag]} times: {operation}")
+    return wrong[:10]
+
+
+class MachineRun(Run):
+    """See above. Its counts are in the report's `machine`."""
+
+    cluster: MachineCluster
+    work: MachineWork
+
+    def __init__(self, options: Options, progress: Callable[[str], None]) -> None:
+        options.mongo = False
+        options.period_s = 0
+        options.kinds = tuple(kind for kind in options.kinds if kind not in NOT_APPLICABLE)
+        super().__init__(options, progress)
+        self._applied: Counter[str] = Counter()
+        self._extra_rounds = 0
+
+    def _open(self, stack: contextlib.ExitStack) -> None:
+        super()._open(stack)
+        self.nemesis.kinds["rot"] = RotOrLoss
+
+    def _start_cluster(self, stack: contextlib.ExitStack, mongo_port: int) -> MachineCluster:
+        options = self.options
+        cluster = MachineCluster(
+            self.directory,
+            self.network,
+            options.nodes,
+            disks="full" in options.kinds and os.geteuid() == 0,
+            clocks="clock" in options.kinds or "drift" in options.kinds,
+            mongo_port=mongo_port,
+            power=options.power,
+            secure=options.secure,
+            lease_reads=options.lease_reads,
+        )
+        stack.callback(cluster.stop)
+        cluster.start()
+        cluster.ready()
+        cluster.founded()
+        return cluster
+
+    def _new_work(self, file: Path) -> MachineWork:
+        return MachineWork(self.cluster, str(self.options.seed), self.options.clients, [], file)
+
+    def _goes_on(self, left_s: float) -> bool:
+        if super()._goes_on(left_s):
+            return True
+        if self.report.violations or not self._not_seen():
+            return False
+        self._extra_rounds += 1
+        return self._extra_rounds <= EXTRA_ROUNDS
+
+    def _round(self, seconds: float) -> None:
+        super()._round(self.options.round_s if self._extra_rounds else seconds)
+
+    def _strike_and_heal(self, seconds: float) -> None:
+        super()._strike_and_heal(seconds)
+        if "transfer" in self.options.kinds:  # most transfers fail while there are other faults
+            target = self.rng.choice(self.cluster.followers())
+            eventually(lambda: self._transfer(target), f"node {target} leads")
+
+    def _transfer(self, target: int) -> bool:
+        """Ask any node for the transfer, and return whether the target leads."""
+        self.cluster.execute(self.rng.choice(self.cluster.ids), "RAFT", "TRANSFER", target, timeout_s=0)
+        return self.cluster.leader() == target
+
+    # --- the questions ------------------------------------------------------------------------------------
+
+    def _question(self) -> None:
+        super()._question()
+        writes = self.work.writes()
+        self._take_applications()
+        self.report.violations += check_applications(writes, self._applied)
+
+        eventually(self._voters_are_known, f"every node has the voters {self.cluster.ids}")
+        logs = "".join(map(self.cluster.log_of, sorted(self.cluster.ever)))
+        self.report.violations += DIGEST_REPORT.findall(logs)[:10]  # no fault excuses one
+        self.report.machine = self._count_writes(writes) | self._count_events(logs)
+
+    def _take_applications(self) -> None:
+        """Move the machine's counts here, so that its state stays small and a late duplicate still shows."""
+        node = self.rng.choice(self.cluster.ids)
+        self._applied.update(json.loads(self.cluster.execute(node, "APPLIED")))
+        self.cluster.execute(node, "FORGET", self.report.rounds + 1, idempotent=True)
+
+    def _voters_are_known(self) -> bool:
+        voters = ",".join(map(str, sorted(self.cluster.ids)))
+        return all(self.cluster.info(node)["voters"] == voters for node in self.cluster.ids)
+
+    def _count_writes(self, writes: Mapping[str, Operation]) -> dict[str, int]:
+        counts: Counter[str] = Counter()
+        for tag, operation in writes.items():
+            if operation.outcome == OK:
+                counts["writes acknowledged"] += 1
+            elif operation.error == "CLUSTERDOWN":
+                counts["NotAppliedError"] += 1
+            elif operation.error == "INDETERMINATE":
+                counts["IndeterminateError"] += 1
+                counts["IndeterminateError and applied"] += self._applied[tag]
+        return dict(counts)
+
+    def _count_events(self, logs: str) -> dict[str, int]:
+        cluster = self.cluster
+        return {
+            "agreed digest index": max(map(cluster.agreed_index, cluster.ids)),
+            "snapshots taken": len(re.findall(r"snapshot of entry \d+ done", logs)),
+            "snapshots received": logs.count("received the snapshot"),
+            "snapshots installed on lagging nodes": logs.count(machine_program.CAUGHT_UP),
+            "members added": len(cluster.ever) - self.options.nodes,
+            "members removed": len(cluster.ever) - len(cluster.ids),
+            REPLACED: self.scene.tally[REPLACED],
+            "leadership transfers": logs.count(machine_program.TRANSFERRED),
+        }
+
+    def _not_seen(self) -> list[str]:
+        missing = []
+        for name, kinds in REQUIRED.items():
+            if set(kinds) <= set(self.options.kinds) and not self.report.machine.get(name):
+                missing.append(name)
+        return missing
+
+    def _last_questions(self) -> None:
+        if not self.report.violations:
+            self._question()  # the clients have continued since the last round
+        self.work.stop()
+        self.report.violations += check_growth(self.report.growth) + self.work.findings.wrong
+        if not self.report.violations and self._not_seen():
+            self._violation(f"the run proves little, because it has no {', no '.join(self._not_seen())}")

@@ -1,0 +1,36 @@
+"""A short run of a user's StateMachine under faults, and the check that counts its applications."""
+
+from __future__ import annotations
+
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from tests.proof.chaos.history import FAILED, OK, UNKNOWN, Operation
+from tests.proof.chaos.machine import REQUIRED, MachineRun, check_applications
+from tests.proof.chaos.run import Options
+
+KINDS = ("kill", "pause", "alone", "halves", "transfer", "grow", "shrink", "rot")
+
+
+@pytest.mark.process
+@pytest.mark.timeout(480)
+@pytest.mark.needs_tool("ip")
+@pytest.mark.needs_tool("iptables")
+def test_a_users_machine_survives_a_short_run_with_tls(tmp_path: Path) -> None:
+    options = Options(tmp_path / "run", 25, seed=4, kinds=KINDS, round_s=9, power=True, secure=True)
+    report = MachineRun(options, lambda _: None).run()
+
+    assert report.violations == [], f"look at {options.directory}/timeline.txt"
+    assert report.machine["writes acknowledged"] > 200
+    for name in REQUIRED:
+        assert report.machine[name] > 0, name
+
+
+@pytest.mark.parametrize(("outcome", "allowed"), [(OK, [1]), (FAILED, [0]), (UNKNOWN, [0, 1])])
+@pytest.mark.parametrize("times", [0, 1, 2])
+def test_the_outcome_of_a_write_limits_its_applications(outcome: str, allowed: list[int], times: int) -> None:
+    writes = {"c1.0": Operation("c:0:0", "incr", 1, 0, outcome=outcome)}
+    wrong = check_applications(writes, Counter({"c1.0": times}))
+    assert bool(wrong) == (times not in allowed)

@@ -9,8 +9,6 @@ import random
 from collections import Counter
 from typing import Any
 
-from msgspec.structs import replace
-
 from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.state import Role
 from super_node.raft.modes import LIBRARY
@@ -22,7 +20,7 @@ from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import Clock, Happenings, SimulatedNode, StoppingStorage
 
 RAISE = "raise"  # the command for which apply() raises
-DIGEST_INTERVAL_S = 0.3
+DIGEST_INTERVAL_MS = 300.0  # the setting allows only whole seconds
 
 
 class Registers(StateMachine):
@@ -65,16 +63,16 @@ class AdapterNode(SimulatedNode):
         self.registers = Registers()
         self.has_run = False
         self.notices = []
-        raft = replace(self.settings.raft, digest_interval_s=DIGEST_INTERVAL_S)
         process = RaftNode(
             self.node_id,
-            settings=replace(self.settings, raft=raft),
+            settings=self.settings,
             clock=Clock(self),
             rng=rng,
             machine=self.registers,
             on_leadership=lambda leads: self.notices.append((leads, self.running.state.term)),
         )
         process.build(StoppingStorage(self), self.connections, self.founding)
+        process.parts.digests._interval_ms = DIGEST_INTERVAL_MS
         return process
 
     def look(self) -> None:

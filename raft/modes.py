@@ -22,6 +22,7 @@ class Mode(NamedTuple):
     remove: str
     members: str  # where the members are listed
     replace: str  # how node {id} gets all data again
+    other_cluster: str  # what to do about a peer from another cluster of the same name
     diverged: str  # what to do if the digest of node {id} differs from that of a majority
     no_verdict: str  # what to do if no majority has the same digest
 
@@ -30,6 +31,7 @@ _REPLACE_MEMBER = (
     "move its data directory away, call remove_member({id}) and add_member({id}, …) on another node, and "
     "start it"
 )
+_RESCUE = "RaftNode.replay() reads it"
 _FIND_CAUSE = (
     "check that all nodes run the same code, that apply() uses no clock, random number or order of a set, "
     "that query() changes nothing, and that restore() restores the whole state"
@@ -43,6 +45,7 @@ PRODUCT = Mode(
     remove="RAFT REMOVE",
     members="RAFT MEMBERS",
     replace=f"type `{PROGRAM} replace --id {{id}}` on its machine",
+    other_cluster="Correct the addresses; a node changes clusters with an empty data directory and RAFT ADD",
     diverged=f"`{PROGRAM} replace --id {{id}}` keeps it for analysis, and has the others give this node "
     "everything again",
     no_verdict=f"compare their data, then `{PROGRAM} restore` a snapshot of the node that is right",
@@ -54,7 +57,9 @@ LIBRARY = Mode(
     add="add_member()",
     remove="remove_member()",
     members="status().members",
-    replace=_REPLACE_MEMBER,
+    replace=f"{_REPLACE_MEMBER}. If the others have no majority, keep their data: {_RESCUE}",
+    other_cluster="Correct the addresses. If empty nodes have founded a new cluster, stop them, and keep "
+    f"the old data: {_RESCUE}",
     diverged=f"{_FIND_CAUSE}. Then {_REPLACE_MEMBER}",
     no_verdict=_FIND_CAUSE,
 )

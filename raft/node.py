@@ -56,7 +56,7 @@ from threading import get_ident
 from typing import Any
 
 from super_node.raft.adapter.application import Adapter
-from super_node.raft.adapter.calls import REMOVE, TRANSFER, Calls
+from super_node.raft.adapter.calls import REMOVE, TRANSFER
 from super_node.raft.application import Application
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.effects import Effects
@@ -83,7 +83,7 @@ from super_node.raft.state_machine import StateMachine
 from super_node.raft.status import NodeStatus
 from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.disk import Disk
-from super_node.raft.storage.errors import HungDiskError
+from super_node.raft.storage.errors import HungDiskError, StorageError
 from super_node.raft.threads import WORKER, NodeThreads
 from super_node.raft.worker.clock import Clock, SystemClock
 from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
@@ -533,38 +533,53 @@ class RaftNode:
 
         Raises TypeError if the command is not plain data, ValueError if it exceeds
         `limits.max_request_bytes`, and NotAppliedError if `limits.max_pending_requests` calls are pending."""
-        return self._calls().propose(command, timeout)
+        return self._require_adapter().calls.propose(command, timeout)
 
     def query(self, question: object, *, timeout: float = 5.0) -> Future[Any]:
         """Ask this node's machine, and return a future of the result. Any thread.
 
         The machine has applied every command whose result any node had before this call (linearizability).
         The errors are those of propose(), except IndeterminateError."""
-        return self._calls().query(question, timeout)
+        return self._require_adapter().calls.query(question, timeout)
 
     def add_member(self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0) -> Future[None]:
         """Add a node, which starts with an empty data directory and votes once it has caught up. Any thread.
 
         The future ends when the change is committed. If the leader refuses, NotAppliedError says why."""
-        return self._calls().add_member(node_id, host, raft_port, timeout)
+        return self._require_adapter().calls.add_member(node_id, host, raft_port, timeout)
 
     def remove_member(self, node_id: int, *, timeout: float = 5.0) -> Future[None]:
         """Remove a node, which may be the leader or this node. Any thread.
 
         The future ends when the change is committed. If the leader refuses, NotAppliedError says why."""
-        return self._calls().ask_leader(REMOVE, node_id, timeout)
+        return self._require_adapter().calls.ask_leader(REMOVE, node_id, timeout)
 
     def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> Future[None]:
         """Make that node the leader, or by default the most up-to-date other voter. Any thread.
 
         The future ends when the leader has changed, or at once if that node leads already. If the transfer
         fails, NotAppliedError says why."""
-        return self._calls().ask_leader(TRANSFER, node_id, timeout)
+        return self._require_adapter().calls.ask_leader(TRANSFER, node_id, timeout)
 
-    def _calls(self) -> Calls:
+    def replay(self) -> None:
+        """Load this node's data into the machine, instead of start(), to rescue it from a lost cluster.
+
+        The machine gets the newest snapshot and every later command in the log, committed or not. No other
+        node is needed. Raises StorageError if the data is missing or unusable."""
+        adapter = self._require_adapter()
+        directory = self.settings.storage.node_dir(self.node_id)
+        if not directory.is_dir():
+            raise StorageError(f"{directory}: there is no such data directory")
+        self.open()
+        try:
+            adapter.replay_log()
+        finally:
+            self.stop()
+
+    def _require_adapter(self) -> Adapter:
         if self._adapter is None:
             raise RuntimeError("this method requires a machine: RaftNode(…, machine=…)")
-        return self._adapter.calls
+        return self._adapter
 
     # --- reactions to the core's decisions ------------------------------------------------------------
 
@@ -597,6 +612,8 @@ class RaftNode:
 
     def status(self) -> NodeStatus:
         """Return the node's state as the worker last published it. Any thread."""
+        if not hasattr(self, "parts"):
+            raise RuntimeError(f"node {self.node_id} has no status yet: call start() first")
         return self._application.current_status(self.parts.board.current)
 
     def publish_status(self) -> None:
@@ -675,7 +692,7 @@ class RaftNode:
     def start(self) -> None:
         """Open the data directory and the ports, and start the threads. Call it once, from any thread.
 
-        Raises StorageError or IdentityError if the data is unusable, and OSError if a port is in use."""
+        Raises StorageError if the data is unusable or not this node's, and OSError if a port is in use."""
         self.open()
         try:
             self._network.start()
@@ -790,7 +807,9 @@ class RaftNode:
         self.parts.network.poller.wake()
 
     def wait(self, timeout: float | None = None) -> bool:
-        """Block until the node has stopped or hit a fatal error. Returns False after `timeout` seconds."""
+        """Block until the node has stopped or hit a fatal error. Returns False after `timeout` seconds.
+
+        After a fatal error, the attribute `exit_code` is not 0, and stop() must still be called."""
         return self._done.wait(timeout)
 
     def on_fatal(self, thread: str, error: BaseException) -> None:
@@ -804,7 +823,7 @@ class RaftNode:
         traceback = None if other_release else error
         log.critical("fatal in thread %s, stopping: %s", thread, error, exc_info=traceback)
         if self._adapter is not None:  # the program may not call stop() for a long time
-            self._adapter.calls.close(f"has stopped after a fatal error: {error}")
+            self._adapter.lifecycle.on_fatal(error)
             self.end_worker()
         self._done.set()
 

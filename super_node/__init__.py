@@ -12,15 +12,20 @@ if TYPE_CHECKING:
     from super_node.cli.main import main
     from super_node.raft.node import RaftNode, raft_node_worker
     from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError, StateMachine
-    from super_node.settings import ConfigError, load_settings
+    from super_node.raft.status import NodeStatus
+    from super_node.raft.storage.errors import StorageError
+    from super_node.settings import ConfigError, Settings, load_settings
 
 __all__ = [
     "CommandError",
     "ConfigError",
     "IndeterminateError",
+    "NodeStatus",
     "NotAppliedError",
     "RaftNode",
+    "Settings",
     "StateMachine",
+    "StorageError",
     "load_settings",
     "main",
     "raft_node_worker",
@@ -30,9 +35,12 @@ _MODULES = {
     "CommandError": "raft.state_machine",
     "ConfigError": "settings",
     "IndeterminateError": "raft.state_machine",
+    "NodeStatus": "raft.status",
     "NotAppliedError": "raft.state_machine",
     "RaftNode": "raft.node",
+    "Settings": "settings",
     "StateMachine": "raft.state_machine",
+    "StorageError": "raft.storage.errors",
     "VERSION": "runtime.program",
     "load_settings": "settings",
     "main": "cli.main",

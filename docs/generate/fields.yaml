@@ -137,6 +137,7 @@ shared:
 # The attributes of NodeStatus that differ from `shared.status`.
 NodeStatus:
   started_monotonic_s: The value of `time.monotonic()` when the process started
+  role: "`leader`, `follower`, `candidate`, `pre-candidate`, `learner` or `removed`"
   members: All members, including this node. Each has `id`, `host`, `raft_port`, `client_port` and `http_port`. A port that is not configured is 0
   match: Pairs of a peer's id and the index of the last log entry that it has; empty unless this node is the leader
   clocks_ahead_s: Pairs of a node's id and the seconds by which its clock is ahead of log time

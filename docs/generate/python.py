@@ -33,7 +33,7 @@ node.stop()
 
 _METHODS = """\
 To embed a node, you need only `start`, `wait`, `status` and `stop`. With a `machine`, there are also
-`propose`, `query`, `add_member`, `remove_member` and `transfer_leadership`: see
+`propose`, `query`, `add_member`, `remove_member`, `transfer_leadership` and `replay`: see
 [the guide](../guides/state-machine.md). The other methods are the steps of the Raft protocol, which the
 node's own threads call. "Paper" and "thesis" refer to the Raft paper and to Diego Ongaro's dissertation.
 
@@ -43,20 +43,18 @@ _CLIENT = """\
 Creates MongoDB clients with the node's timeouts and write concern. Import this module as
 `super_node.database.client`. The name `database.client` leads to the same module."""
 
-_CALLS = ("propose", "query", "add_member", "remove_member", "transfer_leadership")
+_WITH_SECTIONS = ("RaftNode", "StateMachine", "NodeStatus")
+_CALLS = ("propose", "query", "add_member", "remove_member", "transfer_leadership", "replay")
 
 
 def page() -> Blocks:
     promised = yaml.load((ROOT / "tests/released/surface.yaml").read_bytes(), YAML_LOADER)["python"]
     yield _INTRODUCTION
-    yield "\n".join(
-        f"- {link(each)}"
-        for each in ("super_node", "RaftNode", "StateMachine", "NodeStatus", "database.client")
-    )
+    yield "\n".join(f"- {link(each)}" for each in ("super_node", *_WITH_SECTIONS, "database.client"))
     yield "## super_node"
-    yield f"The package exports {link('RaftNode')}, {link('StateMachine')} and the following names."
+    yield f"The package exports {', '.join(map(link, _WITH_SECTIONS))} and the following names."
     for name in super_node.__all__:
-        if name not in ("RaftNode", "StateMachine"):
+        if name not in _WITH_SECTIONS:
             yield from _member(name, getattr(super_node, name))
     yield "## RaftNode"
     yield code_block(_signature("class RaftNode", RaftNode).removesuffix(" -> None"), "python")

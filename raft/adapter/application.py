@@ -23,7 +23,7 @@ from super_node.raft.core.state import Role
 from super_node.raft.modes import LIBRARY
 from super_node.raft.request import Request
 from super_node.raft.state_machine import StateMachine
-from super_node.raft.worker.applier import COMMANDS_PER_ITERATION
+from super_node.raft.worker.applier import BYTES_PER_READ, COMMANDS_PER_ITERATION, apply_stored
 from super_node.raft.worker.clock import Clock
 from super_node.raft.worker.parts import Parts
 from super_node.raft.worker.startup import servers_of
@@ -56,8 +56,10 @@ class Adapter(Application):
         self.log_cache_bytes = LOG_CACHE_BYTES
         self.uses_sessions_on_leader = True
         self.calls = Calls(node_id, settings.limits, clock)
-        self.services = AdapterServices(node_id, settings, clock, machine, self.calls)
+        self.lifecycle = AdapterServices(node_id, settings, clock, machine, self.calls)
+        self.services = self.lifecycle
         self._user_machine = machine
+        self._compares_states = settings.raft.digest_interval_s > 0
         self._on_leadership = on_leadership
         self._clock = clock
         self._leads = False  # what the hook was last told
@@ -74,8 +76,18 @@ class Adapter(Application):
         machine.restore_loaded()
         self.calls.open(parts.router.requests)
 
-    def new_machine(self) -> ReplicatedMachine:
-        return AdaptedMachine(self._user_machine)
+    def replay_log(self) -> None:
+        """Apply all entries, committed or not, for RaftNode.replay."""
+        self.lifecycle.claim_machine()
+        stored = self._parts.storage.log
+        while self._machine.applied_index < stored.last_index:
+            for entry in stored.entries(
+                self._machine.applied_index + 1, stored.last_index + 1, BYTES_PER_READ
+            ):
+                apply_stored(self._machine, entry)
+
+    def new_machine(self) -> AdaptedMachine:
+        return AdaptedMachine(self._user_machine, checks_restore=self._compares_states)
 
     def load_machine(
         self,
@@ -83,7 +95,7 @@ class Adapter(Application):
         source: str,  # noqa: ARG002
         on_progress: Callable[[int, int], None] | None,  # noqa: ARG002
     ) -> ReplicatedMachine:
-        machine = AdaptedMachine(self._user_machine)
+        machine = self.new_machine()
         machine.load(chunks)
         return machine
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from concurrent.futures import Future
+from os import getpid
 from typing import Any, Final
 
 import msgspec
@@ -68,10 +69,12 @@ class Calls:
         self._clock = clock
         self._pending: dict[Call, CallFuture] = {}
         self._requests: Requests | None = None
+        self._pid = 0  # of the process that runs the worker
         self._closed_because = ""
 
     def open(self, requests: Requests) -> None:
         """Accept calls from now on."""
+        self._pid = getpid()
         self._requests = requests
         self._closed_because = ""
 
@@ -96,6 +99,8 @@ class Calls:
         return self._submit(Call([[QUERY, self._encode(question, "question")]], False, self), timeout_s)
 
     def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> Future[Any]:
+        if host.count(":") == 1:
+            raise ValueError(f"host must be a host name or an IP address without a port, got {host!r}")
         fields = {"id": node_id, "host": host, "raft_port": raft_port}
         try:
             msgspec.convert(fields, RaftMember)
@@ -122,6 +127,8 @@ class Calls:
         requests = self._requests
         if requests is None:
             raise RuntimeError(f"node {self._node_id} is not running: call start() first")
+        if getpid() != self._pid:
+            raise RuntimeError(f"node {self._node_id} runs in the parent process: start it after the fork")
         if not 0 < timeout_s < NEVER:
             raise ValueError(f"timeout must be a positive number of seconds, got {timeout_s}")
         if len(self._pending) >= self._max_pending:

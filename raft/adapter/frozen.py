@@ -68,8 +68,8 @@ class FrozenMachine(ReplicatedMachine):
         return len(self._state) <= SMALL_BYTES
 
 
-def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, int]:
-    """Return a snapshot's header, its state, and the state's size in bytes. Raises SnapshotFormatError."""
+def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, bytes]:
+    """Return a snapshot's header, and its state, decoded and encoded. Raises SnapshotFormatError."""
     data = memoryview(b"".join(chunks))
     end = _LENGTH_BYTES + int.from_bytes(data[:_LENGTH_BYTES], "little")
     encoded_header = data[_LENGTH_BYTES:end]
@@ -77,13 +77,18 @@ def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, int]:
         version = msgspec.msgpack.decode(encoded_header, type=_Versioned).version
         if version == VERSION:
             header = msgspec.msgpack.decode(encoded_header, type=MachineHeader)
-            return header, plain.decode(data[end:]), len(data) - end
+            return header, plain.decode(data[end:]), bytes(data[end:])
     except (msgspec.DecodeError, ValueError, TypeError, RecursionError) as error:
         raise SnapshotFormatError(f"not a snapshot of a StateMachine: {error}") from error
     raise SnapshotFormatError(
         f"has format version {version}, this release reads version {VERSION}: install the release that "
         "wrote it, or a newer one"
     )
+
+
+def are_equal(state: bytes, other: bytes) -> bool:
+    """Return whether two encoded states have the same digest."""
+    return state == other or _hash(plain.decode(state)) == _hash(plain.decode(other))
 
 
 def _hash(value: Any) -> bytes:

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from super_node.raft.adapter import frozen, plain
-from super_node.raft.adapter.replies import encode_exception
+from super_node.raft.adapter.replies import NONE, encode_exception
 from super_node.raft.application import ReplicatedMachine
 from super_node.raft.batch import BatchFormatError
 from super_node.raft.modes import LIBRARY
@@ -30,18 +30,19 @@ SESSION_LIMITS: Final = Limits(forwarded_bytes=MAX_REPLY_BYTES)
 
 
 class AdaptedMachine(ReplicatedMachine):
-    """Owned by the worker."""
+    """Owned by the worker. checks_restore: snapshot() must return the state that restore() was given."""
 
-    def __init__(self, user_machine: StateMachine) -> None:
+    def __init__(self, user_machine: StateMachine, *, checks_restore: bool = True) -> None:
         super().__init__()
         self.newest_rules = LIBRARY.newest_rules
         self.sessions = SessionTable(SESSION_LIMITS)
         self.entry_commands = 0  # how many commands the last entry has applied
         self.entry_result_bytes = 0  # and the size of their results
         self._user_machine = user_machine
+        self._checks_restore = checks_restore
         self._at_ms = 0
         self._state_bytes = 0  # at the last snapshot or digest
-        self._loaded: list[object] = []  # the state from a snapshot, until restore_loaded()
+        self._loaded: tuple[object, bytes] | None = None  # a snapshot's state, until restore_loaded()
 
     @property
     def at_ms(self) -> int:
@@ -119,16 +120,21 @@ class AdaptedMachine(ReplicatedMachine):
         except BaseException as error:
             log.exception("the machine's snapshot() has failed at entry %d", self.applied_index)
             raise NoSnapshotError(f"snapshot() has failed with {type(error).__name__}") from error
+        if state == NONE:  # the log would be removed, although the state is probably not in this snapshot
+            raise NoSnapshotError(
+                "snapshot() returns None: add a return statement, or wrap the None in a list"
+            )
         return frozen.FrozenMachine(self, state)
 
     def load(self, chunks: Iterable[bytes]) -> None:
         """Read a snapshot without calling the user's machine, on any thread. Raises SnapshotFormatError."""
-        header, state, self._state_bytes = frozen.load(chunks)
+        header, state, encoded_state = frozen.load(chunks)
         self.applied_index = header.applied_index
         self.applied_term = header.applied_term
         self._at_ms = header.at_ms
         self.sessions.restore(header.sessions)
-        self._loaded = [state]
+        self._state_bytes = len(encoded_state)
+        self._loaded = (state, encoded_state)
 
     def become(self, other: ReplicatedMachine) -> None:
         assert isinstance(other, AdaptedMachine)
@@ -142,15 +148,23 @@ class AdaptedMachine(ReplicatedMachine):
 
     def restore_loaded(self) -> None:
         """Pass the state that load() has read, if any, to the user's machine. Raises StorageError."""
-        if not self._loaded:
+        if self._loaded is None:
             return
+        state, encoded_state = self._loaded
+        self._loaded = None
+
+        problem = f"the machine's restore() has failed for the snapshot of entry {self.applied_index}"
+        fix = "Correct the machine, and start the node again; no data is lost"
         try:
-            self._user_machine.restore(self._loaded.pop())
+            self._user_machine.restore(state)
+            is_complete = not self._checks_restore or frozen.are_equal(self.encode_state(), encoded_state)
         except Exception as error:
+            raise StorageError(f"{problem}: {error!r}. {fix}") from error
+        if not is_complete:
             raise StorageError(
-                f"the machine's restore() has raised {error!r} for the snapshot of entry "
-                f"{self.applied_index}: correct restore(), and start the node again; no data is lost"
-            ) from error
+                f"{problem}: snapshot() returns another state afterwards. {fix}. If restore() converts the "
+                "state on purpose, set raft.digest_interval_s to 0 until every node has a new snapshot"
+            )
 
 
 def is_user_command(command: list[bytes]) -> bool:

@@ -17,7 +17,7 @@ from super_node.runtime.replies import Error, Reply
 
 FAILED: Final = b"\xc1"  # no msgpack value begins with this byte
 MAX_TEXT: Final = 2000  # characters
-_NONE: Final = plain.encode(None, "result")
+NONE: Final = plain.encode(None, "result")
 
 
 def encode_reply(reply: Reply) -> bytes:
@@ -27,7 +27,7 @@ def encode_reply(reply: Reply) -> bytes:
     if isinstance(reply, Error):
         code, _, text = reply.partition(" ")
         return _failure([code, text])
-    return _NONE
+    return NONE
 
 
 def encode_exception(error: BaseException) -> bytes:

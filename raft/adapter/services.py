@@ -13,14 +13,18 @@ from super_node.raft.application import Services
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.request import NEVER
 from super_node.raft.state_machine import StateMachine
+from super_node.raft.storage.disk import Disk, replace_file
+from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.threads import WORKER
 from super_node.raft.worker.clock import Clock
+from super_node.raft.worker.digests import DivergedError
 from super_node.runtime.quiet_log import QuietLog
 from super_node.security.tls import Certificates, certificates_of
 from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
 
+DIVERGED_FILE = "diverged.txt"  # in the data directory; it has the error, and prevents a start
 DAY_S = 86_400
 EXPIRES_SOON_S = 30 * DAY_S
 
@@ -36,6 +40,7 @@ class AdapterServices(Services):
     ) -> None:
         self._node_id = node_id
         self._settings = settings
+        self._diverged_file = settings.storage.node_dir(node_id) / DIVERGED_FILE
         self._clock = clock
         self._machine = machine
         self._calls = calls
@@ -47,9 +52,11 @@ class AdapterServices(Services):
     def prepare(self) -> Certificates | None:
         if id(self._machine) in _used_machines:
             raise ValueError(
-                f"a node has already run with this {type(self._machine).__name__}, and the log would be "
-                "applied to it twice: create a new RaftNode with a new machine"
+                f"a node was already started with this {type(self._machine).__name__}, and the log would be "
+                "applied to it twice: each start() requires a new RaftNode with a new machine"
             )
+        if self._diverged_file.exists():
+            raise StorageError(f"{self._diverged_file}: {self._diverged_file.read_text(encoding='utf-8')}")
         settings = self._settings
         self._certificates = certificates_of(settings.security.tls, self._node_id, settings.cluster.name)
         return self._certificates
@@ -60,6 +67,10 @@ class AdapterServices(Services):
         opened.callback(self._calls.close, "has stopped")
 
     def listen(self) -> None:
+        self.claim_machine()
+
+    def claim_machine(self) -> None:
+        """Note that the log is applied to the machine from now on."""
         _used_machines[id(self._machine)] = self._machine
 
     def measure(self) -> None:
@@ -87,12 +98,21 @@ class AdapterServices(Services):
             text = f"expires in {int(left_s / DAY_S)} days: replace it; the node needs no restart"
             self._each_day.warning("expiry", str(certificates.files.cert), text)
 
+    def on_fatal(self, error: BaseException) -> None:
+        """Fail all later calls. Keep a supervisor from starting a node again whose state has diverged."""
+        self._calls.close(f"has stopped after a fatal error: {error}")
+        if isinstance(error, DivergedError):
+            try:
+                replace_file(Disk(), self._diverged_file, str(error).encode())
+            except (StorageError, DiskFullError) as failure:
+                log.error("%s", failure)
+
     def prepare_stop(self) -> None:
         if threading.current_thread().name == WORKER:
             raise RuntimeError("stop() waits for the node's threads, so call it from a thread of your own")
-        self._calls.close("has stopped")
 
     def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:  # noqa: ARG002
+        self._calls.close("has stopped")
         deadline = time.monotonic() + timeout_s
         while self._calls.has_pending() and time.monotonic() < deadline:
             time.sleep(0.005)

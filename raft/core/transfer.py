@@ -20,9 +20,7 @@ def begin_transfer(state: CoreState, target: int | None) -> str | None:
         return f"a transfer to node {state.transfer_target} is under way"
     candidates = [voter for voter in state.configuration.voters if voter != state.node_id]
     if target is None:
-        recent = state.now - state.options.election_timeout_min_ms
-        peers = ((voter, state.progress[voter]) for voter in candidates)
-        alive = [voter for voter, peer in peers if peer.last_contact_ms >= recent and not peer.full]
+        alive = [voter for voter in candidates if _can_take_over(state, voter)]
         target = max(alive, key=lambda voter: state.progress[voter].match_index, default=None)
         if target is None:
             return "no other voter answers, and has space on its disk"
@@ -35,6 +33,13 @@ def begin_transfer(state: CoreState, target: int | None) -> str | None:
     state.effects.news.append(f"handing leadership of term {state.term} over to node {target}")
     advance_transfer(state)
     return None
+
+
+def _can_take_over(state: CoreState, voter: int) -> bool:
+    """Return whether the voter has disk space, and has responded lately and since its connection broke."""
+    peer = state.progress[voter]
+    recent = state.now - state.options.election_timeout_min_ms
+    return peer.last_contact_ms >= recent and peer.last_contact_ms > peer.disconnected_ms and not peer.full
 
 
 def advance_transfer(state: CoreState) -> None:

@@ -459,8 +459,7 @@ def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
         raise HandshakeError(
             "cluster",
             f"node {peer_id} and node {own.from_id} belong to different clusters: another cluster of the "
-            "same name, perhaps one restored from a backup. Correct the addresses; a node changes clusters "
-            f"with an empty data directory and {mode_of(own.cluster).add}",
+            f"same name, perhaps one restored from a backup. {mode_of(own.cluster).other_cluster}",
             peer_id,
         )
 

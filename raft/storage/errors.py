@@ -8,7 +8,7 @@ from super_node.runtime.rules import OtherReleaseError
 
 
 class StorageError(Exception):
-    """Fatal: the disk failed or holds what it must not hold. The node must stop (exit 1).
+    """The disk has failed, or the data directory is unusable. The node does not start, or stops.
 
     After a failed write or fsync nothing is tried again on the same file: the kernel may have dropped the
     bytes and marked the pages clean, so that a second fsync would lie.

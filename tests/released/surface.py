@@ -108,7 +108,7 @@ SUBCOMMANDS = {
 NODE = """__init__ start stop wait status handle_client start_election send_heartbeat handle_append_entries
 handle_request_vote send_ping_request send_request_vote_request reset_election reset_election_timeout
 become_leader has_responded is_raft_leader ping_nodes turn iterate measure ping_all publish_status
-propose query add_member remove_member transfer_leadership"""
+propose query add_member remove_member transfer_leadership replay"""
 
 
 def lost(before: Any, now: Any, name: str = "") -> Iterator[str]:

@@ -2009,6 +2009,8 @@ python:
         (must be given): node_id
         node_id: argument 1
         timeout: by name = 5.0
+      replay:
+        (must be given): nothing
       reset_election:
         (must be given): nothing
       reset_election_timeout:
@@ -2056,8 +2058,10 @@ python:
     CommandError: exported
     ConfigError: exported
     IndeterminateError: exported
+    NodeStatus: exported
     NotAppliedError: exported
     RaftNode: exported
+    Settings: exported
     StateMachine:
       apply:
         (must be given): command
@@ -2070,6 +2074,7 @@ python:
         state: argument 1
       snapshot:
         (must be given): nothing
+    StorageError: exported
     load_settings: exported
     main: exported
     raft_node_worker: exported

@@ -14,7 +14,7 @@ from tests.support.waiting import eventually
 
 GUIDE = (ROOT / "docs/guides/state-machine.md").read_text(encoding="utf-8")
 (CONFIG,) = re.findall(r"(?s)```yaml\n(.*?)```", GUIDE)
-PROGRAM, _, TEST = re.findall(r"(?s)```python\n(.*?)```", GUIDE)
+PROGRAM, _, TEST, _, RESCUE = re.findall(r"(?s)```python\n(.*?)```", GUIDE)
 JOBS = 5
 
 
@@ -45,7 +45,7 @@ def follow_the_steps(folder: Path, python: str, variables: Mapping[str, str]) ->
             )
 
         nodes = {node_id: start(node_id) for node_id in (1, 2, 3)}
-        eventually(lambda: printed("this node runs the jobs"), "a leader")
+        eventually(lambda: printed("runs the jobs"), "a leader")
         for number in range(1, JOBS + 1):
             print(f"text {number}", file=nodes[number % 3 + 1].stdin, flush=True)
             eventually(lambda number=number: printed(f"added job {number}"), "the job's number")
@@ -53,7 +53,7 @@ def follow_the_steps(folder: Path, python: str, variables: Mapping[str, str]) ->
         leader_id = eventually(lambda: [n for n in nodes if printed("finished job", n)], "a finished job")[0]
         nodes[leader_id].kill()
         eventually(lambda: printed(f"finished job {JOBS}: text {JOBS}"), "the last job")
-        assert len(printed("this node runs the jobs")) >= 2
+        assert len(printed("runs the jobs")) >= 2
 
         nodes[leader_id] = start(leader_id)
         print("after the restart", file=nodes[leader_id].stdin, flush=True)

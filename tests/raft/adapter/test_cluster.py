@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from super_node import IndeterminateError, NotAppliedError
+from super_node import IndeterminateError, NotAppliedError, RaftNode, StorageError
 from super_node.cli.certs import certify_node
 from super_node.raft.adapter.frozen import SMALL_BYTES
 from super_node.security.authority import make_ca
@@ -221,6 +221,25 @@ def test_a_node_that_differs_from_the_majority_stops(nodes: Nodes, caplog: pytes
     assert isinstance(diverging.query(None).exception(0), NotAppliedError)
     nodes.stop(3)
     assert write(nodes[1], "a")
+    with pytest.raises(StorageError, match="has diverged"):
+        nodes.start(3)
+
+
+def test_the_only_surviving_node_provides_all_its_data(nodes: Nodes) -> None:
+    nodes.sections["storage"] = {"snapshot_every_entries": 7}
+    with pytest.raises(StorageError, match="no such data directory"):
+        RaftNode(1, settings=nodes.settings(), machine=Notes()).replay()
+    nodes.start_all()
+    for number in range(30):
+        write(nodes[1], number)
+    read(nodes[1])
+    nodes.stop(1, 2, 3)
+
+    rescued = Notes()
+    RaftNode(1, settings=nodes.settings(), machine=rescued).replay()
+    assert rescued.notes == list(range(30))
+    nodes.start_all()
+    assert read(nodes[1]) == list(range(30))
 
 
 def test_equal_states_are_not_reported(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:

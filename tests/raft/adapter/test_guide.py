@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.raft.adapter.guide import PROGRAM, TEST, save_files
+from super_node import load_settings
+from tests.raft.adapter.guide import RESCUE, TEST, save_files
 
 
-def test_the_guides_test_passes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_guides_test_passes_and_its_data_is_rescued(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     save_files(tmp_path)
     monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
     names: dict[str, Any] = {}
-    exec(PROGRAM.partition("def on_leadership")[0] + TEST, names)
-    names["test_a_job_survives_its_node"](tmp_path / "test")
-    assert (tmp_path / "test/node-3").is_dir()
+    exec(TEST, names)
+    del sys.modules["jobs"]
+    names["test_a_job_survives_a_restart"](tmp_path / "data")
+
+    names["settings"] = load_settings("config.yaml", {})
+    exec(RESCUE, names)
+    assert names["state"] == [1, {1: "report"}]

@@ -36,6 +36,8 @@ def test_a_wrong_argument_fails_at_the_call(nodes: Nodes) -> None:
                 call(1, timeout=timeout)
     with pytest.raises(ValueError, match="raft_port"):
         node.add_member(2, "127.0.0.1", 70_000)
+    with pytest.raises(ValueError, match="without a port"):
+        node.add_member(2, "127.0.0.1:7102", 7102)
     assert read(node) == []
 
 
@@ -69,8 +71,9 @@ def test_a_call_requires_a_machine_and_a_start(nodes: Nodes) -> None:
     with pytest.raises(RuntimeError, match="machine"):
         RaftNode(1, settings=Settings()).propose(1)
     node = RaftNode(1, settings=nodes.settings(), machine=Notes())
-    with pytest.raises(RuntimeError, match=r"start\(\)"):
-        node.propose(1)
+    for call in (lambda: node.propose(1), node.status):
+        with pytest.raises(RuntimeError, match=r"start\(\)"):
+            call()
 
 
 def test_a_port_in_use_fails_the_start_and_every_call(nodes: Nodes) -> None:
@@ -200,7 +203,7 @@ def test_a_faulty_snapshot_fails_the_first_start(nodes: Nodes) -> None:
     assert write(nodes.start_alone(), "a") == 1
 
 
-@pytest.mark.parametrize("snapshot", [lambda: 1 / 0, set, sys.exit])
+@pytest.mark.parametrize("snapshot", [lambda: 1 / 0, set, sys.exit, lambda: None])
 def test_a_node_outlives_a_snapshot_that_fails_later(
     nodes: Nodes, caplog: pytest.LogCaptureFixture, snapshot: Any
 ) -> None:
@@ -227,4 +230,29 @@ def test_a_faulty_restore_fails_the_start_and_loses_nothing(nodes: Nodes) -> Non
 
     with pytest.raises(StorageError, match=r"restore\(\).*ZeroDivisionError"):
         nodes.start_alone(notes_with(restore=lambda _state: 1 / 0))
+    with pytest.raises(StorageError, match="returns another state"):
+        nodes.start_alone(notes_with(restore=lambda _state: None))
     assert read(nodes.start_alone()) == list(range(10))
+
+
+def test_restore_may_convert_the_state_while_digests_are_off(nodes: Nodes) -> None:
+    class Converting(Notes):
+        def restore(self, state: Any) -> None:
+            self.notes = [note.upper() for note in state]
+
+    nodes.sections["storage"] = {"snapshot_every_entries": 1}
+    node = nodes.start_alone()
+    write(node, "a")
+    index = node.core.state.log.last_index
+    eventually(lambda: node.status().snapshot_index >= index, "a snapshot")
+    nodes.stop(1)
+
+    nodes.sections["raft"]["digest_interval_s"] = 0
+    assert read(nodes.start_alone(Converting())) == ["A"]
+
+
+def test_a_call_after_a_fork_raises(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = nodes.start_alone()
+    monkeypatch.setattr("super_node.raft.adapter.calls.getpid", lambda: 1)
+    with pytest.raises(RuntimeError, match="fork"):
+        node.propose(1)

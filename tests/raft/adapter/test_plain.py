@@ -32,7 +32,7 @@ VALUES = st.recursive(SCALARS, lambda items: st.lists(items) | st.dictionaries(S
 
 
 def freeze(state: Any) -> Any:
-    return AdaptedMachine(notes_with(snapshot=lambda: state)).freeze()
+    return AdaptedMachine(notes_with(snapshot=lambda: [state])).freeze()
 
 
 def reordered(value: Any) -> Any:

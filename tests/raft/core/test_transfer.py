@@ -35,6 +35,13 @@ def test_without_a_target_the_voter_with_the_longest_log_is_chosen() -> None:
     assert not lab.sent(1, 2, TimeoutNow)
 
 
+def test_without_a_target_a_voter_whose_connection_broke_is_not_chosen() -> None:
+    lab = leader_alone()
+    lab.nodes[1].disconnected(2)
+    assert transfer(lab, None) is None
+    assert lab.state(1).transfer_target == 3
+
+
 def test_the_target_is_brought_up_to_date_first() -> None:
     lab = leader_alone()
     lab.propose(1, b"x")

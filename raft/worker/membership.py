@@ -167,7 +167,7 @@ class Membership:
         if isinstance(index_or_refusal, str):
             raise RefusedError(f"ERR {index_or_refusal}")
         request.may_have_run = True
-        request.deadline = NEVER
+        request.deadline = request.own_deadline or NEVER
         self._under_way = (index_or_refusal, request)
 
     def _has_room(self, configuration: Configuration) -> bool:

@@ -12,7 +12,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from super_node.raft.core.configuration import Configuration, decode_configuration
-from super_node.raft.core.state import Role
 from super_node.raft.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError
 from tests.proof.chaos import linearizability
@@ -219,8 +218,6 @@ class Callers(Workload):
         """Check that the node's last iteration, which is over, has ended the calls whose time was up."""
         assert node.process is not None
         for call in self._pending.get(node.node_id, ()):
-            if call.method in (ADD, REMOVE) and node.role is Role.LEADER:
-                continue  # a change in the leader's own log waits for its commit or the end of the leadership
             if node.process.now > call.deadline_ms + HOUSEKEEPING_MS:
                 violated(f"a future outlasts its timeout: {call}")
 

@@ -2,17 +2,51 @@
 
 from __future__ import annotations
 
+import _thread
 from concurrent.futures import Future
-from threading import current_thread
+from threading import Condition, current_thread
 from typing import Any
 
 from super_node.raft.threads import WORKER
+
+# CallFuture sets these private attributes itself, but only on a Python whose Future has exactly these.
+_ATTRIBUTES = {"_condition", "_state", "_result", "_exception", "_waiters", "_done_callbacks"}
+_HAS_KNOWN_ATTRIBUTES = vars(Future()).keys() == _ATTRIBUTES
+
+
+class _LazyCondition(_thread.RLock):  # type: ignore[misc]
+    """A future's lock, which creates a Condition only once a thread waits.
+
+    With many calls in flight, creating and collecting their Conditions takes a quarter of the time."""
+
+    _condition: Condition | None = None
+
+    def wait(self, timeout: float | None = None) -> bool:
+        if self._condition is None:
+            self._condition = Condition(self)
+        return self._condition.wait(timeout)
+
+    def notify_all(self) -> None:
+        if self._condition is not None:
+            self._condition.notify_all()
+            self._condition = None  # it refers to this lock
 
 
 class CallFuture(Future[Any]):
     """A future that cannot be cancelled, and that refuses to block the thread which has to complete it."""
 
     has_ended = False  # set just before its result; cheaper to read than done(), which takes a lock
+
+    def __init__(self) -> None:
+        if not _HAS_KNOWN_ATTRIBUTES:
+            super().__init__()
+            return
+        self._condition = _LazyCondition()  # type: ignore[assignment]
+        self._state = "PENDING"
+        self._result = None
+        self._exception = None
+        self._waiters = []
+        self._done_callbacks: list[object] = []
 
     def cancel(self) -> bool:
         """Return False, because the command may be in the log already."""

@@ -20,7 +20,6 @@ cluster:
   managed: false
   # The founding members, each with a unique `id` from 1, and the `host` at which peers and clients reach it.
   # `raft_port` is for other nodes, `client_port` for Redis clients, and `http_port` for the pages.
-  # A cluster that replicates a class of your own may leave out `client_port` and `http_port`.
   nodes:
     - {id: 1, host: 127.0.0.1, raft_port: 7101, client_port: 7201, http_port: 7301}
     - {id: 2, host: 127.0.0.1, raft_port: 7102, client_port: 7202, http_port: 7302}

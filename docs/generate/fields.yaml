@@ -364,7 +364,8 @@ configuration:
   cluster.nodes: >-
     `http_port` also serves the HTTP API, `/status`, `/metrics`, `/health/live` and `/health/ready`. Add `priority: 1`
     to prefer a node as the leader. The highest priority wins, and the default is 0. Each node reads only its own
-    priority. Among nodes of equal priority, the node nearest to a majority leads.
+    priority. Among nodes of equal priority, the node nearest to a majority leads. For a
+    [class of your own](../guides/state-machine.md), leave out `client_port` and `http_port` on all nodes.
   raft.digest_interval_s: >-
     A node exits if its digest differs from the majority's, for example because of faulty memory. Raise this value if
     computing a digest takes more than 1% of the interval.

@@ -81,9 +81,8 @@ class Adapter(Application):
         self.lifecycle.claim_machine()
         stored = self._parts.storage.log
         while self._machine.applied_index < stored.last_index:
-            for entry in stored.entries(
-                self._machine.applied_index + 1, stored.last_index + 1, BYTES_PER_READ
-            ):
+            first = self._machine.applied_index + 1
+            for entry in stored.entries(first, stored.last_index + 1, BYTES_PER_READ):
                 apply_stored(self._machine, entry)
 
     def new_machine(self) -> AdaptedMachine:

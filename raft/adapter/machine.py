@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable
+from threading import current_thread, main_thread
 from typing import Final
 
 from super_node.raft.adapter import frozen, plain
@@ -89,7 +90,9 @@ class AdaptedMachine(ReplicatedMachine):
                 raise self._unknown(command)
             try:
                 reply = plain.encode(apply(plain.decode(command[1])), "result")
-            except BaseException as error:  # noqa: BLE001 - also SystemExit, which would stop every node
+            except BaseException as error:  # also SystemExit, which would stop every node
+                if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
+                    raise  # Ctrl-C during RaftNode.replay
                 reply = encode_exception(error)
             self.entry_result_bytes += len(reply)
             replies.append(reply)

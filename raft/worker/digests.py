@@ -171,7 +171,7 @@ class DigestComparison:
             raise DivergedError(
                 f"the state of node {me} has diverged: at index {own.index} its digest is {own.digest}, but "
                 f"that of nodes {by_digest[majority]}, a majority, is {majority}. It stops, so that nobody "
-                f"is served from it. Do not start it again on this data: "
+                "is served from it. Do not start it again on this data: "
                 + self._mode.diverged.replace("{id}", str(me))
             )
         self.agreed_index, self._undecided_since = own.index, 0

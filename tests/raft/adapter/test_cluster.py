@@ -19,6 +19,7 @@ import pytest
 from super_node import IndeterminateError, NotAppliedError, RaftNode, StorageError
 from super_node.cli.certs import certify_node
 from super_node.raft.adapter.frozen import SMALL_BYTES
+from super_node.raft.sessions import Limits
 from super_node.security.authority import make_ca
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.waiting import eventually
@@ -262,6 +263,15 @@ def test_equal_states_are_not_reported(nodes: Nodes, caplog: pytest.LogCaptureFi
         nodes, lambda: all(node.status().last_digest_index > index for node in nodes.running.values())
     )
     assert "differ" not in caplog.text
+
+
+def test_writes_continue_after_their_session_has_expired(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("super_node.raft.adapter.machine.SESSION_LIMITS", Limits(idle_ms=0))
+    node = nodes.start_alone()
+    assert [write(node, number) for number in range(5)] == [1, 2, 3, 4, 5]
+    assert node.machine.sessions.tombstones
 
 
 def test_many_large_results_all_arrive(nodes: Nodes) -> None:

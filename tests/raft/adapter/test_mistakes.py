@@ -251,6 +251,17 @@ def test_restore_may_convert_the_state_while_digests_are_off(nodes: Nodes) -> No
     assert read(nodes.start_alone(Converting())) == ["A"]
 
 
+def test_ctrl_c_interrupts_a_replay(nodes: Nodes) -> None:
+    def interrupt(_command: Any) -> None:
+        raise KeyboardInterrupt
+
+    with pytest.raises(CommandError):  # on the worker, it is an exception like any other
+        write(nodes.start_alone(notes_with(apply=interrupt)), "a")
+    nodes.stop(1)
+    with pytest.raises(KeyboardInterrupt):
+        RaftNode(1, settings=nodes.settings(), machine=notes_with(apply=interrupt)).replay()
+
+
 def test_a_call_after_a_fork_raises(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     node = nodes.start_alone()
     monkeypatch.setattr("super_node.raft.adapter.calls.getpid", lambda: 1)

@@ -94,7 +94,7 @@ class Application:
         self.services = Services()
         self.mode = PRODUCT
         self.log_cache_bytes = 64 << 20  # of recent entries; a peer that lags further is served from disk
-        self.uses_sessions_on_leader = False  # then the leader's own writes survive a failover too
+        self.uses_sessions_on_leader = False  # if True, the leader's own writes are resent after a failover
         self.message_types: tuple[type[ApplicationMessage], ...] = ()  # that its nodes send to each other
         self.stall_tolerance_ms = NEVER  # an idle node wakes at least this often, to notice a pause
 

@@ -75,11 +75,13 @@ def configured_name(stored_name: str) -> str:
     return stored_name.removeprefix(LIBRARY.prefix)
 
 
-def other_mode(found: str, wanted: str) -> str | None:
-    """Return the words after "belongs to" if the two stored names have different modes."""
-    if mode_of(found) is mode_of(wanted):
+def other_mode(stored_name: str, own_name: str) -> str | None:
+    """Return the words after "belongs to" if the stored name has another mode than this node's own name."""
+    mode = mode_of(stored_name)
+    own_mode = mode_of(own_name)
+    if mode is own_mode:
         return None
-    return f"{mode_of(found).title}, not to {mode_of(wanted).title}"
+    return f"{mode.title}, not to {own_mode.title}"
 
 
 def how_to_replace(mode: Mode, node_id: int) -> str:

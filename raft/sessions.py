@@ -63,7 +63,7 @@ _TOO_OLD = Error(
 
 
 class Limits(msgspec.Struct, frozen=True):
-    """The bounds of a table. They must be equal on all nodes, so they are no settings."""
+    """The bounds of a table. They must be equal on all nodes, so they are not configurable."""
 
     sessions: int = MAX_SESSIONS
     table_bytes: int = MAX_TABLE_BYTES
@@ -190,7 +190,7 @@ class SessionTable:
             self._expire(next(iter(self.by_name)), at_ms)
 
     def save(self) -> SavedSessions:
-        """Return the content. Encode it before the table changes, because it is no deep copy."""
+        """Return the content. Encode it before the table changes, because it is not a deep copy."""
         return SavedSessions(dict(self.by_name), self.taken_bytes, list(self.tombstones), list(self.hours))
 
     def restore(self, saved: SavedSessions) -> None:

@@ -163,7 +163,8 @@ def check_dialer(sock: Stream, hello: Hello, certificates: Certificates | None) 
 
 
 def _check_certificate(sock: TlsSocket, cluster: str, node_id: int) -> None:
-    wanted, names = node_name(configured_name(cluster), node_id), sock.names()
+    wanted = node_name(configured_name(cluster), node_id)
+    names = sock.names()
     if wanted not in names:
         text = f"the certificate is for {' and '.join(names)[:300] or 'nobody'}, not for {wanted[:300]}"
         raise HandshakeError("certificate", f"{text}: give each node its own certificate", node_id)

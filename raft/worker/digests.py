@@ -79,7 +79,7 @@ class DigestComparison:
 
     @property
     def child(self) -> Job | None:
-        """The process that is taking a digest, if any."""
+        """The child process or thread that is computing a digest, if any."""
         return self._digesting.child
 
     # --- the leader ---

@@ -122,7 +122,7 @@ class Forwarding:
             if not session.asked and (session.tried != leadership or now >= session.retry_at):
                 self._send_copy(session, now)
 
-        while self._free and (self.queue or self.alone):
+        while self.can_send_more():
             # Reuse the latest session, so that the others can expire and the replicated table stays small.
             session = self._free.pop()
             session.begin(self._next_requests())

@@ -12,14 +12,7 @@ from urllib.parse import urlsplit
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.zones import zone_named
 from super_node.settings.amounts import budgets_of, steps_of
-from super_node.settings.keys import (
-    A_NETWORK,
-    PUBLIC,
-    ConfigError,
-    PayoutSettings,
-    Settings,
-    redact_uri,
-)
+from super_node.settings.keys import A_NETWORK, PUBLIC, ConfigError, PayoutSettings, Settings, redact_uri
 
 _MAKE_CERTS = (
     f"`{PROGRAM} init` creates the files of a new cluster. For an existing cluster, `{PROGRAM} certs init`, "

@@ -2,8 +2,8 @@
 
 A command is described once, where it is carried out:
 
-    @command("APPEND key value", WRITE, on=KeyValue, words=3, keys=ONE, group="string", help="Adds bytes")
-    def append(kv: KeyValue, words: list[bytes]) -> Reply: ...
+    @command("APPEND key value", WRITE, on=KeyValue, arity=3, keys=ONE, group="string", help="Adds bytes")
+    def append(kv: KeyValue, arguments: Arguments) -> Reply: ...
 
 `command` notes the description in COMMANDS and gives the function back as it is. Whoever wants to know
 anything about a command reads it there: which thread answers it, how many words it takes, whether it may
@@ -70,7 +70,7 @@ class Reach(Enum):
     OPEN = auto()  # not even the command: it may be said before AUTH
 
 
-Words: TypeAlias = list[bytes]
+Arguments: TypeAlias = list[bytes]  # a whole command: like argv, it begins with the name
 Keys: TypeAlias = tuple[int, int, int]  # first key, last key (-1: the last word), step: as in COMMAND INFO
 NO_KEY, ONE, TWO, ALL, KEY_VALUES = (0, 0, 0), (1, 1, 1), (1, 2, 1), (1, -1, 1), (1, -1, 2)
 ANY = sys.maxsize  # for the most words
@@ -91,16 +91,16 @@ class Command(NamedTuple):
     admin: bool
     group: str
     help: str
-    slow: bool | Callable[[Words], bool]
+    slow: bool | Callable[[Arguments], bool]
     bulk: bool
-    check: Callable[[Words], Error | None] | None
+    check: Callable[[Arguments], Error | None] | None
     nested: bool
     alone: bool
     quick: bool
     at_once: bool
     subscribed: bool
     rules: Rules
-    calls: Callable[[Words], tuple[Words, Words]] | None
+    calls: Callable[[Arguments], tuple[Arguments, Arguments]] | None
     granted_with: str
 
     @property
@@ -114,11 +114,11 @@ class Command(NamedTuple):
         """The name as Redis shows it: 'set', 'follower|join'."""
         return self.name.decode("ascii").replace(" ", "|").lower()
 
-    def is_slow(self, words: Words) -> bool:
+    def is_slow(self, words: Arguments) -> bool:
         """Whether it would take long with these words."""
         return self.slow(words) if callable(self.slow) else self.slow
 
-    def keys_in(self, words: Words) -> Words:
+    def keys_in(self, words: Arguments) -> Arguments:
         """The words that `keys` names."""
         first, last, step = self.keys
         return words[first : last + 1 or None : step] if first else []
@@ -150,29 +150,29 @@ def command(
     kind: Kind,
     *,
     on: type = object,
-    words: int | tuple[int, int],
+    arity: int | tuple[int, int],
     group: str,
     help: str,
     keys: Keys = NO_KEY,
     reach: Reach | None = None,
     admin: bool = False,
-    slow: bool | Callable[[Words], bool] = False,
+    slow: bool | Callable[[Arguments], bool] = False,
     bulk: bool = False,
-    check: Callable[[Words], Error | None] | None = None,
+    check: Callable[[Arguments], Error | None] | None = None,
     nested: bool = True,
     alone: bool = False,
     quick: bool = False,
     at_once: bool = False,
     subscribed: bool = False,
     rules: Rules = Rules.FIRST,
-    calls: Callable[[Words], tuple[Words, Words]] | None = None,
+    calls: Callable[[Arguments], tuple[Arguments, Arguments]] | None = None,
     granted_with: str = "",
 ) -> Callable[[_Function], _Function]:
     """Describes the command that the function below carries out.
 
     use: the name and the arguments, as HELP shows them. clients/command_docs.py has the notation.
     on: the class of what the command works on: KeyValue, Ledger, a part of the worker.
-    words: how many the command takes, its name included, or the fewest and the most.
+    arity: the number of arguments, the name included, or the lowest and the highest number.
     reach: what a user needs a right to. Left out: the keys, and EVERYTHING for what works on the data, or on
     the cluster, and names no key.
     admin: only the categories @admin, @dangerous and @all give it to a user, or its own name.
@@ -198,7 +198,7 @@ def command(
     A role from an older release then stays sufficient for its work.
     """
     name = name_in(use)
-    fewest, most = (words, words) if isinstance(words, int) else words
+    fewest, most = (arity, arity) if isinstance(arity, int) else arity
     nested = nested and not name.startswith(b"~")
     if reach is None:
         reach = Reach.EVERYTHING if keys == NO_KEY and kind is not CONNECTION else Reach.KEYS
@@ -234,7 +234,7 @@ def _note(new: Command) -> None:
             about = command(
                 f"{container.decode()} HELP",
                 CONNECTION,
-                words=2,
+                arity=2,
                 group=new.group,
                 help="Lists the subcommands",
             )
@@ -244,7 +244,7 @@ def _note(new: Command) -> None:
         PLAIN[new.name] = PLAIN[new.name.lower()] = (new.fewest, new.most, new.kind is WRITE)
 
 
-def _explain(_connection: object, words: Words) -> Reply:
+def _explain(_connection: object, words: Arguments) -> Reply:
     """FOLLOWER HELP and its like."""
     container = words[0].upper()
     head = f"{container.decode('ascii')} <subcommand> [<arg> ...]. Subcommands are:"
@@ -254,7 +254,7 @@ def _explain(_connection: object, words: Words) -> Reply:
 # --- Looking a command up ---
 
 
-def lookup(words: Words) -> Command | Error:
+def lookup(words: Arguments) -> Command | Error:
     """The command that a client's words name, or the error to answer, where Redis has the command as Redis
     words it: unknown command, unknown subcommand, wrong number of arguments."""
     if not words:
@@ -291,14 +291,14 @@ _NOT_IN_REDIS = (
 )
 
 
-def unwrapped(words: Words) -> Words:
+def unwrapped(words: Arguments) -> Arguments:
     """Return a client's command without the words in which a node has named its user."""
     while words[0] in (b"~AS", b"~BY", b"~FOR"):
         words = words[3:]
     return words
 
 
-def is_bulk(found: Command, words: Words) -> bool:
+def is_bulk(found: Command, words: Arguments) -> bool:
     """Whether this is a bulk command, or ONCE around one."""
     inner = lookup(words[3:]) if found.reach is Reach.COMMAND else found
     return isinstance(inner, Command) and inner.bulk
@@ -330,7 +330,7 @@ def up_to_url(word: bytes) -> bytes:
     return b"".join(word.partition(b"://")[:2])
 
 
-def _unknown_command(words: Words) -> Error:
+def _unknown_command(words: Arguments) -> Error:
     rest = ""
     for before, word in pairwise(words):
         if len(rest) >= _SHOWN_LENGTH or b"://" in before:

@@ -21,11 +21,11 @@ from super_node.commands import (
     PLAIN,
     READ,
     WRITE,
+    Arguments,
     Command,
     Error,
     RefusedError,
     Reply,
-    Words,
     command,
     glob_matcher,
     lookup,
@@ -172,15 +172,15 @@ def test_a_read_that_the_log_cannot_hold_is_sent_alone() -> None:
 
 def test_a_command_is_described_once() -> None:
     with pytest.raises(ValueError, match="twice"):
-        command("GET", READ, words=2, group="string", help="Another GET")(lambda _state, _words: None)
+        command("GET", READ, arity=2, group="string", help="Another GET")(lambda _state, _words: None)
 
 
 @pytest.fixture
 def new_command() -> Iterator[None]:
     """A command that this node does not have, described in one place."""
 
-    @command("DOUBLE key", WRITE, on=KeyValue, words=2, keys=ONE, group="string", help="Doubles a number")
-    def double(kv: KeyValue, words: Words) -> Reply:
+    @command("DOUBLE key", WRITE, on=KeyValue, arity=2, keys=ONE, group="string", help="Doubles a number")
+    def double(kv: KeyValue, words: Arguments) -> Reply:
         return kv.add(words[1], int(kv.values[words[1]]))
 
     yield

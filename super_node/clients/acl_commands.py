@@ -7,7 +7,7 @@ import secrets
 from functools import partial
 
 from super_node.clients.connection import MAX_ANSWER_BYTES, Connection
-from super_node.commands import ANY, CONNECTION, OK, Error, Reply, Words, command, integer, shown
+from super_node.commands import ANY, CONNECTION, OK, Arguments, Error, Reply, command, integer, shown
 from super_node.machine.users import MAX_WORDS, TOO_LONG, wrong_rule
 from super_node.security.users import Denied, User, Users, categories, checked_rule, permitted
 
@@ -22,7 +22,7 @@ _NO_FILE = Error(
 )
 
 
-def make_fit_for_log(users: Users, words: Words) -> Error | None:
+def make_fit_for_log(users: Users, words: Arguments) -> Error | None:
     """Why this node does not take this ACL SETUSER or ACL DELUSER. Else None, and hashes stand in the place
     of its secrets."""
     if users.of_cluster is None:
@@ -43,13 +43,13 @@ def make_fit_for_log(users: Users, words: Words) -> Error | None:
     return None
 
 
-@_acl("ACL WHOAMI", words=2, help="Returns the name of this connection's user")
-def _who_am_i(connection: Connection, _words: Words) -> Reply:
+@_acl("ACL WHOAMI", arity=2, help="Returns the name of this connection's user")
+def _who_am_i(connection: Connection, _words: Arguments) -> Reply:
     return connection.user.name
 
 
-@_acl("ACL CAT [category]", words=(2, 3), help="Lists the ACL categories, or the commands in a category")
-def _cat(_connection: Connection, words: Words) -> Reply:
+@_acl("ACL CAT [category]", arity=(2, 3), help="Lists the ACL categories, or the commands in a category")
+def _cat(_connection: Connection, words: Arguments) -> Reply:
     found = categories()
     if len(words) == 2:
         return [*found]
@@ -57,22 +57,22 @@ def _cat(_connection: Connection, words: Words) -> Reply:
     return Error(f"ERR Unknown category '{shown(words[2])}'") if named is None else [*named]
 
 
-@_acl("ACL GENPASS [bits]", words=(2, 3), help="Generates a random password; the default is 256 bits")
-def _generate(_connection: Connection, words: Words) -> Reply:
+@_acl("ACL GENPASS [bits]", arity=(2, 3), help="Generates a random password; the default is 256 bits")
+def _generate(_connection: Connection, words: Arguments) -> Reply:
     bits = integer(words[2]) if len(words) == 3 else 256
     if not 0 < bits <= _MOST_BITS:
         return Error(f"ERR ACL GENPASS wants a number of bits from 1 to {_MOST_BITS}")
     return secrets.token_hex((bits + 7) // 8)[: (bits + 3) // 4]
 
 
-@_admin("ACL USERS", words=2, bulk=True, help="Lists the user names")
-def _users(connection: Connection, _words: Words) -> Reply:
+@_admin("ACL USERS", arity=2, bulk=True, help="Lists the user names")
+def _users(connection: Connection, _words: Arguments) -> Reply:
     users = connection.server.users
     return [*users.by_name, *[name for name in list(users.of_cluster or ()) if name not in users.by_name]]
 
 
-@_admin("ACL LIST", words=2, bulk=True, help="Lists the users and their permissions in ACL file format")
-def _list(connection: Connection, _words: Words) -> Reply:
+@_admin("ACL LIST", arity=2, bulk=True, help="Lists the users and their permissions in ACL file format")
+def _list(connection: Connection, _words: Arguments) -> Reply:
     users = connection.server.users
     of_cluster = dict(users.of_cluster or {})  # in one step: the worker may change it
     lines = [user.acl for user in users.by_name.values()]
@@ -82,8 +82,8 @@ def _list(connection: Connection, _words: Words) -> Reply:
     return [*lines]
 
 
-@_admin("ACL GETUSER username", words=3, help="Returns a user's permissions")
-def _get_user(connection: Connection, words: Words) -> Reply:
+@_admin("ACL GETUSER username", arity=3, help="Returns a user's permissions")
+def _get_user(connection: Connection, words: Arguments) -> Reply:
     user = _named(connection, words[2])
     return None if user is None else user.describe()
 
@@ -94,10 +94,10 @@ def _named(connection: Connection, name: bytes) -> User | None:
 
 @_admin(
     "ACL DRYRUN username command [arg ...]",
-    words=(4, ANY),
+    arity=(4, ANY),
     help="Checks whether a user may run a command, without executing it",
 )
-def _dry_run(connection: Connection, words: Words) -> Reply:
+def _dry_run(connection: Connection, words: Arguments) -> Reply:
     user = _named(connection, words[2])
     if user is None:
         return Error(f"ERR User '{shown(words[2])}' not found")
@@ -109,10 +109,10 @@ def _dry_run(connection: Connection, words: Words) -> Reply:
 
 @_admin(
     "ACL LOG [count | RESET]",
-    words=(2, 3),
+    arity=(2, 3),
     help="Lists recently rejected commands and logins; RESET clears the list",
 )
-def _log(connection: Connection, words: Words) -> Reply:
+def _log(connection: Connection, words: Arguments) -> Reply:
     log = connection.server.users.log
     if len(words) == 3 and words[2].upper() == b"RESET":
         log.clear()
@@ -120,8 +120,8 @@ def _log(connection: Connection, words: Words) -> Reply:
     return [*log.latest(max(0, integer(words[2])) if len(words) == 3 else _LOGGED)]
 
 
-@_admin("ACL LOAD", words=2, slow=True, help="Reloads the users file and disconnects users that have changed")
-def _load(connection: Connection, _words: Words) -> Reply:
+@_admin("ACL LOAD", arity=2, slow=True, help="Reloads the users file and disconnects users that have changed")
+def _load(connection: Connection, _words: Arguments) -> Reply:
     try:
         connection.server.users.load()
     except ValueError as error:

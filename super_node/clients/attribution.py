@@ -9,7 +9,7 @@ Owner: the worker.
 from __future__ import annotations
 
 from super_node.clients.connection import Connection
-from super_node.commands import COMMANDS, READ, WRITE, Command, Reach, Words, lookup
+from super_node.commands import COMMANDS, READ, WRITE, Arguments, Command, Reach, lookup
 from super_node.ledger.state import ADMIN, IN_BROWSER, OWNER, USER, Ledger
 from super_node.machine.logins import Directory
 from super_node.machine.users import UserTable
@@ -17,7 +17,7 @@ from super_node.runtime.rules import Rules
 from super_node.security.users import User
 
 
-def concerns_ledger(connection: Connection, found: Command, words: Words) -> bool:
+def concerns_ledger(connection: Connection, found: Command, words: Arguments) -> bool:
     """Whether the ledger should know this command's user."""
     if not connection.server.users.digest and not connection.is_page:
         return False
@@ -38,7 +38,7 @@ def _needs_user(user: User, found: Command) -> bool:
     )
 
 
-def may_be_behind(connection: Connection, found: Command, words: Words) -> bool:
+def may_be_behind(connection: Connection, found: Command, words: Arguments) -> bool:
     """Whether the leader may already apply rules that this node has not put in force yet. The node must then
     catch up, or the command would be recorded without its user. JOIN does not wait: without a user it
     merely cannot reverse a removal."""
@@ -50,7 +50,7 @@ def may_be_behind(connection: Connection, found: Command, words: Words) -> bool:
     )
 
 
-def is_wrapped(connection: Connection, found: Command, words: Words) -> bool:
+def is_wrapped(connection: Connection, found: Command, words: Arguments) -> bool:
     """Whether to wrap this command. An owner's is always wrapped, because only the ledger restricts it."""
     can_wrap = connection.user.owner or connection.server.backend.rules_in_force() >= Rules.OWNERS
     return bool(can_wrap) and concerns_ledger(connection, found, words)
@@ -61,7 +61,7 @@ def is_in_browser(connection: Connection) -> bool:
     return connection.is_page and connection.server.backend.rules_in_force() >= Rules.BROWSER_EDITS
 
 
-def wrapped(user: User, words: Words, *, logged: bool, in_browser: bool = False) -> Words:
+def wrapped(user: User, words: Arguments, *, logged: bool, in_browser: bool = False) -> Arguments:
     """Return the command with its user. An admin is a user who may retire followers."""
     role = ADMIN if user.may_run(COMMANDS[b"FOLLOWER RETIRE"]) else USER
     role = f"{OWNER}{user.owner}" if user.owner else role

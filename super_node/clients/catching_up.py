@@ -14,7 +14,7 @@ from enum import Enum, auto
 from super_node.clients import attribution, costs, logins
 from super_node.clients.cluster_commands import counts_keys
 from super_node.clients.connection import Connection
-from super_node.commands import OK, Command, Error, Reach, Words
+from super_node.commands import OK, Arguments, Command, Error, Reach
 from super_node.raft.request import Request
 
 _SEND_CLIENTS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
@@ -28,7 +28,7 @@ class Need(Enum):
     BRIEFLY = auto()  # the same, and soon: see Request.is_brief
 
 
-def need_of(connection: Connection, found: Command, words: Words) -> Need | None:
+def need_of(connection: Connection, found: Command, words: Arguments) -> Need | None:
     """None: the command does not wait."""
     queued = connection.queue is not None
     if found.reach is Reach.MESSAGE:  # the user may have been changed; in MULTI the log judges that

@@ -21,7 +21,7 @@ from pathlib import Path
 import msgspec
 
 from super_node.clients.connection import REDIS_VERSION, Connection, ServerState
-from super_node.commands import ANY, CONNECTION, Error, Reply, Words, command
+from super_node.commands import ANY, CONNECTION, Arguments, Error, Reply, command
 from super_node.runtime.ports import most_clients
 from super_node.settings import Member
 from super_node.status import NodeStatus
@@ -215,11 +215,11 @@ _SECTIONS: dict[str, Callable[[NodeStatus, ServerState], _Fields]] = {
 @command(
     "INFO [section ...]",
     CONNECTION,
-    words=(1, ANY),
+    arity=(1, ANY),
     group="server",
     help="Returns information and statistics about this node",
 )
-def _info(connection: Connection, words: Words) -> Reply:
+def _info(connection: Connection, words: Arguments) -> Reply:
     wanted = _wanted_sections(words)
     status = connection.server.backend.status()
     sections = []
@@ -229,7 +229,7 @@ def _info(connection: Connection, words: Words) -> Reply:
     return "\r\n".join(sections)
 
 
-def _wanted_sections(words: Words) -> set[str]:
+def _wanted_sections(words: Arguments) -> set[str]:
     """Unknown sections are left out, as in Redis; Commandstats, too, unless asked for."""
     wanted = {word.decode("utf-8", "replace").lower() for word in words[1:]}
     if not wanted or wanted & {"default", "all", "everything"}:
@@ -238,7 +238,7 @@ def _wanted_sections(words: Words) -> set[str]:
     return wanted
 
 
-def counts_keys(words: Words) -> bool:
+def counts_keys(words: Arguments) -> bool:
     """Whether this INFO may have the keyspace. Then the node first tries to catch up with the log: the leader
     acknowledges a write before the others have applied it. The worker asks, so it reads only a few words."""
     return len(words) > len(_SECTIONS) or "keyspace" in _wanted_sections(words)
@@ -251,8 +251,8 @@ def _ids(numbers: tuple[int, ...]) -> str:
     return ",".join(map(str, numbers))
 
 
-@_command("RAFT INFO", words=2, help="Returns this node's Raft state and status")
-def _raft_info(connection: Connection, _words: Words) -> Reply:
+@_command("RAFT INFO", arity=2, help="Returns this node's Raft state and status")
+def _raft_info(connection: Connection, _words: Arguments) -> Reply:
     """RAFT INFO. leader_id and voted_for are 0 for none; lists are separated by commas. threads: the names of
     all that live in this process, so that a missing one shows."""
     status = connection.server.backend.status()
@@ -309,16 +309,16 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
     return lines(fields)
 
 
-@_command("RAFT LEADER", words=2, admin=True, help="Returns the leader's id, host and client port")
-def _raft_leader(connection: Connection, _words: Words) -> Reply:
+@_command("RAFT LEADER", arity=2, admin=True, help="Returns the leader's id, host and client port")
+def _raft_leader(connection: Connection, _words: Arguments) -> Reply:
     """RAFT LEADER: [id, host, client_port], null when this node knows of none."""
     status = connection.server.backend.status()
     leader = status.member(status.leader_id)
     return [leader.id, leader.host, leader.client_port] if leader is not None else None
 
 
-@_command("RAFT MEMBERS", words=2, admin=True, help="Lists the members with their addresses and roles")
-def _raft_members(connection: Connection, _words: Words) -> Reply:
+@_command("RAFT MEMBERS", arity=2, admin=True, help="Lists the members with their addresses and roles")
+def _raft_members(connection: Connection, _words: Arguments) -> Reply:
     """RAFT MEMBERS: a map for each member."""
     status = connection.server.backend.status()
     return [
@@ -360,8 +360,8 @@ def _shard(status: NodeStatus) -> list[Member]:
     return [leader, *(member for member in status.members if member.id != leader.id)]
 
 
-@_command("CLUSTER SLOTS", words=2, help="Returns the slot ranges and their nodes")
-def _cluster_slots(connection: Connection, _words: Words) -> Reply:
+@_command("CLUSTER SLOTS", arity=2, help="Returns the slot ranges and their nodes")
+def _cluster_slots(connection: Connection, _words: Arguments) -> Reply:
     """CLUSTER SLOTS: without silent replicas, as in Redis, since clients connect to every node in it."""
     status = connection.server.backend.status()
     nodes: list[Reply] = [
@@ -374,8 +374,8 @@ def _cluster_slots(connection: Connection, _words: Words) -> Reply:
     return [[0, _LAST_SLOT, *nodes]] if nodes else []
 
 
-@_command("CLUSTER SHARDS", words=2, help="Returns the shards and their nodes")
-def _cluster_shards(connection: Connection, _words: Words) -> Reply:
+@_command("CLUSTER SHARDS", arity=2, help="Returns the shards and their nodes")
+def _cluster_shards(connection: Connection, _words: Arguments) -> Reply:
     status = connection.server.backend.status()
     leader_known = status.leader_id is not None
     nodes: list[Reply] = [
@@ -400,8 +400,8 @@ def _offset(status: NodeStatus, member: Member) -> int:
     return dict(status.match).get(member.id, 0)
 
 
-@_command("CLUSTER NODES", words=2, help="Lists the nodes, one per line")
-def _cluster_nodes(connection: Connection, _words: Words) -> Reply:
+@_command("CLUSTER NODES", arity=2, help="Lists the nodes, one per line")
+def _cluster_nodes(connection: Connection, _words: Arguments) -> Reply:
     """CLUSTER NODES: id address flags master ping-sent pong-received epoch link slots, one node a line."""
     status = connection.server.backend.status()
     leader = status.member(status.leader_id)
@@ -432,8 +432,8 @@ def _node_address(member: Member) -> str:
     return address
 
 
-@_command("CLUSTER INFO", words=2, help="Returns the cluster's state in Redis Cluster format")
-def _cluster_info(connection: Connection, _words: Words) -> Reply:
+@_command("CLUSTER INFO", arity=2, help="Returns the cluster's state in Redis Cluster format")
+def _cluster_info(connection: Connection, _words: Arguments) -> Reply:
     status = connection.server.backend.status()
     usable = status.leader_id is not None and status.has_quorum
     slots = _LAST_SLOT + 1
@@ -455,7 +455,7 @@ def _cluster_info(connection: Connection, _words: Words) -> Reply:
     )
 
 
-@_command("CLUSTER MYID", words=2, help="Returns this node's Redis Cluster id")
-def _cluster_my_id(connection: Connection, _words: Words) -> Reply:
+@_command("CLUSTER MYID", arity=2, help="Returns this node's Redis Cluster id")
+def _cluster_my_id(connection: Connection, _words: Arguments) -> Reply:
     status = connection.server.backend.status()
     return cluster_id(status.cluster_name, status.node_id)

@@ -28,10 +28,10 @@ from super_node.commands import (
     CONTAINERS,
     READ,
     WRITE,
+    Arguments,
     Command,
     Reply,
     Simple,
-    Words,
     command,
 )
 from super_node.machine.arguments import SYNTAX_ERROR
@@ -133,8 +133,8 @@ def _names() -> tuple[bytes, ...]:
     return tuple(dict.fromkeys(each.container or name for name, each in COMMANDS.items()))
 
 
-@_server("COMMAND DOCS [command-name ...]", words=(2, ANY), help="Returns the documentation of commands")
-def _command_docs(_connection: Connection, words: Words) -> Reply:
+@_server("COMMAND DOCS [command-name ...]", arity=(2, ANY), help="Returns the documentation of commands")
+def _command_docs(_connection: Connection, words: Arguments) -> Reply:
     """A map that leaves out what does not exist."""
     wanted = [word.upper() for word in words[2:]] or _names()
     docs: dict[str, Reply] = {name.decode().lower(): _docs(name) for name in wanted if name in _names()}
@@ -178,18 +178,18 @@ def _argument_doc(argument: Argument) -> Reply:
 _FLAGS = {READ: "readonly", WRITE: "write"}
 
 
-@_server("COMMAND", words=(1, ANY), help="Returns details of all commands")
-def _command(_connection: Connection, _words: Words) -> Reply:
+@_server("COMMAND", arity=(1, ANY), help="Returns details of all commands")
+def _command(_connection: Connection, _words: Arguments) -> Reply:
     return [_entry(name) for name in _names()]
 
 
-@_server("COMMAND COUNT", words=2, help="Returns the number of commands")
-def _command_count(_connection: Connection, _words: Words) -> Reply:
+@_server("COMMAND COUNT", arity=2, help="Returns the number of commands")
+def _command_count(_connection: Connection, _words: Arguments) -> Reply:
     return len(_names())
 
 
-@_server("COMMAND LIST", words=(2, ANY), help="Lists the command names")
-def _command_list(_connection: Connection, words: Words) -> Reply:
+@_server("COMMAND LIST", arity=(2, ANY), help="Lists the command names")
+def _command_list(_connection: Connection, words: Arguments) -> Reply:
     """Filters are not supported."""
     if len(words) > 2:
         return SYNTAX_ERROR
@@ -197,9 +197,9 @@ def _command_list(_connection: Connection, words: Words) -> Reply:
 
 
 @_server(
-    "COMMAND INFO [command-name ...]", words=(2, ANY), help="Returns details of the named commands, or of all"
+    "COMMAND INFO [command-name ...]", arity=(2, ANY), help="Returns details of the named commands, or of all"
 )
-def _command_info(_connection: Connection, words: Words) -> Reply:
+def _command_info(_connection: Connection, words: Arguments) -> Reply:
     """Null for what does not exist."""
     wanted = [word.upper() for word in words[2:]] or _names()
     return [_entry(name) if name in _names() else None for name in wanted]

@@ -22,7 +22,7 @@ from typing import Final, Protocol
 from super_node.clients.mailbox import Mailbox
 from super_node.clients.resp import OK_BYTES, RequestParser
 from super_node.clients.subscriptions import Subscriptions
-from super_node.commands import PLAIN, Command, Error, Reply, Words, lookup, unwrapped
+from super_node.commands import PLAIN, Arguments, Command, Error, Reply, lookup, unwrapped
 from super_node.machine.machine import Machine
 from super_node.machine.script_table import UNKNOWN
 from super_node.raft.meter import SLOW_S
@@ -71,7 +71,7 @@ class Connection:
         self.caught_up: Reply = None  # OK or an error: see clients/catching_up.py
         self.forget_session()
 
-        self.backlog: list[Words] = []  # parsed commands that wait for the batch before them
+        self.backlog: list[Arguments] = []  # parsed commands that wait for the batch before them
         self.batch_limit = 32  # most commands in the next batch
         self.batch_size = 0  # commands in the last one
         self.answered_bytes = 0  # size of the last batch's answers
@@ -205,7 +205,7 @@ def close_gently(sock: Stream) -> None:
 
 # --- Transactions ---
 
-LocalCommands = dict[int, tuple[Command, Words]]
+LocalCommands = dict[int, tuple[Command, Arguments]]
 
 
 class Queue:
@@ -228,7 +228,7 @@ class Queue:
         self.commands, self.local = [], {}
         return error
 
-    def all_commands(self) -> list[Words]:
+    def all_commands(self) -> list[Arguments]:
         """Return the commands in the order in which they run."""
         return [*self.commands, *[words for _, words in self.local.values()]]
 
@@ -301,7 +301,7 @@ class ServerState:
             if connection.user.revoked:
                 connection.poke()
 
-    def note_commands(self, commands: list[Words]) -> None:
+    def note_commands(self, commands: list[Arguments]) -> None:
         """Counts commands that were taken. Most pipelines repeat one command: a run is counted at once."""
         calls, first = self.meter.calls, 0
         for at in range(1, len(commands) + 1):
@@ -351,7 +351,7 @@ class ServerState:
                 else:
                     meter.misses += 1
 
-    def _note_slow(self, connection: Connection, words: Words, took_s: float) -> None:
+    def _note_slow(self, connection: Connection, words: Arguments, took_s: float) -> None:
         """words: of a pipeline the first command's."""
         words = unwrapped(words)
         name = name_of(words)
@@ -383,7 +383,7 @@ _UNDERSCORE: Final = ord("_")
 _UNKNOWN_SCRIPT: Final = f"-{UNKNOWN} ".encode()
 
 
-def name_of(words: Words) -> bytes:
+def name_of(words: Arguments) -> bytes:
     """The name of the command, in any case; empty if clients have none like it."""
     if words[0] in PLAIN:
         return words[0]

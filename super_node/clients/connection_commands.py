@@ -20,12 +20,12 @@ from super_node.commands import (
     ANY,
     CONNECTION,
     OK,
+    Arguments,
     Error,
     Reach,
     RefusedError,
     Reply,
     Simple,
-    Words,
     command,
     glob_matcher,
     integer,
@@ -82,11 +82,11 @@ def describe(connection: Connection) -> str:
 @_connection(
     "CLIENT LIST [TYPE NORMAL|MASTER|REPLICA|PUBSUB | ID client-id [client-id ...]]",
     bulk=True,
-    words=(2, ANY),
+    arity=(2, ANY),
     admin=True,
     help="Lists this node's connections",
 )
-def _client_list(connection: Connection, words: Words) -> Reply:
+def _client_list(connection: Connection, words: Arguments) -> Reply:
     chosen = list(connection.server.connections.values())
     option = words[2].upper() if len(words) > 2 else None
     if option == b"TYPE" and len(words) == 4:
@@ -109,33 +109,33 @@ def _client_list(connection: Connection, words: Words) -> Reply:
     return "".join(describe(client) + "\n" for client in chosen)
 
 
-@_connection("CLIENT INFO", words=2, help="Returns information about this connection")
-def _client_info(connection: Connection, _words: Words) -> Reply:
+@_connection("CLIENT INFO", arity=2, help="Returns information about this connection")
+def _client_info(connection: Connection, _words: Arguments) -> Reply:
     return describe(connection) + "\n"
 
 
-@_connection("CLIENT ID", words=2, help="Returns this connection's id")
-def _client_id(connection: Connection, _words: Words) -> Reply:
+@_connection("CLIENT ID", arity=2, help="Returns this connection's id")
+def _client_id(connection: Connection, _words: Arguments) -> Reply:
     return connection.number
 
 
-@_connection("CLIENT SETNAME connection-name", words=3, help="Sets this connection's name")
-def _client_set_name(connection: Connection, words: Words) -> Reply:
+@_connection("CLIENT SETNAME connection-name", arity=3, help="Sets this connection's name")
+def _client_set_name(connection: Connection, words: Arguments) -> Reply:
     connection.name = _checked_name("Client names", words[2])
     return OK
 
 
-@_connection("CLIENT GETNAME", words=2, help="Returns this connection's name")
-def _client_get_name(connection: Connection, _words: Words) -> Reply:
+@_connection("CLIENT GETNAME", arity=2, help="Returns this connection's name")
+def _client_get_name(connection: Connection, _words: Arguments) -> Reply:
     return connection.name or None
 
 
 @_connection(
     "CLIENT SETINFO LIB-NAME libname | LIB-VER libver",
-    words=4,
+    arity=4,
     help="Sets the client library's name or version",
 )
-def _client_set_info(connection: Connection, words: Words) -> Reply:
+def _client_set_info(connection: Connection, words: Arguments) -> Reply:
     attribute = words[2].lower()
     if attribute == b"lib-name":
         connection.library = _checked_name("lib-name", words[3])
@@ -157,9 +157,9 @@ def _checked_name(what: str, name: bytes) -> bytes:
 
 
 @_connection(
-    "PING [message]", words=(1, ANY), subscribed=True, quick=True, help="Returns PONG, or the given message"
+    "PING [message]", arity=(1, ANY), subscribed=True, quick=True, help="Returns PONG, or the given message"
 )
-def _ping(connection: Connection, words: Words) -> Reply | Raw:
+def _ping(connection: Connection, words: Arguments) -> Reply | Raw:
     if len(words) > 2:
         return Error("ERR wrong number of arguments for 'ping' command")
     if connection.protocol == 2 and connection.subscribed:
@@ -167,38 +167,38 @@ def _ping(connection: Connection, words: Words) -> Reply | Raw:
     return words[1] if len(words) == 2 else Simple("PONG")
 
 
-@_connection("ECHO message", words=2, quick=True, help="Returns the given message")
-def _echo(_connection: Connection, words: Words) -> Reply:
+@_connection("ECHO message", arity=2, quick=True, help="Returns the given message")
+def _echo(_connection: Connection, words: Arguments) -> Reply:
     return words[1]
 
 
-@_connection("SELECT index", words=2, help="Selects the database; only database 0 exists")
-def _select(_connection: Connection, words: Words) -> Reply:
+@_connection("SELECT index", arity=2, help="Selects the database; only database 0 exists")
+def _select(_connection: Connection, words: Arguments) -> Reply:
     return OK if integer(words[1]) == 0 else Error("ERR DB index is out of range")
 
 
 @_connection(
     "QUIT",
-    words=(1, ANY),
+    arity=(1, ANY),
     reach=Reach.OPEN,
     at_once=True,
     subscribed=True,
     help="Closes the connection",
 )
-def _quit(connection: Connection, _words: Words) -> Reply:
+def _quit(connection: Connection, _words: Arguments) -> Reply:
     connection.closing = True
     return OK
 
 
 @_connection(
     "RESET",
-    words=1,
+    arity=1,
     reach=Reach.OPEN,
     at_once=True,
     subscribed=True,
     help="Resets the connection to its initial state",
 )
-def _reset(connection: Connection, _words: Words) -> Reply:
+def _reset(connection: Connection, _words: Arguments) -> Reply:
     connection.server.subscriptions.remove(connection)
     if connection.user.logged_in:
         connection.lookups = 0
@@ -214,9 +214,9 @@ def _become(connection: Connection, user: User) -> None:
 
 
 @_connection(
-    "AUTH [username] password", words=(2, ANY), reach=Reach.OPEN, help="Authenticates the connection"
+    "AUTH [username] password", arity=(2, ANY), reach=Reach.OPEN, help="Authenticates the connection"
 )
-def _auth(connection: Connection, words: Words) -> Reply:
+def _auth(connection: Connection, words: Arguments) -> Reply:
     default = connection.server.users.named("default")
     if len(words) > 3:
         return SYNTAX_ERROR
@@ -251,11 +251,11 @@ _HELLO_NEEDS_AUTH = Error("NOAUTH HELLO needs AUTH <user> <secret> behind the ve
 
 @_connection(
     "HELLO [protover [AUTH username password] [SETNAME clientname]]",
-    words=(1, ANY),
+    arity=(1, ANY),
     reach=Reach.OPEN,
     help="Selects RESP2 or RESP3 and returns information about the server",
 )
-def _hello(connection: Connection, words: Words) -> Reply:
+def _hello(connection: Connection, words: Arguments) -> Reply:
     """Nothing changes unless all of it is right. Redis checks in the same order."""
     protocol = connection.protocol
     if len(words) > 1:
@@ -298,37 +298,37 @@ def _hello(connection: Connection, words: Words) -> Reply:
 _scripting = partial(command, kind=CONNECTION, group="scripting")
 
 
-@_scripting("SCRIPT LOAD script", words=3, help="Returns the SHA-1 of a supported script")
-def _script_load(_connection: Connection, words: Words) -> Reply:
+@_scripting("SCRIPT LOAD script", arity=3, help="Returns the SHA-1 of a supported script")
+def _script_load(_connection: Connection, words: Arguments) -> Reply:
     sha = script_table.sha_of(words[2])
     return sha if sha in script_table.KNOWN else script_table.unknown(sha)
 
 
-@_scripting("SCRIPT EXISTS sha1 [sha1 ...]", words=(3, ANY), help="Returns which scripts are supported")
-def _script_exists(_connection: Connection, words: Words) -> Reply:
+@_scripting("SCRIPT EXISTS sha1 [sha1 ...]", arity=(3, ANY), help="Returns which scripts are supported")
+def _script_exists(_connection: Connection, words: Arguments) -> Reply:
     return [int(sha.lower() in script_table.KNOWN) for sha in words[2:]]
 
 
-@_scripting("SCRIPT FLUSH [ASYNC|SYNC]", words=(2, ANY), help="Accepted; has no effect")
-def _script_flush(_connection: Connection, words: Words) -> Reply:
+@_scripting("SCRIPT FLUSH [ASYNC|SYNC]", arity=(2, ANY), help="Accepted; has no effect")
+def _script_flush(_connection: Connection, words: Arguments) -> Reply:
     return OK if b" ".join(words[2:]).upper() in (b"", b"ASYNC", b"SYNC") else SYNTAX_ERROR
 
 
 # --- The node, as Redis tools ask ---
 
 
-@_server("TIME", words=1, help="Returns this node's time in seconds and microseconds")
-def _time(_connection: Connection, _words: Words) -> Reply:
+@_server("TIME", arity=1, help="Returns this node's time in seconds and microseconds")
+def _time(_connection: Connection, _words: Arguments) -> Reply:
     seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
     return [b"%d" % seconds, b"%d" % (nanoseconds // 1000)]
 
 
 @_server(
     "CONFIG GET parameter [parameter ...]",
-    words=(3, ANY),
+    arity=(3, ANY),
     help="Returns the Redis settings that match the patterns",
 )
-def _config_get(connection: Connection, words: Words) -> Reply:
+def _config_get(connection: Connection, words: Arguments) -> Reply:
     server = connection.server
     limits, storage = server.settings.limits, server.settings.storage
     known = {
@@ -355,8 +355,8 @@ def _config_get(connection: Connection, words: Words) -> Reply:
     return found
 
 
-@_cluster("CLUSTER KEYSLOT key-name", words=3, help="Returns a key's hash slot")
-def _key_slot(_connection: Connection, words: Words) -> Reply:
+@_cluster("CLUSTER KEYSLOT key-name", arity=3, help="Returns a key's hash slot")
+def _key_slot(_connection: Connection, words: Arguments) -> Reply:
     """CRC16 (XMODEM) of the key, or of what stands in its first braces if that is not empty."""
     key = words[2]
     _, opening, rest = key.partition(b"{")
@@ -364,8 +364,8 @@ def _key_slot(_connection: Connection, words: Words) -> Reply:
     return binascii.crc_hqx(tag if opening and closing and tag else key, 0) % 16384
 
 
-@_cluster("READONLY", words=1, help="Accepted for cluster clients; reads stay linearizable")
-@_cluster("READWRITE", words=1, help="Accepted for cluster clients")
-@_cluster("ASKING", words=1, help="Accepted for cluster clients")
-def _accepted(_connection: Connection, _words: Words) -> Reply:
+@_cluster("READONLY", arity=1, help="Accepted for cluster clients; reads stay linearizable")
+@_cluster("READWRITE", arity=1, help="Accepted for cluster clients")
+@_cluster("ASKING", arity=1, help="Accepted for cluster clients")
+def _accepted(_connection: Connection, _words: Arguments) -> Reply:
     return OK

@@ -16,11 +16,11 @@ from super_node.clients.connection import Connection, Queue, ServerState
 from super_node.commands import (
     MOST_EFFORT,
     WRITE,
+    Arguments,
     Command,
     Error,
     Reach,
     RefusedError,
-    Words,
     compile_glob,
     is_prefix_pattern,
     lookup,
@@ -52,7 +52,7 @@ _SLOW_PATTERN = (
 )
 
 
-def depends_on_data(connection: Connection, found: Command, words: Words) -> bool:
+def depends_on_data(connection: Connection, found: Command, words: Arguments) -> bool:
     """Whether the data decides if this command is admitted. A queued command is judged with its EXEC."""
     queue = connection.queue
     if queue is None:
@@ -64,7 +64,7 @@ def _needs_estimate(queue: Queue) -> bool:
     return queue.bulk > FEW_BULK or (queue.bulk > 0 and any(map(_has_slow_pattern, queue.all_commands())))
 
 
-def why_not_run(connection: Connection, found: Command, words: Words) -> Error | None:
+def why_not_run(connection: Connection, found: Command, words: Arguments) -> Error | None:
     """Return the error for a command outside a transaction that would stall the node."""
     if connection.queue is not None or not depends_on_data(connection, found, words):
         return None
@@ -78,7 +78,7 @@ def why_not_executed(server: ServerState, queue: Queue) -> Error | None:
     return Error(f"EXECABORT Transaction discarded because of: {why}") if why else None
 
 
-def _why_too_costly(server: ServerState, commands: list[Words], bulk: int) -> str:
+def _why_too_costly(server: ServerState, commands: list[Arguments], bulk: int) -> str:
     data, total_us = _Data(server), 0.0
     for found, words in _described(commands):
         with suppress(RefusedError):  # the command will fail as quickly
@@ -93,11 +93,11 @@ def _why_too_costly(server: ServerState, commands: list[Words], bulk: int) -> st
     return ""
 
 
-def _described(commands: Iterable[Words]) -> Iterator[tuple[Command, Words]]:
+def _described(commands: Iterable[Arguments]) -> Iterator[tuple[Command, Arguments]]:
     return ((found, words) for words in commands if isinstance(found := lookup(words), Command))
 
 
-def _pattern_in(words: Words) -> bytes:
+def _pattern_in(words: Arguments) -> bytes:
     """Return the pattern of KEYS, SCAN or PUBSUB, or else "*". Raises RefusedError."""
     match words[0].upper() if words else b"", len(words):
         case (b"KEYS", 2) | (b"PUBSUB", 3):
@@ -107,7 +107,7 @@ def _pattern_in(words: Words) -> bytes:
     return b"*"
 
 
-def _has_slow_pattern(words: Words) -> bool:
+def _has_slow_pattern(words: Arguments) -> bool:
     try:
         pattern = _pattern_in(words)
         return len(pattern) > MOST_EFFORT and compile_glob(pattern).effort > MOST_EFFORT
@@ -126,7 +126,7 @@ class _Data:
         self._longest_new_key = b""
         self._new_rows = self._new_followers = 0
 
-    def note_write(self, found: Command, words: Words) -> None:
+    def note_write(self, found: Command, words: Arguments) -> None:
         """Assume that a write creates every key that it names, or else a row for every few arguments."""
         if found.on is KeyValue or found.calls is not None:
             keys = found.keys_in(words) if found.calls is None else words[3:]
@@ -148,7 +148,7 @@ class _Data:
         """Return how many users there are."""
         return self.rows(len(self.server.users.by_name) + len(self.server.users.of_cluster or ()))
 
-    def matching(self, words: Words) -> float:
+    def matching(self, words: Arguments) -> float:
         """Return the cost of KEYS, SCAN or PUBSUB CHANNELS. Raises RefusedError."""
         pattern = _pattern_in(words)
         glob = compile_glob(pattern)
@@ -163,13 +163,13 @@ class _Data:
                 cost_us += _MATCH_US * len(names) * len([*filter(glob.matches, sample)]) / len(sample)
         return cost_us
 
-    def matching_long_names(self, words: Words) -> float:
+    def matching_long_names(self, words: Arguments) -> float:
         """Return the part of that cost which only a slow pattern can cause. Raises RefusedError."""
         lengths = (length for names in self._names(words) for length in map(len, names))
         long_bytes = sum(length for length in lengths if length > SHORT_NAME_BYTES)
         return _COMPARISON_US * compile_glob(_pattern_in(words)).effort * long_bytes
 
-    def _names(self, words: Words) -> list[Collection[bytes]]:
+    def _names(self, words: Arguments) -> list[Collection[bytes]]:
         """Return the keys or channels that a command compares with its pattern."""
         if words[0].upper() == b"PUBSUB":  # a copy, because the handler thread owns the subscriptions
             table = self.server.subscriptions
@@ -182,7 +182,7 @@ class _Data:
         return [self._kv.values, self._new_keys]
 
 
-def _unknown(_data: _Data, _words: Words) -> float:
+def _unknown(_data: _Data, _words: Arguments) -> float:
     return BUDGET_US / FEW_BULK
 
 
@@ -190,14 +190,14 @@ def _count(word: bytes, default: int, most: int) -> int:
     return min(int(word[:20]), most) if word.isdigit() else default
 
 
-def _follower_list(data: _Data, words: Words) -> float:
+def _follower_list(data: _Data, words: Arguments) -> float:
     options = dict(zip(map(bytes.upper, words[3::2]), words[4::2], strict=False))
     returned = data.followers(_count(options.get(b"COUNT", b""), 100, MAX_EXAMINED))
     return 0.8 * returned + (0.1 * data.followers(MAX_EXAMINED) if b"STATE" in options else 0)
 
 
 # Every bulk command that a transaction can contain.
-COSTS: dict[bytes, Callable[[_Data, Words], float]] = {
+COSTS: dict[bytes, Callable[[_Data, Arguments], float]] = {
     b"KEYS": _Data.matching,
     b"SCAN": _Data.matching,
     b"PUBSUB CHANNELS": _Data.matching,

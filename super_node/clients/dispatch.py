@@ -43,11 +43,11 @@ from super_node.commands import (
     PLAIN,
     READ,
     WRITE,
+    Arguments,
     Command,
     Error,
     Reach,
     Reply,
-    Words,
     is_bulk,
 )
 from super_node.machine.users import CHANGED, UserTable
@@ -68,7 +68,7 @@ class Dispatcher:
         self._repeats = repeats
         self._bulk = bulk
 
-    def run_as_user(self, connection: Connection, commands: list[Words]) -> Request | None:
+    def run_as_user(self, connection: Connection, commands: list[Arguments]) -> Request | None:
         """Begin a batch as the connection's user, and return what the worker must answer, if anything.
 
         The commands in `user.plain`, such as SET and GET, are permitted for every key and need neither
@@ -110,16 +110,16 @@ class _Plan:
         self._admission: Admission | None = None  # of a transaction among them
         self._user = connection.user
         self._answers: list[bytes | AskWorker | None] = []
-        self._asked: list[Words] = []
+        self._asked: list[Arguments] = []
         self._wrapped: list[int] = []  # the places in asked of the commands that name their user
         self._writes = False
         self._past_the_log = False  # asked is a command for the worker itself
         self._local: LocalCommands = {}
         self._need: Need | None = None  # of the command that was looked at last
-        self._keys_read: Words = []  # by a client with CLIENT TRACKING
+        self._keys_read: Arguments = []  # by a client with CLIENT TRACKING
         self._invalidation = b""  # of those
 
-    def make(self, commands: list[Words]) -> Request | None:
+    def make(self, commands: list[Arguments]) -> Request | None:
         """Takes commands up to the first that must see everything before it done; the others become the
         connection's backlog. Returns what the worker has to answer."""
         connection = self._connection
@@ -159,7 +159,7 @@ class _Plan:
             return None
         return request
 
-    def _take(self, words: Words) -> bool:
+    def _take(self, words: Arguments) -> bool:
         """Answers a command, asks the worker, or leaves it to the next batch. Returns whether more may
         follow."""
         connection = self._connection
@@ -196,7 +196,7 @@ class _Plan:
         self._answers.append(encode_reply(answer, connection.protocol))
         return True
 
-    def _needs_next_batch(self, found: Command, words: Words) -> bool:
+    def _needs_next_batch(self, found: Command, words: Arguments) -> bool:
         """Whether the command cannot join those in asked. A write takes the batch's reads into the log."""
         if _goes_alone(found, words):
             return True
@@ -204,7 +204,7 @@ class _Plan:
             return self._has_bulk
         return found.kind is READ and found.bulk and self._writes
 
-    def _begin(self, found: Command, words: Words) -> bool:
+    def _begin(self, found: Command, words: Arguments) -> bool:
         """As _take, for a command that is to be carried out."""
         alone = _goes_alone(found, words)
         wraps = attribution.is_wrapped(self._connection, found, words)
@@ -227,7 +227,7 @@ class _Plan:
             self._answers.append(answer)
         return not alone
 
-    def _ask(self, words: Words, writes: bool, gap: AskWorker | None, wraps: bool) -> None:
+    def _ask(self, words: Arguments, writes: bool, gap: AskWorker | None, wraps: bool) -> None:
         if wraps:
             self._wrapped.append(len(self._asked))
         self._asked.append(words)
@@ -262,7 +262,7 @@ class _Plan:
             self._connection.deliver(answers)
 
 
-def _goes_alone(found: Command, words: Words) -> bool:
+def _goes_alone(found: Command, words: Arguments) -> bool:
     """Whether the command gets a batch of its own, because it bypasses the log or takes long."""
     if found.kind is CONNECTION:
         return found.alone or not found.quick
@@ -271,7 +271,7 @@ def _goes_alone(found: Command, words: Words) -> bool:
     return found.kind is not WRITE or is_bulk(found, words)
 
 
-def _unfit(connection: Connection, found: Command, words: Words) -> Error | None:
+def _unfit(connection: Connection, found: Command, words: Arguments) -> Error | None:
     """Why a command with a `check` cannot go into the log. Else its words are as they will stand there."""
     error = make_fit_for_log(connection.server.users, words) if found.on is UserTable else None
     return error or unfit(connection.user, found, words)

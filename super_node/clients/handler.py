@@ -21,7 +21,7 @@ from functools import partial
 from super_node.clients.connection import MAX_ANSWER_BYTES, Connection, LocalCommands, Raw, ServerState
 from super_node.clients.resp import encode_reply
 from super_node.clients.transactions import AskWorker
-from super_node.commands import Command, Error, Reach, RefusedError, Reply, Words
+from super_node.commands import Arguments, Command, Error, Reach, RefusedError, Reply
 
 log = logging.getLogger(__name__)
 
@@ -173,7 +173,7 @@ class _Batch:
             self.room -= len(answer)
 
 
-def carry_out(connection: Connection, found: Command, words: Words) -> bytes | AskWorker:
+def carry_out(connection: Connection, found: Command, words: Arguments) -> bytes | AskWorker:
     """The encoded answer to a command about the connection, or what the worker has to be asked for it."""
     answer: Reply | Raw | AskWorker
     try:

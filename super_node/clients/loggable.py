@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from super_node.commands import INTERNAL, PLAIN, READ, WRITE, Command, Reach, Words, lookup
+from super_node.commands import INTERNAL, PLAIN, READ, WRITE, Arguments, Command, Reach, lookup
 from super_node.machine.logins import FROM_PAGES
 from super_node.machine.transactions import decode_transaction
 from super_node.raft.batch import BatchFormatError
 from super_node.runtime.rules import NEWEST
 
 
-def may_be_logged(words: Words, rules: int = NEWEST) -> bool:
+def may_be_logged(words: Arguments, rules: int = NEWEST) -> bool:
     """Return whether every node that supports this rules version can apply a client's command."""
     if not words:
         return False

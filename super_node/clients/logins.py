@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 from super_node.clients.connection import STRANGER_LOOKUPS, Connection
 from super_node.clients.request import ClientRequest
-from super_node.commands import CONNECTION, READ, WRITE, Command, Error, Words
+from super_node.commands import CONNECTION, READ, WRITE, Arguments, Command, Error
 from super_node.raft.request import Request
 
 _LOGINS = (b"AUTH", b"HELLO")
@@ -21,7 +21,7 @@ ABOUT_ALL = (b"ACL USERS", b"ACL LIST")
 _ABOUT_ONE = (b"ACL GETUSER", b"ACL DRYRUN")
 
 
-def wants_latest_users(connection: Connection, found: Command, words: Words) -> bool:
+def wants_latest_users(connection: Connection, found: Command, words: Arguments) -> bool:
     """Whether the node has to catch up before this command."""
     if found.kind is READ or found.kind is WRITE or connection.server.users.of_cluster is None:
         return False
@@ -31,7 +31,7 @@ def wants_latest_users(connection: Connection, found: Command, words: Words) -> 
     return found.name == b"EXEC" and any(_wants(connection, *each) for each in queue.local.values())
 
 
-def _wants(connection: Connection, found: Command, words: Words) -> bool:
+def _wants(connection: Connection, found: Command, words: Arguments) -> bool:
     if found.name in _LOGINS:
         return any(map(connection.server.users.is_up_to_cluster, _names_in(words)))
     if connection.user.mark and (found.admin or found.kind is not CONNECTION):
@@ -41,7 +41,7 @@ def _wants(connection: Connection, found: Command, words: Words) -> bool:
     return found.name in ABOUT_ALL
 
 
-def _names_in(words: Words) -> list[str]:
+def _names_in(words: Arguments) -> list[str]:
     """As whom AUTH or HELLO log in; nobody for other commands."""
     if words[0].upper() not in _LOGINS:
         return []
@@ -64,7 +64,7 @@ def look_up_certificate(connection: Connection) -> Request:
     return read_version(connection, log_in)
 
 
-def was_in_vain(connection: Connection, words: Words) -> bool:
+def was_in_vain(connection: Connection, words: Arguments) -> bool:
     """Whether a client whose certificate could not be looked up relies on it, instead of giving a secret."""
     return not connection.user.logged_in and not _names_in(words)
 

@@ -27,7 +27,7 @@ from super_node.clients.connection import (
 from super_node.clients.dispatch import Dispatcher
 from super_node.clients.handler import Handler
 from super_node.clients.resp import encode_reply
-from super_node.commands import Error, Words
+from super_node.commands import Arguments, Error
 from super_node.raft.request import Request
 from super_node.runtime.sockets import Buffer, receive_bytes
 
@@ -127,7 +127,7 @@ class ClientPort:
             connection.poke()
         return None
 
-    def _read(self, connection: Connection) -> list[Words]:
+    def _read(self, connection: Connection) -> list[Arguments]:
         """The next commands: more at a time while answers are small, fewer where values are large. Output is
         held back only between batches, so a client that does not read costs the answers of one batch."""
         connection.caught_up = None  # a failure counted for the commands that were read before
@@ -226,7 +226,7 @@ class ClientPort:
         del self._server.connections[connection.number]
 
 
-def _take_from_stranger(connection: Connection, data: bytes) -> list[Words]:
+def _take_from_stranger(connection: Connection, data: bytes) -> list[Arguments]:
     """The next command alone: what follows AUTH may be longer. So its answer is all that a client costs which
     does not read."""
     commands = connection.parser.take(data, 1, STRANGER_WORDS * STRANGER_WORD_BYTES)

@@ -9,17 +9,17 @@ from collections.abc import Callable
 
 from super_node.clients.connection import Connection
 from super_node.clients.resp import array_items, encode_reply
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
 from super_node.security.users import Denied, permitted
 
 
-def _is_follower_info(words: Words) -> bool:
+def _is_follower_info(words: Arguments) -> bool:
     inner = words[3:] if words[0].upper() == b"ONCE" else words
     return len(inner) > 2 and inner[0].upper() == b"FOLLOWER" and inner[1].upper() == b"INFO"
 
 
-def must_hide(connection: Connection, words: Words) -> bool:
+def must_hide(connection: Connection, words: Arguments) -> bool:
     """Whether this is FOLLOWER INFO from a client that has not logged in, and that could not read the
     check from a backup either. On a node without users, every client can take a backup."""
     user = connection.user

@@ -10,7 +10,18 @@ from functools import partial
 from super_node.clients.connection import Connection, Raw
 from super_node.clients.mailbox import why_unfit
 from super_node.clients.subscriptions import Sort
-from super_node.commands import ALL, ANY, CONNECTION, ONE, Error, Reach, Reply, Words, command, compile_glob
+from super_node.commands import (
+    ALL,
+    ANY,
+    CONNECTION,
+    ONE,
+    Arguments,
+    Error,
+    Reach,
+    Reply,
+    command,
+    compile_glob,
+)
 from super_node.machine.users import CHANGED
 from super_node.runtime.rules import Rules
 
@@ -23,21 +34,21 @@ _NOT_YET = Error(
 _NOT_A_MEMBER = Error("CLUSTERDOWN this node is not a member of the cluster; nothing was published")
 
 _pubsub = partial(command, kind=CONNECTION, group="pubsub")
-_listen = partial(_pubsub, words=(2, ANY), subscribed=True)
-_stop = partial(_pubsub, words=(1, ANY), reach=Reach.NOTHING, subscribed=True)
+_listen = partial(_pubsub, arity=(2, ANY), subscribed=True)
+_stop = partial(_pubsub, arity=(1, ANY), reach=Reach.NOTHING, subscribed=True)
 
 # --- Publishing ---
 
 
-@_pubsub("PUBLISH channel message", words=3, reach=Reach.MESSAGE, help="Publishes a message")
+@_pubsub("PUBLISH channel message", arity=3, reach=Reach.MESSAGE, help="Publishes a message")
 @_pubsub(
     "SPUBLISH shardchannel message",
-    words=3,
+    arity=3,
     keys=ONE,
     reach=Reach.MESSAGE,
     help="Publishes a message on a shard channel",
 )
-def _publish(connection: Connection, words: Words) -> Reply:
+def _publish(connection: Connection, words: Arguments) -> Reply:
     if connection.user.revoked:  # while the message waited for room in the mailbox
         return CHANGED
     server, message = connection.server, (words[1], words[2], words[0].upper() == b"SPUBLISH")
@@ -48,7 +59,7 @@ def _publish(connection: Connection, words: Words) -> Reply:
     return count
 
 
-def why_not_published(connection: Connection, words: Words) -> Error | None:
+def why_not_published(connection: Connection, words: Arguments) -> Error | None:
     """Asked before a PUBLISH is queued, so that a transaction does not write without its message."""
     backend = connection.server.backend
     if backend.known_rules() < Rules.PUBLISH_RELAY:
@@ -67,7 +78,7 @@ def why_not_published(connection: Connection, words: Words) -> Error | None:
     reach=Reach.CHANNELS,
     help="Subscribes to shard channels",
 )
-def _subscribe(connection: Connection, words: Words) -> Raw:
+def _subscribe(connection: Connection, words: Arguments) -> Raw:
     sort = Sort(words[0].lower().removesuffix(b"subscribe"))
     return Raw(connection.server.subscriptions.subscribe(connection, words[1:], sort))
 
@@ -75,7 +86,7 @@ def _subscribe(connection: Connection, words: Words) -> Raw:
 @_stop("UNSUBSCRIBE [channel ...]", help="Unsubscribes from channels")
 @_stop("PUNSUBSCRIBE [pattern ...]", help="Unsubscribes from channel patterns")
 @_stop("SUNSUBSCRIBE [shardchannel ...]", keys=ALL, help="Unsubscribes from shard channels")
-def _unsubscribe(connection: Connection, words: Words) -> Raw:
+def _unsubscribe(connection: Connection, words: Arguments) -> Raw:
     sort = Sort(words[0].lower().removesuffix(b"unsubscribe"))
     return Raw(connection.server.subscriptions.unsubscribe(connection, words[1:], sort))
 
@@ -83,18 +94,18 @@ def _unsubscribe(connection: Connection, words: Words) -> Raw:
 # --- PUBSUB ---
 
 
-def _asked_about(words: Words) -> Sort:
+def _asked_about(words: Arguments) -> Sort:
     return Sort.SHARD if words[1].upper().startswith(b"SHARD") else Sort.CHANNEL
 
 
-@_pubsub("PUBSUB CHANNELS [pattern]", words=(2, ANY), bulk=True, help="Lists this node's active channels")
+@_pubsub("PUBSUB CHANNELS [pattern]", arity=(2, ANY), bulk=True, help="Lists this node's active channels")
 @_pubsub(
     "PUBSUB SHARDCHANNELS [pattern]",
-    words=(2, ANY),
+    arity=(2, ANY),
     bulk=True,
     help="Lists this node's active shard channels",
 )
-def _channels(connection: Connection, words: Words) -> Reply:
+def _channels(connection: Connection, words: Arguments) -> Reply:
     if len(words) > 3:
         name = words[1].decode("ascii")
         return Error(f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try PUBSUB HELP.")
@@ -102,15 +113,15 @@ def _channels(connection: Connection, words: Words) -> Reply:
     return [name for name in connection.server.subscriptions.of(_asked_about(words)) if matches(name)]
 
 
-@_pubsub("PUBSUB NUMSUB [channel ...]", words=(2, ANY), help="Counts channel subscribers on this node")
+@_pubsub("PUBSUB NUMSUB [channel ...]", arity=(2, ANY), help="Counts channel subscribers on this node")
 @_pubsub(
-    "PUBSUB SHARDNUMSUB [shardchannel ...]", words=(2, ANY), help="Counts shard subscribers on this node"
+    "PUBSUB SHARDNUMSUB [shardchannel ...]", arity=(2, ANY), help="Counts shard subscribers on this node"
 )
-def _count_subscribers(connection: Connection, words: Words) -> Reply:
+def _count_subscribers(connection: Connection, words: Arguments) -> Reply:
     listeners = connection.server.subscriptions.of(_asked_about(words))
     return [each for name in words[2:] for each in (name, len(listeners.get(name, ())))]
 
 
-@_pubsub("PUBSUB NUMPAT", words=2, help="Counts the patterns that have subscribers on this node")
-def _count_patterns(connection: Connection, _words: Words) -> Reply:
+@_pubsub("PUBSUB NUMPAT", arity=2, help="Counts the patterns that have subscribers on this node")
+def _count_patterns(connection: Connection, _words: Arguments) -> Reply:
     return len(connection.server.subscriptions.patterns)

@@ -13,10 +13,10 @@ from super_node.commands import (
     NODE,
     OK,
     PLAIN,
+    Arguments,
     Command,
     Error,
     Reply,
-    Words,
     lookup,
     unwrapped,
 )
@@ -42,7 +42,7 @@ class ClientRequest(Request):
     """`protocol` is the RESP version of the replies."""
 
     def __init__(
-        self, commands: list[Words], writes: bool, protocol: int, on_done: OnDone = ignore_replies
+        self, commands: list[Arguments], writes: bool, protocol: int, on_done: OnDone = ignore_replies
     ) -> None:
         super().__init__(commands, writes, protocol, on_done)
         self.stays = False  # no other node may answer these reads

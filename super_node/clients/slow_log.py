@@ -9,17 +9,17 @@ from __future__ import annotations
 from functools import partial
 
 from super_node.clients.connection import Connection
-from super_node.commands import ANY, CONNECTION, OK, Error, RefusedError, Reply, Words, command, integer
+from super_node.commands import ANY, CONNECTION, OK, Arguments, Error, RefusedError, Reply, command, integer
 
 _server = partial(command, kind=CONNECTION, group="server", admin=True)  # other clients' data is in it
 
 
 @_server(
     "SLOWLOG GET [count]",
-    words=(2, 3),
+    arity=(2, 3),
     help="Lists recent slow commands: 10 by default, or all with -1",
 )
-def _slowlog_get(connection: Connection, words: Words) -> Reply:
+def _slowlog_get(connection: Connection, words: Arguments) -> Reply:
     """Number, time, microseconds, words, client's address and name of each."""
     refusal = Error("ERR count should be greater than or equal to -1")
     try:
@@ -35,28 +35,28 @@ def _slowlog_get(connection: Connection, words: Words) -> Reply:
     ]
 
 
-@_server("SLOWLOG LEN", words=2, help="Returns the length of the slow log")
-def _slowlog_len(connection: Connection, _words: Words) -> Reply:
+@_server("SLOWLOG LEN", arity=2, help="Returns the length of the slow log")
+def _slowlog_len(connection: Connection, _words: Arguments) -> Reply:
     return len(connection.server.meter.slow_commands)
 
 
-@_server("SLOWLOG RESET", words=2, help="Clears the slow log")
-def _slowlog_reset(connection: Connection, _words: Words) -> Reply:
+@_server("SLOWLOG RESET", arity=2, help="Clears the slow log")
+def _slowlog_reset(connection: Connection, _words: Arguments) -> Reply:
     connection.server.meter.slow_commands.clear()
     return OK
 
 
-@_server("LATENCY LATEST", words=2, help="Returns the latest and the highest latency of each event")
-def _latency_latest(connection: Connection, _words: Words) -> Reply:
+@_server("LATENCY LATEST", arity=2, help="Returns the latest and the highest latency of each event")
+def _latency_latest(connection: Connection, _words: Arguments) -> Reply:
     """Event, time of the latest, its ms, ms of the longest ever."""
     events = connection.server.meter.spikes.copy()
     return [[event, *spikes.latest[-1], spikes.longest_ms] for event, spikes in events.items()]
 
 
 @_server(
-    "LATENCY HISTORY event", words=3, help="Lists the latency spikes of an event: command or aof-fsync-always"
+    "LATENCY HISTORY event", arity=3, help="Lists the latency spikes of an event: command or aof-fsync-always"
 )
-def _latency_history(connection: Connection, words: Words) -> Reply:
+def _latency_history(connection: Connection, words: Arguments) -> Reply:
     """Time and ms of each."""
     event = words[2].decode("utf-8", "replace").lower()
     spikes = connection.server.meter.spikes.get(event)
@@ -65,10 +65,10 @@ def _latency_history(connection: Connection, words: Words) -> Reply:
 
 @_server(
     "LATENCY RESET [event ...]",
-    words=(2, ANY),
+    arity=(2, ANY),
     help="Clears the latency history of the named events, or of all",
 )
-def _latency_reset(connection: Connection, words: Words) -> Reply:
+def _latency_reset(connection: Connection, words: Arguments) -> Reply:
     """Answers how many events had any."""
     meter = connection.server.meter
     events = [word.decode("utf-8", "replace").lower() for word in words[2:]] or list(meter.spikes)

@@ -24,10 +24,10 @@ from super_node.commands import (
     CONNECTION,
     OK,
     READ,
+    Arguments,
     Command,
     Error,
     Reply,
-    Words,
     command,
     lookup,
     shown,
@@ -45,10 +45,10 @@ _connection = partial(command, kind=CONNECTION, group="connection", nested=False
 
 @_connection(
     "CLIENT TRACKING ON|OFF [OPTIN|OPTOUT]",
-    words=(3, ANY),
+    arity=(3, ANY),
     help="Lets node-redis and redis-py run with client-side caching enabled; nothing is cached",
 )
-def _tracking(connection: Connection, words: Words) -> Reply:
+def _tracking(connection: Connection, words: Arguments) -> Reply:
     switch = words[2].upper()
     if switch not in (b"ON", b"OFF"):
         return SYNTAX_ERROR
@@ -74,25 +74,25 @@ def _refusal(when: str) -> Error:
     return Error(f"ERR CLIENT TRACKING is refused {when}: no keys are tracked, turn the client's cache off")
 
 
-@_connection("CLIENT CACHING YES|NO", words=3, help="Accepted after CLIENT TRACKING ON; has no effect")
-def _caching(connection: Connection, words: Words) -> Reply:
+@_connection("CLIENT CACHING YES|NO", arity=3, help="Accepted after CLIENT TRACKING ON; has no effect")
+def _caching(connection: Connection, words: Arguments) -> Reply:
     if not connection.tracking:
         return Error("ERR CLIENT CACHING needs CLIENT TRACKING ON before it")
     return OK if words[2].upper() in (b"YES", b"NO") else SYNTAX_ERROR
 
 
-def keys_read(connection: Connection, found: Command, words: Words) -> Words:
+def keys_read(connection: Connection, found: Command, words: Arguments) -> Arguments:
     """The keys that a command reads which is about to be carried out."""
     if found.name == b"EXEC" and connection.queue is not None:
         return [key for queued in connection.queue.commands for key in _keys_read(lookup(queued), queued)]
     return _keys_read(found, words)
 
 
-def _keys_read(found: Command | Error, words: Words) -> Words:
+def _keys_read(found: Command | Error, words: Arguments) -> Arguments:
     return found.keys_in(words) if isinstance(found, Command) and found.kind is READ else []
 
 
-def invalidate(connection: Connection, keys: Words) -> bytes:
+def invalidate(connection: Connection, keys: Arguments) -> bytes:
     """Tells the client to keep none of these keys. Returns the message."""
     message = encode_push([b"invalidate", [*keys]], 3)
     _push(connection, message)

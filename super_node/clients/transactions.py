@@ -23,12 +23,12 @@ from super_node.commands import (
     OK,
     READ,
     WRITE,
+    Arguments,
     Command,
     Error,
     Reach,
     Reply,
     Simple,
-    Words,
     command,
 )
 from super_node.machine.sessions import ONCE_WITH_USER, ONCE_WITHOUT_USER
@@ -59,7 +59,7 @@ class AskWorker:
 
     def __init__(
         self,
-        words: Words,
+        words: Arguments,
         writes: bool,
         finish: Callable[[bytes], bytes],
         local: LocalCommands | None = None,
@@ -72,16 +72,16 @@ class AskWorker:
         self.local = local
 
 
-@_transactions("MULTI", words=1, at_once=True, help="Begins a transaction")
-def _multi(connection: Connection, _words: Words) -> Reply:
+@_transactions("MULTI", arity=1, at_once=True, help="Begins a transaction")
+def _multi(connection: Connection, _words: Arguments) -> Reply:
     if connection.queue is not None:
         return Error("ERR MULTI calls can not be nested")
     connection.queue = Queue(sum(map(len, connection.watched)))
     return OK
 
 
-@_transactions("EXEC", words=1, at_once=True, help="Executes the transaction as one log entry")
-def _exec(connection: Connection, _words: Words) -> Reply | AskWorker:
+@_transactions("EXEC", arity=1, at_once=True, help="Executes the transaction as one log entry")
+def _exec(connection: Connection, _words: Arguments) -> Reply | AskWorker:
     queue, watched = connection.queue, connection.watched
     if queue is None:
         return Error("ERR EXEC without MULTI")
@@ -108,8 +108,8 @@ def _executed(hidden: list[int], answer: bytes) -> bytes:
     return b"*%d\r\n" % len(items) + b"".join(items)
 
 
-@_transactions("DISCARD", words=1, at_once=True, help="Discards the transaction")
-def _discard(connection: Connection, _words: Words) -> Reply:
+@_transactions("DISCARD", arity=1, at_once=True, help="Discards the transaction")
+def _discard(connection: Connection, _words: Arguments) -> Reply:
     if connection.queue is None:
         return Error("ERR DISCARD without MULTI")
     _end(connection)
@@ -118,13 +118,13 @@ def _discard(connection: Connection, _words: Words) -> Reply:
 
 @_transactions(
     "WATCH key [key ...]",
-    words=(2, ANY),
+    arity=(2, ANY),
     keys=ALL,
     alone=True,
     at_once=True,
     help="Makes EXEC abort if one of these keys changes",
 )
-def _watch(connection: Connection, words: Words) -> Reply | AskWorker:
+def _watch(connection: Connection, words: Arguments) -> Reply | AskWorker:
     if connection.queue is not None:
         return Error("ERR WATCH inside MULTI is not allowed")
     if sum(map(len, connection.watched)) + sum(map(len, words)) > MAX_BYTES:
@@ -141,8 +141,8 @@ def _watched(connection: Connection, keys: Iterable[bytes], answer: bytes) -> by
     return OK_BYTES
 
 
-@_transactions("UNWATCH", words=1, help="Stops watching all keys")
-def _unwatch(connection: Connection, _words: Words) -> Reply:
+@_transactions("UNWATCH", arity=1, help="Stops watching all keys")
+def _unwatch(connection: Connection, _words: Arguments) -> Reply:
     connection.watched = {}
     return OK
 
@@ -153,7 +153,7 @@ def _end(connection: Connection) -> None:
     connection.watched = {}
 
 
-def queue_instead(queue: Queue, found: Command, words: Words) -> Reply:
+def queue_instead(queue: Queue, found: Command, words: Arguments) -> Reply:
     """Inside MULTI: queues a command, or refuses it."""
     if not found.nested or found.kind not in (READ, WRITE, CONNECTION):
         return queue.abort(_NOT_INSIDE)
@@ -172,7 +172,7 @@ def queue_instead(queue: Queue, found: Command, words: Words) -> Reply:
     return _QUEUED
 
 
-def unfit(user: User, found: Command, words: Words) -> Error | None:
+def unfit(user: User, found: Command, words: Arguments) -> Error | None:
     """Why a command with a `check` cannot go into the log. Else None, and ONCE's words say whose session it
     is: machine/sessions.py."""
     error = found.check(words) if found.check is not None else None
@@ -186,7 +186,7 @@ def unfit(user: User, found: Command, words: Words) -> Error | None:
     return None
 
 
-def refused(connection: Connection, error: Error, words: Words) -> Error:
+def refused(connection: Connection, error: Error, words: Arguments) -> Error:
     """What a command that `permitted` refuses is answered; EXEC that is refused ends the transaction."""
     if isinstance(error, Denied):
         context = "toplevel" if connection.queue is None else "multi"

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from super_node.checks.jsonpath import compile_path
 from super_node.clients import accounts
 from super_node.clients.connection import Connection
-from super_node.commands import COMMANDS, Command, Error, Reach, RefusedError, Words, lookup
+from super_node.commands import COMMANDS, Arguments, Command, Error, Reach, RefusedError, lookup
 from super_node.ledger import arguments
 from super_node.ledger.enrollment import roster
 from super_node.ledger.enrollment.account_syntax import OTHER, parse_account
@@ -38,7 +38,7 @@ _NO_PAYEE_DETAILS = Error(
 )
 
 
-def why_not_logged(connection: Connection, found: Command, words: Words) -> Error | None:
+def why_not_logged(connection: Connection, found: Command, words: Arguments) -> Error | None:
     """Return the error for a fault that the ledger cannot detect or explain, also inside ONCE."""
     if found.reach is Reach.COMMAND:
         inner = lookup(words[3:])
@@ -53,7 +53,7 @@ def why_not_logged(connection: Connection, found: Command, words: Words) -> Erro
         return None if found.name == b"FOLLOWER CHECK" and len(words) <= MAX_WORDS_8 else refused.error
 
 
-def _follower_check(connection: Connection, words: Words) -> Error | None:
+def _follower_check(connection: Connection, words: Arguments) -> Error | None:
     if connection.server.backend.known_rules() >= Rules.TYPED_CHECKS:
         words = [*words[:3], *words_as_meant(words[3:])]
     check = parse_check(words[3], words[4:])
@@ -73,7 +73,7 @@ def _not_upgraded(release: str) -> Error:
     )
 
 
-def _fits_version_8(words: Words) -> bool:
+def _fits_version_8(words: Arguments) -> bool:
     try:
         parse_check_8(words[3], words[4:])
     except RefusedError:
@@ -81,7 +81,7 @@ def _fits_version_8(words: Words) -> bool:
     return len(words) <= MAX_WORDS_8
 
 
-def _follower_set(connection: Connection, words: Words) -> Error | None:
+def _follower_set(connection: Connection, words: Arguments) -> Error | None:
     has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, words))
     if not has_paths and connection.server.backend.known_rules() >= Rules.TLS_TEXT:
         return None
@@ -107,7 +107,7 @@ def _unusable(connection: Connection, check: Check) -> Error | None:
     return None
 
 
-def _owner_set(connection: Connection, words: Words) -> Error | None:
+def _owner_set(connection: Connection, words: Arguments) -> Error | None:
     fields = parse_details(words[3:])
     has_details = not fields.keys().isdisjoint(PAYEE_FIELDS)
     if has_details and connection.server.backend.known_rules() < Rules.PAYEE_DETAILS:
@@ -115,7 +115,7 @@ def _owner_set(connection: Connection, words: Words) -> Error | None:
     return _account(connection, fields.get(OwnerField.ACCOUNT, ""))
 
 
-def _request_account(connection: Connection, words: Words) -> Error | None:
+def _request_account(connection: Connection, words: Arguments) -> Error | None:
     return _account(connection, parse_account(words[4]))
 
 
@@ -134,7 +134,7 @@ def _checksum(account: str) -> Error | None:
     return None
 
 
-def _fleet_announce(_connection: Connection, words: Words) -> Error | None:
+def _fleet_announce(_connection: Connection, words: Arguments) -> Error | None:
     zone = windows.parse_window_options(words[6:]).get("weekly", b"UTC").decode()
     try:
         zone_named(zone)
@@ -143,7 +143,7 @@ def _fleet_announce(_connection: Connection, words: Words) -> Error | None:
     return None
 
 
-def _login(connection: Connection, words: Words) -> Error | None:
+def _login(connection: Connection, words: Arguments) -> Error | None:
     """Whoever hands out logins can become any user, so `+@all -acl` must not permit it."""
     if denied := connection.user.refusal(COMMANDS[b"ACL SETUSER"], words):
         return denied
@@ -159,7 +159,7 @@ def _login(connection: Connection, words: Words) -> Error | None:
     return None
 
 
-def _settings_set(connection: Connection, words: Words) -> Error | None:
+def _settings_set(connection: Connection, words: Arguments) -> Error | None:
     """Whoever chooses the mail server or the pages' address can receive other users' login links."""
     key = words[2].decode("latin-1")
     equivalent = b"PLAN SET" if key.startswith("payouts.") else b"ACL SETUSER"
@@ -181,7 +181,7 @@ def _settings_set(connection: Connection, words: Words) -> Error | None:
     return None
 
 
-_VERIFIERS: dict[bytes, Callable[[Connection, Words], Error | None]] = {
+_VERIFIERS: dict[bytes, Callable[[Connection, Arguments], Error | None]] = {
     **dict.fromkeys((b"LOGIN ADD", b"LOGIN LINK", b"LOGIN REVOKE", b"LOGIN RESTORE"), _login),
     b"FOLLOWER CHECK": _follower_check,
     b"FOLLOWER SET": _follower_set,

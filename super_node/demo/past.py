@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.commands import READ, Error, Words, lookup
+from super_node.commands import READ, Arguments, Error, lookup
 from super_node.demo.plan import DemoError, services_address
 from super_node.demo.sample_fleet import AWAY, DISPUTED, DOWN, PROBED, DemoService, fleet_file, is_unreachable
 from super_node.fleet.calendar import due_plan, period_at
@@ -80,7 +80,7 @@ class LocalCluster:
         """See BatchAsker."""
         self.ask_all([command])
 
-    def _run(self, words: Words) -> Any:
+    def _run(self, words: Arguments) -> Any:
         machine, found = self.machine, lookup(words)
         if not isinstance(found, Error) and found.kind is READ:
             reply = machine.read(words, self.at_ms)

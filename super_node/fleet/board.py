@@ -71,4 +71,4 @@ class BoardScan:
 
 
 _help = "Renews this node's view of the services' health"
-command("~BOARD", NODE, on=BoardScan, words=1, group="internal", help=_help)(BoardScan.take)
+command("~BOARD", NODE, on=BoardScan, arity=1, group="internal", help=_help)(BoardScan.take)

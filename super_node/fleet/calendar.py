@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.ledger.money.period_commands import PlannedPeriod
 from super_node.ledger.money.periods import Periods
 from super_node.runtime.zones import zone_named
@@ -20,7 +20,7 @@ PLANNED = 36  # periods, the running one included
 
 def due_plan(
     periods: Periods, settings: PayoutSettings, now_ms: int, *, afresh: bool = False
-) -> Words | None:
+) -> Arguments | None:
     """Return ~PERIODS if the ledger's running and coming periods are not those of the settings.
 
     afresh: replace the running period instead of continuing it."""

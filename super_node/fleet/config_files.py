@@ -13,7 +13,7 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.fleet.calendar import due_plan
 from super_node.fleet.cluster_keys import with_cluster_keys
 from super_node.fleet.messages import Configured
@@ -120,7 +120,7 @@ class ConfigFiles:
         self._plans = {}
         self._checked = None
 
-    def take_commands(self, at_ms: int) -> list[Words]:
+    def take_commands(self, at_ms: int) -> list[Arguments]:
         """Return what the leader must propose. The ledger may refuse it, so it is checked again later."""
         ledger, rules = self._machine.ledger, self._machine.rules
         state = rules, version_of(ledger), ledger.periods.number_at(at_ms), self._state.configuration
@@ -135,7 +135,7 @@ class ConfigFiles:
         self._checked = None if commands else state
         return commands
 
-    def _commands(self, at_ms: int) -> list[Words]:
+    def _commands(self, at_ms: int) -> list[Arguments]:
         ledger = self._machine.ledger
         identities = {member_name(each.id): each.identity for each in self._state.configuration.servers}
         files = self._files | {self._name: self._own}
@@ -169,7 +169,7 @@ class ConfigFiles:
             self._network.newest_rules(each) and member_name(each) not in self._files for each in peers
         )
 
-    def _commands_of_rules_10(self, at_ms: int) -> list[Words]:
+    def _commands_of_rules_10(self, at_ms: int) -> list[Arguments]:
         ledger = self._machine.ledger
         keeps_calendar = self._is_restored and ledger.periods.in_order
         periods = due_plan(

@@ -18,7 +18,7 @@ from itertools import islice
 
 import msgspec
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.fleet.config_files import ConfigFiles
 from super_node.fleet.health_checks import HealthChecks
 from super_node.fleet.weekly import due_repeats
@@ -78,7 +78,7 @@ class IntervalKeeper:
         self._members = b""  # of the committed configuration
         self._proposed_members = b""  # what this leadership has put into the log
 
-    def begin_leadership(self, now: float, at_ms: int, more: Iterable[Words] = ()) -> None:
+    def begin_leadership(self, now: float, at_ms: int, more: Iterable[Arguments] = ()) -> None:
         """Propose ~TERM and `more`: the first commands of this leadership, before any client's."""
         leader, members = b"%d" % self._state.node_id, _members_json(self._state.configuration.servers)
         self._proposals.add_system([b"~TERM", leader, self._policy.encode(), members])

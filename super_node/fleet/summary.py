@@ -83,7 +83,7 @@ def _without_report(ledger: Ledger, followers: Iterable[Follower]) -> Iterator[s
 
 
 _help = "Sums up this node's ledger, in JSON"
-command("~LEDGER", NODE, on=LedgerSummary, words=1, group="internal", help=_help)(LedgerSummary.take)
+command("~LEDGER", NODE, on=LedgerSummary, arity=1, group="internal", help=_help)(LedgerSummary.take)
 
 
 def summary(

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from super_node.checks.moments import WAIT_S, wait_s
 from super_node.checks.rounds import MOST_TRIALS, Tester, Trial, Tried
-from super_node.commands import ANY, NODE, Error, RefusedError, Reply, Words, command
+from super_node.commands import ANY, NODE, Arguments, Error, RefusedError, Reply, command
 from super_node.fleet.messages import TrialReply, TrialRequest
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.roster import parse_settings
@@ -144,7 +144,7 @@ class Trials:
             if peer in survey.replies:
                 survey.replies[peer] = survey.replies[peer] or _SILENT
 
-    def _draft_of(self, words: Words) -> tuple[str, Check]:
+    def _draft_of(self, words: Arguments) -> tuple[str, Check]:
         """Return what _check_of does, for FLEET TESTALL. Raises RefusedError."""
         name, settings = checked_id(words[2]), parse_settings(words[3:])
         if settings.options.keys() - {"keepsecrets"}:
@@ -154,7 +154,7 @@ class Trials:
         check, keeping = settings.parse_check()
         return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check, keeping)
 
-    def _check_of(self, words: Words) -> tuple[str, Check]:
+    def _check_of(self, words: Arguments) -> tuple[str, Check]:
         """Return the follower's id, or "" for a URL, and the check. Raises RefusedError."""
         if b":/" in words[2]:
             url, *options = words_as_meant(words[2:])
@@ -207,7 +207,7 @@ command(
     f"FLEET TEST name-or-url {SYNTAX}",
     NODE,
     on=Trials,
-    words=(3, ANY),
+    arity=(3, ANY),
     admin=True,
     group="followers",
     help="Probes a follower or a URL from this node now; the result does not count",
@@ -216,7 +216,7 @@ command(
     "FLEET TESTALL name [KEEPSECRETS] [CHECK url [option ...]]",
     NODE,
     on=Trials,
-    words=(3, ANY),
+    arity=(3, ANY),
     admin=True,
     group="followers",
     help="Probes a follower's stored or proposed check from every node now; the results do not count",

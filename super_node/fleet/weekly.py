@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import count
 from zoneinfo import ZoneInfo
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.ledger.enrollment.terms import Window
 from super_node.ledger.field_types import DAY_MS
 from super_node.runtime.zones import zone_named
@@ -19,7 +19,7 @@ AHEAD_MS = 15 * DAY_MS
 _WEEK_MS = 7 * DAY_MS
 
 
-def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Words]:
+def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
     """Yield a ~REPEAT for each occurrence that is not in the ledger, not over, and begins soon."""
     for window in windows:
         if not window.zone or window.begins_at + window.next_week * _WEEK_MS > now_ms + AHEAD_MS:

@@ -37,7 +37,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import astuple
 
-from super_node.commands import ANY, Error, Kind, Reply, Simple, Words, command, name_in
+from super_node.commands import ANY, Arguments, Error, Kind, Reply, Simple, command, name_in
 from super_node.ledger import arguments, versioned
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST
@@ -57,7 +57,7 @@ def handler(
     kind: Kind,
     *,
     on: type = Ledger,
-    words: int | tuple[int, int] | None = None,
+    arity: int | tuple[int, int] | None = None,
     requires: _Requirement | None = None,
     as_json: bool = False,
     **description: Any,
@@ -65,14 +65,14 @@ def handler(
     """Describe the command that the function below handles. `command` in commands.py has the other keywords.
 
     on: the class of the handler's first parameter.
-    words: the command's length, if it differs from what the parameters imply.
+    arity: the command's length, if it differs from what the parameters imply.
     requires(ledger, context): raises RefusedError before any argument is parsed.
     as_json: whether the reply is one JSON text. Otherwise a Struct becomes a map, or an array if array_like.
     """
 
     def register(function: _Function) -> _Function:
         bound = BoundHandler(function, len(name_in(use).split()), requires, as_json)
-        command(use, kind, on=on, words=words or bound.word_range(), **description)(bound.run)
+        command(use, kind, on=on, arity=arity or bound.word_range(), **description)(bound.run)
         return function
 
     return register
@@ -132,7 +132,7 @@ class BoundHandler:
         self._parsers = parsers
         return parsers
 
-    def run(self, ledger: Any, context: Context, words: Words) -> Reply:
+    def run(self, ledger: Any, context: Context, words: Arguments) -> Reply:
         """Return the reply to a command of a valid length. Raises RefusedError."""
         if self._requires is not None:
             self._requires(ledger, context)
@@ -156,7 +156,7 @@ class BoundHandler:
         return msgspec.json.encode(result) if self._as_json else as_reply(result)
 
     def _call_with_rest(
-        self, parsers: _Parsers, ledger: Any, context: Context, values: list[Any], rest: Words
+        self, parsers: _Parsers, ledger: Any, context: Context, values: list[Any], rest: Arguments
     ) -> Any:
         """Call the handler with the words that follow its positional arguments."""
         if parsers.remaining is not None:

@@ -14,7 +14,7 @@ from typing import cast
 
 from msgspec.structs import replace
 
-from super_node.commands import Error, RefusedError, Words, lookup
+from super_node.commands import Arguments, Error, RefusedError, lookup
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.owners import Owner
@@ -26,7 +26,7 @@ _WITH_ID = (b"FLEET CORRECT", b"FLEET EXCUSE", b"FLEET WITHDRAW", b"FLEET REVERT
 ALLOWED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET", *_WITH_ID)
 
 
-def is_undo(command: Words) -> bool:
+def is_undo(command: Arguments) -> bool:
     """Whether a command is FLEET CORRECT with UNDO, as the client sends it."""
     return command[1].upper() == b"CORRECT" and command[6:7] == [b"UNDO"]
 
@@ -98,7 +98,7 @@ class Sandbox:
             self.ledger.corrections.first_enrolled[name] = corrections.first_enrolled[name]
         self.ledger.pushes.put(name, copy(self._real.pushes.jobs.get(name)))
 
-    def run(self, context: Context, command: Words) -> None:
+    def run(self, context: Context, command: Arguments) -> None:
         """Apply a command to the sandbox. Raises RefusedError as the real ledger would."""
         description = lookup(command)
         if isinstance(description, Error) or description.name not in ALLOWED:

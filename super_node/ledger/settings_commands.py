@@ -107,7 +107,7 @@ def _migrate(ledger: Ledger, context: Context) -> None:
 @_settings(
     "SETTINGS SET setting json [file changes]",
     WRITE,
-    words=(4, 6),
+    arity=(4, 6),
     admin=True,
     help="Changes a shared setting",
 )

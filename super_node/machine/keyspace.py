@@ -17,10 +17,10 @@ from super_node.commands import (
     READ,
     TWO,
     WRITE,
+    Arguments,
     Error,
     Reply,
     Simple,
-    Words,
     command,
     glob_matcher,
     integer,
@@ -51,15 +51,15 @@ _server = partial(command, on=KeyValue, group="server")
 @_generic(
     "UNLINK key [key ...]",
     WRITE,
-    words=(2, ANY),
+    arity=(2, ANY),
     keys=ALL,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Deletes keys, as DEL does",
 )
 @_generic(
-    "DEL key [key ...]", WRITE, words=(2, ANY), keys=ALL, help="Deletes keys and returns how many existed"
+    "DEL key [key ...]", WRITE, arity=(2, ANY), keys=ALL, help="Deletes keys and returns how many existed"
 )
-def delete(kv: KeyValue, words: Words) -> Reply:
+def delete(kv: KeyValue, words: Arguments) -> Reply:
     removed = 0
     for key in words[1:]:
         if kv.remove(key) is not None:
@@ -70,50 +70,50 @@ def delete(kv: KeyValue, words: Words) -> Reply:
 @_generic(
     "EXPIRE key seconds [NX|XX|GT|LT]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     keys=ONE,
     help="Sets a key's time to live in seconds",
 )
-def expire(kv: KeyValue, words: Words) -> Reply:
+def expire(kv: KeyValue, words: Arguments) -> Reply:
     return _expire(kv, words, kv.at_ms, 1000)
 
 
 @_generic(
     "PEXPIRE key milliseconds [NX|XX|GT|LT]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     keys=ONE,
     help="Sets a key's time to live in milliseconds",
 )
-def pexpire(kv: KeyValue, words: Words) -> Reply:
+def pexpire(kv: KeyValue, words: Arguments) -> Reply:
     return _expire(kv, words, kv.at_ms, 1)
 
 
 @_generic(
     "EXPIREAT key unix-time-seconds [NX|XX|GT|LT]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's expiry as a Unix time",
 )
-def expireat(kv: KeyValue, words: Words) -> Reply:
+def expireat(kv: KeyValue, words: Arguments) -> Reply:
     return _expire(kv, words, 0, 1000)
 
 
 @_generic(
     "PEXPIREAT key unix-time-milliseconds [NX|XX|GT|LT]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's expiry as a Unix time in ms",
 )
-def pexpireat(kv: KeyValue, words: Words) -> Reply:
+def pexpireat(kv: KeyValue, words: Arguments) -> Reply:
     return _expire(kv, words, 0, 1)
 
 
-def _expire(kv: KeyValue, words: Words, from_ms: int, unit_ms: int) -> Reply:
+def _expire(kv: KeyValue, words: Arguments, from_ms: int, unit_ms: int) -> Reply:
     key = words[1]
     conditions = expire_conditions(words[3:])
     duration_ms = integer(words[2]) * unit_ms
@@ -126,20 +126,20 @@ def _expire(kv: KeyValue, words: Words, from_ms: int, unit_ms: int) -> Reply:
     return 1
 
 
-@_generic("PERSIST key", WRITE, words=2, keys=ONE, help="Removes a key's expiry")
-def persist(kv: KeyValue, words: Words) -> Reply:
+@_generic("PERSIST key", WRITE, arity=2, keys=ONE, help="Removes a key's expiry")
+def persist(kv: KeyValue, words: Arguments) -> Reply:
     return kv.keep_for_good(words[1])
 
 
 @_generic(
     "RENAME key newkey",
     WRITE,
-    words=3,
+    arity=3,
     keys=TWO,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Renames a key and keeps its expiry",
 )
-def rename(kv: KeyValue, words: Words) -> Reply:
+def rename(kv: KeyValue, words: Arguments) -> Reply:
     _, key, new_key = words
     if key not in kv.values:
         return _NO_SUCH_KEY
@@ -152,12 +152,12 @@ def rename(kv: KeyValue, words: Words) -> Reply:
 @_generic(
     "RENAMENX key newkey",
     WRITE,
-    words=3,
+    arity=3,
     keys=TWO,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Renames a key if the new name is unused",
 )
-def renamenx(kv: KeyValue, words: Words) -> Reply:
+def renamenx(kv: KeyValue, words: Arguments) -> Reply:
     if words[1] not in kv.values:
         return _NO_SUCH_KEY
     if words[2] in kv.values:
@@ -169,12 +169,12 @@ def renamenx(kv: KeyValue, words: Words) -> Reply:
 @_generic(
     "COPY source destination [DB destination-db] [REPLACE]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     keys=TWO,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Copies a value and its expiry to another key",
 )
-def copy(kv: KeyValue, words: Words) -> Reply:
+def copy(kv: KeyValue, words: Arguments) -> Reply:
     source, destination, replaces = words[1], words[2], copy_replaces(words[3:])
     if source == destination:
         return Error("ERR source and destination objects are the same")
@@ -190,7 +190,7 @@ def copy(kv: KeyValue, words: Words) -> Reply:
 @_server(
     "FLUSHDB [ASYNC|SYNC]",
     WRITE,
-    words=(1, ANY),
+    arity=(1, ANY),
     admin=True,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Deletes all keys, as FLUSHALL does",
@@ -198,11 +198,11 @@ def copy(kv: KeyValue, words: Words) -> Reply:
 @_server(
     "FLUSHALL [ASYNC|SYNC]",
     WRITE,
-    words=(1, ANY),
+    arity=(1, ANY),
     admin=True,
     help="Deletes all keys; the ledger is not affected",
 )
-def flushall(kv: KeyValue, words: Words) -> Reply:
+def flushall(kv: KeyValue, words: Arguments) -> Reply:
     if len(words) > 2 or (len(words) == 2 and words[1].upper() not in (b"ASYNC", b"SYNC")):
         return SYNTAX_ERROR
     if len(kv.values) <= _FEW_KEYS:
@@ -221,54 +221,54 @@ def flushall(kv: KeyValue, words: Words) -> Reply:
 @_generic(
     "TOUCH key [key ...]",
     READ,
-    words=(2, ANY),
+    arity=(2, ANY),
     keys=ALL,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Counts the keys that exist, as EXISTS does",
 )
-@_generic("EXISTS key [key ...]", READ, words=(2, ANY), keys=ALL, help="Counts the keys that exist")
-def exists(kv: KeyValue, words: Words) -> Reply:
+@_generic("EXISTS key [key ...]", READ, arity=(2, ANY), keys=ALL, help="Counts the keys that exist")
+def exists(kv: KeyValue, words: Arguments) -> Reply:
     """A key named twice counts twice."""
     return sum(kv.visible(key) is not None for key in words[1:])
 
 
-@_generic("TYPE key", READ, words=2, keys=ONE, help="Returns a key's type: string or none")
-def type_of(kv: KeyValue, words: Words) -> Reply:
+@_generic("TYPE key", READ, arity=2, keys=ONE, help="Returns a key's type: string or none")
+def type_of(kv: KeyValue, words: Arguments) -> Reply:
     return _NONE if kv.visible(words[1]) is None else _STRING
 
 
-@_generic("TTL key", READ, words=2, keys=ONE, help="Returns a key's time to live in seconds")
-def ttl(kv: KeyValue, words: Words) -> Reply:
+@_generic("TTL key", READ, arity=2, keys=ONE, help="Returns a key's time to live in seconds")
+def ttl(kv: KeyValue, words: Arguments) -> Reply:
     """Rounded; -1 without expiry, -2 without key."""
     return _seconds(kv.left_ms(words[1]))
 
 
-@_generic("PTTL key", READ, words=2, keys=ONE, help="Returns a key's time to live in milliseconds")
-def pttl(kv: KeyValue, words: Words) -> Reply:
+@_generic("PTTL key", READ, arity=2, keys=ONE, help="Returns a key's time to live in milliseconds")
+def pttl(kv: KeyValue, words: Arguments) -> Reply:
     return kv.left_ms(words[1])
 
 
 @_generic(
     "EXPIRETIME key",
     READ,
-    words=2,
+    arity=2,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a key's expiry as a Unix time",
 )
-def expiretime(kv: KeyValue, words: Words) -> Reply:
+def expiretime(kv: KeyValue, words: Arguments) -> Reply:
     return _seconds(kv.expires_at(words[1]))
 
 
 @_generic(
     "PEXPIRETIME key",
     READ,
-    words=2,
+    arity=2,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a key's expiry as a Unix time in ms",
 )
-def pexpiretime(kv: KeyValue, words: Words) -> Reply:
+def pexpiretime(kv: KeyValue, words: Arguments) -> Reply:
     return kv.expires_at(words[1])
 
 
@@ -277,18 +277,18 @@ def _seconds(ms: int) -> int:
     return ms if ms < 0 else (ms + 500) // 1000
 
 
-@_server("DBSIZE", READ, words=1, help="Returns the number of keys")
-def dbsize(kv: KeyValue, _words: Words) -> Reply:
+@_server("DBSIZE", READ, arity=1, help="Returns the number of keys")
+def dbsize(kv: KeyValue, _words: Arguments) -> Reply:
     hidden = sum(at_ms <= kv.reader_ms for at_ms in kv.expiries.values()) if kv.hides_any() else 0
     return len(kv.values) - hidden
 
 
-@_generic("KEYS pattern", READ, words=2, slow=True, help="Returns all keys that match a pattern")
-def keys(kv: KeyValue, words: Words) -> Reply:
+@_generic("KEYS pattern", READ, arity=2, slow=True, help="Returns all keys that match a pattern")
+def keys(kv: KeyValue, words: Arguments) -> Reply:
     return _matching(kv, list(kv.values), words[1])
 
 
-def _many_wanted(words: Words) -> bool:
+def _many_wanted(words: Arguments) -> bool:
     """Whether SCAN is asked for 1,000 keys or more at once."""
     return any(len(word) > 3 and word.isdigit() for word in words[2:])
 
@@ -296,11 +296,11 @@ def _many_wanted(words: Words) -> bool:
 @_generic(
     "SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]",
     READ,
-    words=(2, ANY),
+    arity=(2, ANY),
     slow=_many_wanted,
     help="Iterates over the keys, one page at a time",
 )
-def scan(kv: KeyValue, words: Words) -> Reply:
+def scan(kv: KeyValue, words: Arguments) -> Reply:
     """See machine/keys.py for the cursor."""
     cursor = words[1]
     if not cursor.isdigit() or len(cursor) > 20 or int(cursor) > _LARGEST_CURSOR:

@@ -24,12 +24,12 @@ from super_node.commands import (
     OK,
     READ,
     WRITE,
+    Arguments,
     Command,
     Error,
     Reach,
     RefusedError,
     Reply,
-    Words,
     command,
     lookup,
     size_of,
@@ -76,7 +76,7 @@ from super_node.runtime.rules import OtherReleaseError, Rules
 from super_node.security.rights import mark_of
 
 # What carries out a command, its fewest and its most words, and whether it writes.
-_Row = tuple[Callable[[Words], Reply], int, int, bool]
+_Row = tuple[Callable[[Arguments], Reply], int, int, bool]
 _Rows = dict[bytes, _Row]
 
 # Up to these limits, a digest takes no longer than a fork.
@@ -123,7 +123,7 @@ class Machine(ReplicatedMachine):
         for name, each in (*COMMANDS.items(), *INTERNAL.items()):
             if each.kind is not READ and each.kind is not WRITE:
                 continue
-            function: Callable[[Words], Reply]
+            function: Callable[[Arguments], Reply]
             if each.on is Ledger:
                 function = partial(self._with_ledger, each)
             elif each.on is UserTable:
@@ -146,7 +146,7 @@ class Machine(ReplicatedMachine):
         """Return what the ledger knows of the entry that is being applied."""
         return Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules, self._actor)
 
-    def _with_ledger(self, found: Command, words: Words) -> Reply:
+    def _with_ledger(self, found: Command, words: Arguments) -> Reply:
         self.ledger.events.worked_on += 1
         if found.name in REFUSED_COMMANDS:
             self.ledger.lineage.require_not_superseded()
@@ -155,7 +155,7 @@ class Machine(ReplicatedMachine):
         reply: Reply = found.function(self.ledger, self.context(), words)
         return reply
 
-    def _with_users(self, found: Command, words: Words) -> Reply:
+    def _with_users(self, found: Command, words: Arguments) -> Reply:
         """Carry out ACL SETUSER or ACL DELUSER, and record its changes in the audit trail."""
         lines, names = self.users.lines, words[2:3] if found.name == b"ACL SETUSER" else words[2:]
         before = {name: lines.get(name) for name in (each.decode("latin-1") for each in names)}
@@ -168,12 +168,12 @@ class Machine(ReplicatedMachine):
         """Return what the commands about logins work on."""
         return Directory(self.ledger, self.users, self.context())
 
-    def _with_directory(self, found: Command, words: Words) -> Reply:
+    def _with_directory(self, found: Command, words: Arguments) -> Reply:
         directory = self.directory()
         reply: Reply = found.function(directory, directory.context, words)
         return reply
 
-    def run_as(self, words: Words, *, logged: bool) -> Reply:
+    def run_as(self, words: Arguments, *, logged: bool) -> Reply:
         """Carry out the command in ~BY or ~FOR."""
         user, role = words[1].decode("latin-1"), words[2].decode("latin-1")
         self._actor = Actor(user, role.removeprefix(IN_BROWSER), role.startswith(IN_BROWSER))
@@ -195,7 +195,7 @@ class Machine(ReplicatedMachine):
     # --- applying ---
 
     def apply_commands(
-        self, index: int, term: int, at_ms: int, commands: list[Words], want_replies: bool = True
+        self, index: int, term: int, at_ms: int, commands: list[Arguments], want_replies: bool = True
     ) -> list[Reply]:
         """Applies the next entry. at_ms: the leader's stamp. One reply per command, in order.
 
@@ -227,7 +227,7 @@ class Machine(ReplicatedMachine):
                     replies.append(_wrong_use(words))
         return replies if want_replies else []
 
-    def _find(self, rows: _Rows, words: Words) -> _Row:
+    def _find(self, rows: _Rows, words: Arguments) -> _Row:
         """The row of a command in mixed case or of two words. Raises UnknownCommandError."""
         name = words[0].upper()
         if name in CONTAINERS and len(words) > 1:
@@ -242,7 +242,7 @@ class Machine(ReplicatedMachine):
 
     # --- reading ---
 
-    def read(self, words: Words, now_ms: int) -> Reply:
+    def read(self, words: Arguments, now_ms: int) -> Reply:
         """The reply to a read at the state as applied, without the keys that have expired by now_ms.
 
         Raises UnknownCommandError for any other command: only a bug sends one here.
@@ -250,7 +250,7 @@ class Machine(ReplicatedMachine):
         self.kv.reader_ms = now_ms
         return self._carry_out(self._reads, words)
 
-    def meets_expired(self, words: Words, now_ms: int) -> bool:
+    def meets_expired(self, words: Arguments, now_ms: int) -> bool:
         """Whether this read may hide a key that no entry has removed yet."""
         kv = self.kv
         kv.reader_ms = now_ms
@@ -261,7 +261,7 @@ class Machine(ReplicatedMachine):
             return False
         return found.keys == NO_KEY or any(kv.hides(key) for key in words[1:])
 
-    def _carry_out(self, rows: _Rows, words: Words) -> Reply:
+    def _carry_out(self, rows: _Rows, words: Arguments) -> Reply:
         function, fewest, most, _ = rows.get(words[0]) or self._find(rows, words)
         if not fewest <= len(words) <= most:
             return _wrong_use(words)
@@ -270,7 +270,7 @@ class Machine(ReplicatedMachine):
         except RefusedError as refused:
             return refused.error
 
-    def run_inside(self, commands: list[Words], forwarded: bool = False) -> list[Reply]:
+    def run_inside(self, commands: list[Arguments], forwarded: bool = False) -> list[Reply]:
         """Carries out commands that stand inside another one. forwarded: as they would stand in an entry.
 
         Their replies are one answer, which every node makes and perhaps keeps: those that make it too large
@@ -289,7 +289,7 @@ class Machine(ReplicatedMachine):
             replies.append(reply)
         return replies
 
-    def run_forwarded(self, commands: list[Words]) -> list[Reply]:
+    def run_forwarded(self, commands: list[Arguments]) -> list[Reply]:
         """Execute the commands inside ~ONCE."""
         return self.run_inside(commands, forwarded=True)
 
@@ -342,7 +342,7 @@ class Machine(ReplicatedMachine):
         self._bind()
 
 
-def _wrong_use(words: Words) -> Error:
+def _wrong_use(words: Arguments) -> Error:
     found = lookup(words)
     assert isinstance(found, Error)  # it judges by the same description
     return found
@@ -351,7 +351,7 @@ def _wrong_use(words: Words) -> Error:
 # --- Commands that carry out commands: see machine/sessions.py for what is kept and why ---
 
 
-def _check_once(words: Words) -> Error | None:
+def _check_once(words: Arguments) -> Error | None:
     """Why ONCE session seq COMMAND ... cannot go into the log; None if it can."""
     try:
         session_and_number(words)
@@ -369,14 +369,14 @@ def _check_once(words: Words) -> Error | None:
     "ONCE session seq command [arg ...]",
     WRITE,
     on=Machine,
-    words=(4, ANY),
+    arity=(4, ANY),
     check=_check_once,
     nested=False,
     reach=Reach.COMMAND,
     group="transactions",
     help="Runs a command at most once per session and sequence number",
 )
-def once(machine: Machine, words: Words) -> Reply:
+def once(machine: Machine, words: Arguments) -> Reply:
     session, number = session_and_number(words)
     inner = words[3:]
     mark, now_ms = fingerprint(inner), machine.at_ms
@@ -393,27 +393,27 @@ def once(machine: Machine, words: Words) -> Reply:
 
 
 _scripting = partial(
-    command, on=Machine, words=(3, ANY), calls=script_table.calls, group="scripting", rules=Rules.SCRIPTS
+    command, on=Machine, arity=(3, ANY), calls=script_table.calls, group="scripting", rules=Rules.SCRIPTS
 )
 
 
 @_scripting("EVAL script numkeys [key ...] [arg ...]", WRITE, help="Runs a supported script")
 @_scripting("EVALSHA sha1 numkeys [key ...] [arg ...]", WRITE, help="Runs a supported script by its SHA-1")
-def evaluate(machine: Machine, words: Words) -> Reply:
+def evaluate(machine: Machine, words: Arguments) -> Reply:
     return script_table.run(machine.kv, machine.rules, words)
 
 
 _internal = partial(command, on=Machine, group="internal")
 
 
-@_internal("~ONCE", WRITE, words=4, help="Carries out what another node passes on for its clients")
-def forwarded_once(machine: Machine, words: Words) -> Reply:
+@_internal("~ONCE", WRITE, arity=4, help="Carries out what another node passes on for its clients")
+def forwarded_once(machine: Machine, words: Arguments) -> Reply:
     """~ONCE session seq commands. Answers all replies in an array, or an error: nothing is carried out."""
     return machine.sessions.apply_once(words, machine.at_ms, machine.run_forwarded)
 
 
-@_internal("~EXEC", WRITE, words=2, help="Carries out a transaction")
-def execute(machine: Machine, words: Words) -> Reply:
+@_internal("~EXEC", WRITE, arity=2, help="Carries out a transaction")
+def execute(machine: Machine, words: Arguments) -> Reply:
     """~EXEC data"""
     transaction = decode_transaction(words[1])
     last_change = machine.kv.versions.last_change
@@ -425,11 +425,11 @@ def execute(machine: Machine, words: Words) -> Reply:
 @_internal(
     "~AS",
     WRITE,
-    words=(4, ANY),
+    arity=(4, ANY),
     rules=Rules.CLUSTER_USERS,
     help="Carries out a command of one of the cluster's users",
 )
-def as_user(machine: Machine, words: Words) -> Reply:
+def as_user(machine: Machine, words: Arguments) -> Reply:
     """~AS name mark COMMAND ... The node that has checked the user's rights may have been behind the log: the
     command counts only if the user is still as that node knew it."""
     if mark_of(machine.users.lines.get(words[1].decode("latin-1"), "")) != words[2]:
@@ -437,32 +437,32 @@ def as_user(machine: Machine, words: Words) -> Reply:
     return machine.run_inside([words[3:]], forwarded=True)[0]
 
 
-@_internal("~BY user role", WRITE, words=(4, ANY), rules=Rules.OWNERS, help="Carries out a user's command")
-def by_user(machine: Machine, words: Words) -> Reply:
+@_internal("~BY user role", WRITE, arity=(4, ANY), rules=Rules.OWNERS, help="Carries out a user's command")
+def by_user(machine: Machine, words: Arguments) -> Reply:
     """~BY user role COMMAND ... See clients/attribution.py."""
     return machine.run_as(words, logged=True)
 
 
-@_internal("~FOR user role", READ, words=(4, ANY), rules=Rules.OWNERS, help="Answers a user's read")
-def for_user(machine: Machine, words: Words) -> Reply:
+@_internal("~FOR user role", READ, arity=(4, ANY), rules=Rules.OWNERS, help="Answers a user's read")
+def for_user(machine: Machine, words: Arguments) -> Reply:
     return machine.run_as(words, logged=False)
 
 
 # --- Commands on the whole state ---
 
 
-@_internal("~VERSION", READ, words=1, help="Answers the index that a key watched now must not change after")
-def version(machine: Machine, _words: Words) -> Reply:
+@_internal("~VERSION", READ, arity=1, help="Answers the index that a key watched now must not change after")
+def version(machine: Machine, _words: Arguments) -> Reply:
     return machine.applied_index
 
 
-@_internal("~EXPIRE", WRITE, words=1, help="Lets due keys go, as the beginning of every entry does")
-def expire_due(_machine: Machine, _words: Words) -> Reply:
+@_internal("~EXPIRE", WRITE, arity=1, help="Lets due keys go, as the beginning of every entry does")
+def expire_due(_machine: Machine, _words: Arguments) -> Reply:
     return OK
 
 
-@_internal("~RULES", WRITE, words=2, help="From here on the rules of this version judge: runtime/rules.py")
-def raise_rules(machine: Machine, words: Words) -> Reply:
+@_internal("~RULES", WRITE, arity=2, help="From here on the rules of this version judge: runtime/rules.py")
+def raise_rules(machine: Machine, words: Arguments) -> Reply:
     """~RULES version. Two leaders may say the same. Raises OtherReleaseError, which is fatal."""
     version = int(words[1])
     if version > machine.newest_rules:
@@ -496,8 +496,8 @@ def activate_rules(machine: Machine, version: int) -> None:
         machine.ledger.keeps_titles_of_0_11 = True
 
 
-@_internal("~DIGEST", WRITE, words=1, help="Has all members compare their digests after this entry")
-def compare(machine: Machine, _words: Words) -> Reply:
+@_internal("~DIGEST", WRITE, arity=1, help="Has all members compare their digests after this entry")
+def compare(machine: Machine, _words: Arguments) -> Reply:
     machine.digest_due = True
     return OK
 
@@ -506,12 +506,12 @@ def compare(machine: Machine, _words: Words) -> Reply:
     "RAFT DIGEST",
     READ,
     on=Machine,
-    words=2,
+    arity=2,
     slow=True,
     nested=False,
     admin=True,
     group="cluster",
     help="Returns the applied index and a hash of all replicated state",
 )
-def digest(machine: Machine, _words: Words) -> Reply:
+def digest(machine: Machine, _words: Arguments) -> Reply:
     return [machine.applied_index, machine.digest()]

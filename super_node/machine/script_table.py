@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from hashlib import sha1
 
-from super_node.commands import Error, RefusedError, Reply, Words, integer
+from super_node.commands import Arguments, Error, RefusedError, Reply, integer
 from super_node.machine import scripts as does
 from super_node.machine.scripts import Script, in_any_database
 from super_node.machine.strings import KeyValue
@@ -90,7 +90,7 @@ def unknown(sha: bytes) -> Error:
     return Error(f"{UNKNOWN} {sha.decode()}: {_INSTEAD}")
 
 
-def run(kv: KeyValue, rules: int, words: Words) -> Reply:
+def run(kv: KeyValue, rules: int, words: Arguments) -> Reply:
     """Carries out EVAL or EVALSHA. rules: the version in force."""
     first_argument, sha = _first_argument(words), _sha(words)
     known = KNOWN.get(sha)
@@ -103,7 +103,7 @@ def run(kv: KeyValue, rules: int, words: Words) -> Reply:
     return script.function(kv, keys, arguments)
 
 
-def calls(words: Words) -> tuple[Words, Words]:
+def calls(words: Arguments) -> tuple[Arguments, Arguments]:
     """What a user needs the rights to for this EVAL or EVALSHA: the commands that it calls, and its keys."""
     known = KNOWN.get(_sha(words))
     try:
@@ -113,15 +113,15 @@ def calls(words: Words) -> tuple[Words, Words]:
     return ([], []) if known is None else (known[0].calls, keys)  # else it will be refused
 
 
-def _has_text(words: Words) -> bool:
+def _has_text(words: Arguments) -> bool:
     return len(words[0]) == len(b"EVAL")
 
 
-def _sha(words: Words) -> bytes:
+def _sha(words: Arguments) -> bytes:
     return sha_of(words[1]) if _has_text(words) else words[1].lower()
 
 
-def _first_argument(words: Words) -> int:
+def _first_argument(words: Arguments) -> int:
     """Its place among the words: behind the keys."""
     count = integer(words[2])
     if count < 0:

@@ -14,7 +14,7 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from super_node.commands import LEAST, MOST, RefusedError, Reply, Words, integer
+from super_node.commands import LEAST, MOST, Arguments, RefusedError, Reply, integer
 from super_node.machine.arguments import expiry_ms, invalid_expire_time
 from super_node.machine.keyspace import rename
 from super_node.machine.strings import KeyValue, set_value
@@ -23,7 +23,7 @@ _LONGEST_SHARED_TOKEN = 256  # bytes; each key of a lock gets a copy
 _LONGEST_BACKOFF_MS = 2**53 - 1
 _FRACTION = re.compile(rb"\d{1,30}(\.\d{1,30})?(e[+-]?\d{1,3})?|inf|Infinity")
 
-_Function = Callable[[KeyValue, Words, Words], Reply]
+_Function = Callable[[KeyValue, Arguments, Arguments], Reply]
 
 
 class Script(NamedTuple):
@@ -33,7 +33,7 @@ class Script(NamedTuple):
     function: _Function
     keys: int
     takes: list[str]
-    calls: Words
+    calls: Arguments
 
 
 def _script(calls: bytes, *, keys: int = 1, takes: str = "") -> Callable[[_Function], Script]:
@@ -63,23 +63,23 @@ def _number(kv: KeyValue, key: bytes) -> int:
 
 
 @_script(b"GET DEL", takes="token")
-def delete_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def delete_if_mine(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return _delete_mine(kv, keys[:1], arguments[0])
 
 
 @_script(b"GET DEL", keys=0, takes="token")
-def delete_all_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def delete_all_mine(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return _delete_mine(kv, keys, arguments[0])
 
 
 @_script(b"GET DEL", takes="token ms")
-def delete_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def delete_or_say_why(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """0: done; 1: not mine. The script also writes a list that lasts ms, to wake those who wait: there are
     no lists here."""
     return 1 - _delete_mine(kv, keys[:1], arguments[0])
 
 
-def _delete_mine(kv: KeyValue, keys: Words, token: bytes) -> int:
+def _delete_mine(kv: KeyValue, keys: Arguments, token: bytes) -> int:
     deleted = 0
     for key in keys:
         if kv.values.get(key) == token:
@@ -89,13 +89,13 @@ def _delete_mine(kv: KeyValue, keys: Words, token: bytes) -> int:
 
 
 @_script(b"DEL", takes="token ms")
-def delete_anyway(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+def delete_anyway(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Reply:
     """As delete_or_say_why, whoever holds the lock. Answers whether somebody did."""
     return int(kv.remove(keys[0]) is not None)
 
 
 @_script(b"KEYS DEL")
-def delete_matching(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+def delete_matching(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Reply:
     """The key is a pattern. Only the simplest kind is taken, since others can take seconds to match."""
     prefix, star = keys[0][:-1], keys[0][-1:]
     if star != b"*" or any(sign in prefix for sign in b"*?[\\"):
@@ -104,7 +104,7 @@ def delete_matching(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
 
 
 @_script(b"KEYS DEL", keys=0)
-def delete_all_locks(kv: KeyValue, _keys: Words, _arguments: Words) -> Reply:
+def delete_all_locks(kv: KeyValue, _keys: Arguments, _arguments: Arguments) -> Reply:
     return _delete_beginning(kv, b"lock:")
 
 
@@ -120,7 +120,7 @@ def _delete_beginning(kv: KeyValue, prefix: bytes) -> int:
 
 
 @_script(b"GET PEXPIRE", takes="token ms")
-def renew_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def renew_if_mine(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     if kv.values.get(keys[0]) != arguments[0]:
         return 0
     kv.expire_at(keys[0], _after(kv, integer(arguments[1])))
@@ -128,7 +128,7 @@ def renew_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"GET PEXPIRE", takes="token ms")
-def renew_but_never_end(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def renew_but_never_end(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """A time of 0 or less leaves the lock as it is."""
     if kv.values.get(keys[0]) != arguments[0]:
         return 0
@@ -138,7 +138,7 @@ def renew_but_never_end(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"GET PTTL PEXPIRE", takes="token ms replace")
-def extend_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def extend_if_mine(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     ms = _extended_ms(kv, keys[0], arguments)
     if ms is not None:
         kv.expire_at(keys[0], _after(kv, ms))
@@ -146,14 +146,14 @@ def extend_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"GET PTTL PEXPIRE", takes="token ms replace")
-def extend_but_never_end(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def extend_but_never_end(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     ms = _extended_ms(kv, keys[0], arguments)
     if ms is not None and ms > 0:
         kv.expire_at(keys[0], _after(kv, ms))
     return int(ms is not None)
 
 
-def _extended_ms(kv: KeyValue, key: bytes, arguments: Words) -> int | None:
+def _extended_ms(kv: KeyValue, key: bytes, arguments: Arguments) -> int | None:
     """How long a lock is to last: with replace = 0, ms more than it has left. None: it is another's, or it
     never expires."""
     left = kv.left_ms(key)
@@ -163,7 +163,7 @@ def _extended_ms(kv: KeyValue, key: bytes, arguments: Words) -> int | None:
 
 
 @_script(b"GET TTL EXPIRE", takes="token seconds")
-def renew_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def renew_or_say_why(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """0: done; 1: not mine; 2: it never expires."""
     if kv.values.get(keys[0]) != arguments[0]:
         return 1
@@ -174,12 +174,12 @@ def renew_or_say_why(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"GET SET", keys=0, takes="token ms")
-def renew_if_all_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def renew_if_all_mine(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return _take(kv, keys, arguments) if all(kv.values.get(key) == arguments[0] for key in keys) else 0
 
 
 @_script(b"GET PTTL", takes="token")
-def time_left_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def time_left_if_mine(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return max(0, kv.left_ms(keys[0])) if kv.values.get(keys[0]) == arguments[0] else 0
 
 
@@ -187,11 +187,11 @@ def time_left_if_mine(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"EXISTS SET", keys=0, takes="token ms")
-def take_if_all_free(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def take_if_all_free(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return 0 if any(key in kv.values for key in keys) else _take(kv, keys, arguments)
 
 
-def _take(kv: KeyValue, keys: Words, arguments: Words) -> int:
+def _take(kv: KeyValue, keys: Arguments, arguments: Arguments) -> int:
     if len(keys) > 1 and len(arguments[0]) > _LONGEST_SHARED_TOKEN:
         raise RefusedError(f"ERR the token of several keys may have at most {_LONGEST_SHARED_TOKEN} bytes")
     for key in keys:
@@ -202,14 +202,14 @@ def _take(kv: KeyValue, keys: Words, arguments: Words) -> int:
 def in_any_database(script: Script) -> Script:
     """The same with a database's number as the first argument, which a Redis Cluster ignores as well."""
 
-    def function(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+    def function(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
         return script.function(kv, keys, arguments[1:])
 
     return Script(function, script.keys, ["database", *script.takes], script.calls)
 
 
 @_script(b"GET SET", takes="new old")
-def set_if_unchanged(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def set_if_unchanged(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """EX seconds or PX ms may follow."""
     if kv.values.get(keys[0]) != arguments[1]:
         return 0
@@ -217,7 +217,7 @@ def set_if_unchanged(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"GET SET", takes="number")
-def set_if_higher(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def set_if_higher(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     number = integer(arguments[0])
     if keys[0] in kv.values and _number(kv, keys[0]) >= number:
         return None
@@ -229,17 +229,17 @@ def set_if_higher(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"INCRBY", takes="amount")
-def count(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def count(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return kv.add(keys[0], integer(arguments[0]))
 
 
 @_script(b"EXISTS INCRBY", takes="amount")
-def count_if_there(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def count_if_there(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return kv.add(keys[0], integer(arguments[0])) if keys[0] in kv.values else None
 
 
 @_script(b"INCRBY EXPIRE", takes="seconds amount")
-def count_from_zero(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def count_from_zero(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """The time begins when the counter was 0."""
     until, amount = _after(kv, 1000 * integer(arguments[0])), integer(arguments[1])
     total = kv.add(keys[0], amount)
@@ -249,7 +249,7 @@ def count_from_zero(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"INCRBY PEXPIRE", takes="amount ms")
-def count_from_one(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def count_from_one(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """The time begins when the counter becomes 1."""
     until = _after(kv, integer(arguments[1]))
     total = kv.add(keys[0], integer(arguments[0]))
@@ -259,7 +259,7 @@ def count_from_one(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"SET INCRBY PTTL EXPIRE", takes="amount seconds")
-def count_points(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def count_points(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """Answers the counter and the milliseconds that it has left, as do those below."""
     until = expiry_ms((b"EX", arguments[1]), kv.at_ms, "set")
     total = kv.add(keys[0], integer(arguments[0]))
@@ -269,13 +269,13 @@ def count_points(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"INCR PTTL PEXPIRE", takes="renew ms")
-def hit(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def hit(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """With renew = 1 the time begins with every hit."""
     return _hit(kv, keys[0], integer(arguments[1]), arguments[0] == b"1" or keys[0] not in kv.expiries)
 
 
 @_script(b"SET INCR PTTL PEXPIRE", takes="renew ms")
-def hit_or_begin(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def hit_or_begin(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """A counter that never expires begins anew."""
     if keys[0] in kv.expiries:
         return _hit(kv, keys[0], integer(arguments[1]), arguments[0] == b"1")
@@ -283,12 +283,12 @@ def hit_or_begin(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"SET INCR PTTL", takes="ms")
-def hit_in_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def hit_in_window(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return _hit(kv, keys[0], 0, False) if keys[0] in kv.expiries else _begin(kv, keys[0], arguments[0])
 
 
 @_script(b"INCR PTTL PEXPIRE", takes="ms limit renew doubling")
-def hit_with_backoff(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def hit_with_backoff(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """Each hit past the limit may renew the time, or else double it."""
     ms, total = integer(arguments[0]), _number(kv, keys[0]) + 1
     excess = total - _limit(arguments[1])
@@ -314,7 +314,7 @@ def _begin(kv: KeyValue, key: bytes, ms: bytes) -> Reply:
 
 
 @_script(b"GET SET PTTL PEXPIRE", takes="ms")
-def take_hit_back(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def take_hit_back(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     key, total, left = keys[0], _number(kv, keys[0]), kv.left_ms(keys[0])
     if total <= 0:
         return [total, max(0, left)]
@@ -324,12 +324,12 @@ def take_hit_back(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
 
 
 @_script(b"GET PTTL")
-def show_hits(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+def show_hits(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Reply:
     return [_number(kv, keys[0]), max(0, kv.left_ms(keys[0]))]
 
 
 @_script(b"GET PTTL")
-def show_value(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
+def show_value(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Reply:
     return [kv.values.get(keys[0]), kv.left_ms(keys[0])]
 
 
@@ -337,7 +337,7 @@ def show_value(kv: KeyValue, keys: Words, _arguments: Words) -> Reply:
 
 
 @_script(b"GET SET INCRBY EXISTS PTTL RENAME", keys=2, takes="limit seconds amount")
-def count_in_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def count_in_sliding_window(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """The window before counts for the part of it that the sliding one still covers."""
     before, current = keys[0], keys[1]
     limit, window_ms, amount = _limit(arguments[0]), _window_ms(kv, arguments[1]), integer(arguments[2])
@@ -355,7 +355,7 @@ def count_in_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Repl
 
 
 @_script(b"GET SET PTTL RENAME", keys=2, takes="seconds")
-def show_sliding_window(kv: KeyValue, keys: Words, arguments: Words) -> Reply:
+def show_sliding_window(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     before, current = keys[0], keys[1]
     _slide(kv, before, current, _window_ms(kv, arguments[0]))
     return [kv.values.get(before), kv.left_ms(before), kv.values.get(current), kv.left_ms(current)]

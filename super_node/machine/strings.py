@@ -24,10 +24,10 @@ from super_node.commands import (
     ONE,
     READ,
     WRITE,
+    Arguments,
     Error,
     RefusedError,
     Reply,
-    Words,
     command,
     integer,
     wrong_arity,
@@ -223,11 +223,11 @@ _string = partial(command, on=KeyValue, group="string")
     "SET key value [NX | XX | IFEQ ifeq-value] [GET] "
     "[EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     keys=ONE,
     help="Sets a key's value, optionally with a condition or an expiry",
 )
-def set_value(kv: KeyValue, words: Words) -> Reply:
+def set_value(kv: KeyValue, words: Arguments) -> Reply:
     if len(words) > 3:
         return _set_with(kv, words[1], words[2], set_options(words[3:]))
     kv.put_for_good(words[1], words[2])
@@ -254,12 +254,12 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
 @_string(
     "SETEX key seconds value",
     WRITE,
-    words=4,
+    arity=4,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value with an expiry in seconds",
 )
-def setex(kv: KeyValue, words: Words) -> Reply:
+def setex(kv: KeyValue, words: Arguments) -> Reply:
     kv.put_until(words[1], words[3], expiry_ms((b"EX", words[2]), kv.at_ms, "setex"))
     return OK
 
@@ -267,12 +267,12 @@ def setex(kv: KeyValue, words: Words) -> Reply:
 @_string(
     "PSETEX key milliseconds value",
     WRITE,
-    words=4,
+    arity=4,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value with an expiry in milliseconds",
 )
-def psetex(kv: KeyValue, words: Words) -> Reply:
+def psetex(kv: KeyValue, words: Arguments) -> Reply:
     kv.put_until(words[1], words[3], expiry_ms((b"PX", words[2]), kv.at_ms, "psetex"))
     return OK
 
@@ -280,12 +280,12 @@ def psetex(kv: KeyValue, words: Words) -> Reply:
 @_string(
     "GETSET key value",
     WRITE,
-    words=3,
+    arity=3,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value and returns the previous value",
 )
-def getset(kv: KeyValue, words: Words) -> Reply:
+def getset(kv: KeyValue, words: Arguments) -> Reply:
     before = kv.values.get(words[1])
     kv.put_for_good(words[1], words[2])
     return before
@@ -294,12 +294,12 @@ def getset(kv: KeyValue, words: Words) -> Reply:
 @_string(
     "DELEX key [IFEQ ifeq-value | IFNE ifne-value]",
     WRITE,
-    words=(2, ANY),
+    arity=(2, ANY),
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Deletes a key, optionally depending on its value",
 )
-def delex(kv: KeyValue, words: Words) -> Reply:
+def delex(kv: KeyValue, words: Arguments) -> Reply:
     key = words[1]
     if len(words) > 2:
         if len(words) != 4:
@@ -312,8 +312,8 @@ def delex(kv: KeyValue, words: Words) -> Reply:
     return int(kv.remove(key) is not None)
 
 
-@_string("GETDEL key", WRITE, words=2, keys=ONE, help="Returns a key's value and deletes the key")
-def getdel(kv: KeyValue, words: Words) -> Reply:
+@_string("GETDEL key", WRITE, arity=2, keys=ONE, help="Returns a key's value and deletes the key")
+def getdel(kv: KeyValue, words: Arguments) -> Reply:
     return kv.remove(words[1])
 
 
@@ -321,11 +321,11 @@ def getdel(kv: KeyValue, words: Words) -> Reply:
     "GETEX key "
     "[EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
     WRITE,
-    words=(2, ANY),
+    arity=(2, ANY),
     keys=ONE,
     help="Returns a key's value and changes its expiry",
 )
-def getex(kv: KeyValue, words: Words) -> Reply:
+def getex(kv: KeyValue, words: Arguments) -> Reply:
     key = words[1]
     options = getex_options(words[2:])
     value = kv.values.get(key)
@@ -341,11 +341,11 @@ def getex(kv: KeyValue, words: Words) -> Reply:
 @_string(
     "MSET key value [key value ...]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     keys=KEY_VALUES,
     help="Sets several keys atomically",
 )
-def mset(kv: KeyValue, words: Words) -> Reply:
+def mset(kv: KeyValue, words: Arguments) -> Reply:
     if len(words) % 2 == 0:
         return wrong_arity("mset")
     for at in range(1, len(words), 2):
@@ -356,7 +356,7 @@ def mset(kv: KeyValue, words: Words) -> Reply:
 @_string(
     "SETNX key value",
     WRITE,
-    words=3,
+    arity=3,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key if it does not exist",
@@ -364,11 +364,11 @@ def mset(kv: KeyValue, words: Words) -> Reply:
 @_string(
     "MSETNX key value [key value ...]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     keys=KEY_VALUES,
     help="Sets several keys atomically if none of them exists",
 )
-def msetnx(kv: KeyValue, words: Words) -> Reply:
+def msetnx(kv: KeyValue, words: Arguments) -> Reply:
     if len(words) % 2 == 0:
         return wrong_arity("msetnx")
     if any(key in kv.values for key in words[1::2]):
@@ -377,31 +377,31 @@ def msetnx(kv: KeyValue, words: Words) -> Reply:
     return 1
 
 
-@_string("INCR key", WRITE, words=2, keys=ONE, help="Increments an integer by one")
-def incr(kv: KeyValue, words: Words) -> Reply:
+@_string("INCR key", WRITE, arity=2, keys=ONE, help="Increments an integer by one")
+def incr(kv: KeyValue, words: Arguments) -> Reply:
     return kv.add(words[1], 1)
 
 
-@_string("DECR key", WRITE, words=2, keys=ONE, help="Decrements an integer by one")
-def decr(kv: KeyValue, words: Words) -> Reply:
+@_string("DECR key", WRITE, arity=2, keys=ONE, help="Decrements an integer by one")
+def decr(kv: KeyValue, words: Arguments) -> Reply:
     return kv.add(words[1], -1)
 
 
-@_string("INCRBY key increment", WRITE, words=3, keys=ONE, help="Increments an integer by an amount")
-def incrby(kv: KeyValue, words: Words) -> Reply:
+@_string("INCRBY key increment", WRITE, arity=3, keys=ONE, help="Increments an integer by an amount")
+def incrby(kv: KeyValue, words: Arguments) -> Reply:
     return kv.add(words[1], integer(words[2]))
 
 
-@_string("DECRBY key decrement", WRITE, words=3, keys=ONE, help="Decrements an integer by an amount")
-def decrby(kv: KeyValue, words: Words) -> Reply:
+@_string("DECRBY key decrement", WRITE, arity=3, keys=ONE, help="Decrements an integer by an amount")
+def decrby(kv: KeyValue, words: Arguments) -> Reply:
     decrement = integer(words[2])
     if decrement == LEAST:
         return Error("ERR decrement would overflow")
     return kv.add(words[1], -decrement)
 
 
-@_string("APPEND key value", WRITE, words=3, keys=ONE, help="Appends bytes to a key's value")
-def append(kv: KeyValue, words: Words) -> Reply:
+@_string("APPEND key value", WRITE, arity=3, keys=ONE, help="Appends bytes to a key's value")
+def append(kv: KeyValue, words: Arguments) -> Reply:
     _, key, tail = words
     before = len(kv.values.get(key, b""))
     if before + len(tail) > LONGEST_VALUE:
@@ -419,33 +419,33 @@ def append(kv: KeyValue, words: Words) -> Reply:
 # --- reads ---
 
 
-@_string("GET key", READ, words=2, keys=ONE, help="Returns a key's value")
-def get(kv: KeyValue, words: Words) -> Reply:
+@_string("GET key", READ, arity=2, keys=ONE, help="Returns a key's value")
+def get(kv: KeyValue, words: Arguments) -> Reply:
     return kv.visible(words[1])
 
 
-@_string("MGET key [key ...]", READ, words=(2, ANY), keys=ALL, help="Returns the values of several keys")
-def mget(kv: KeyValue, words: Words) -> Reply:
+@_string("MGET key [key ...]", READ, arity=(2, ANY), keys=ALL, help="Returns the values of several keys")
+def mget(kv: KeyValue, words: Arguments) -> Reply:
     found = [kv.visible(key) for key in words[1:]]
     if sum([len(value) for value in found if value is not None]) > LONGEST_VALUE:
         return ANSWER_TOO_LARGE
     return [*found]
 
 
-@_string("STRLEN key", READ, words=2, keys=ONE, help="Returns the length of a value in bytes")
-def strlen(kv: KeyValue, words: Words) -> Reply:
+@_string("STRLEN key", READ, arity=2, keys=ONE, help="Returns the length of a value in bytes")
+def strlen(kv: KeyValue, words: Arguments) -> Reply:
     return len(kv.visible(words[1]) or b"")
 
 
 @_string(
     "GETRANGE key start end",
     READ,
-    words=4,
+    arity=4,
     keys=ONE,
     rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a substring of a value",
 )
-def getrange(kv: KeyValue, words: Words) -> Reply:
+def getrange(kv: KeyValue, words: Arguments) -> Reply:
     """Start and end belong to the part; negative ones count from the value's end."""
     start, end, value = integer(words[2]), integer(words[3]), kv.visible(words[1]) or b""
     if end < start < 0:

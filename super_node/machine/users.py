@@ -13,7 +13,7 @@ import re
 from functools import partial
 from typing import Any
 
-from super_node.commands import ANY, OK, WRITE, Error, RefusedError, Reply, Words, command
+from super_node.commands import ANY, OK, WRITE, Arguments, Error, RefusedError, Reply, command
 from super_node.runtime.rules import Rules
 from super_node.security.rights import NAME, Rights, rights_of
 
@@ -57,7 +57,7 @@ def audited_change(name: str, before: str | None, after: str | None) -> tuple[An
     return before and shown(old), after and shown(new) | {"new_passwords": added}
 
 
-def _check_set(words: Words) -> Error | None:
+def _check_set(words: Arguments) -> Error | None:
     if len(words) > 3 + MAX_WORDS:
         return TOO_LONG
     if NAME.fullmatch(words[2].decode("latin-1")) is None:
@@ -70,7 +70,7 @@ def _check_set(words: Words) -> Error | None:
     return _DEFAULT if words[2] == b"default" else None
 
 
-def _check_delete(words: Words) -> Error | None:
+def _check_delete(words: Arguments) -> Error | None:
     if len(words) > 2 + MAX_WORDS:
         return TOO_LONG
     if not all(NAME.fullmatch(name.decode("latin-1")) for name in words[2:]):
@@ -82,7 +82,7 @@ _acl = partial(
     command,
     kind=WRITE,
     on=UserTable,
-    words=(3, ANY),
+    arity=(3, ANY),
     group="server",
     admin=True,
     nested=False,
@@ -91,7 +91,7 @@ _acl = partial(
 
 
 @_acl("ACL SETUSER username [rule ...]", check=_check_set, help="Creates or modifies a cluster-wide user")
-def set_user(table: UserTable, words: Words) -> Reply:
+def set_user(table: UserTable, words: Arguments) -> Reply:
     """Takes all of the rules, or none."""
     if error := _check_set(words):
         return error
@@ -119,7 +119,7 @@ def set_user(table: UserTable, words: Words) -> Reply:
     check=_check_delete,
     help="Deletes cluster-wide users and closes their connections",
 )
-def delete_users(table: UserTable, words: Words) -> Reply:
+def delete_users(table: UserTable, words: Arguments) -> Reply:
     """Answers how many there were."""
     if error := _check_delete(words):
         return error

@@ -44,13 +44,13 @@ from super_node.commands import (
     PLAIN,
     READ,
     WRITE,
+    Arguments,
     Command,
     Error,
     Matcher,
     Reach,
     RefusedError,
     Reply,
-    Words,
     admitted_glob,
     glob_matcher,
     lookup,
@@ -232,7 +232,7 @@ class User:
             allowed = self._allowed[found.name] = _may_say(self._rules, found)
         return allowed
 
-    def refusal(self, found: Command, words: Words) -> Error | None:
+    def refusal(self, found: Command, words: Arguments) -> Error | None:
         """Why the user may not say this command with these words, None if it may."""
         reach = found.reach
         if self._everything or reach is _OPEN:
@@ -259,7 +259,7 @@ class User:
             return self._refuse_channels(names, literally=reach is Reach.PATTERNS)
         return None
 
-    def _refuse_inner(self, words: Words) -> Error | None:
+    def _refuse_inner(self, words: Arguments) -> Error | None:
         inner = lookup(words)
         if isinstance(inner, Error):
             return inner
@@ -267,13 +267,13 @@ class User:
             return self.refusal(inner, words)
         return Denied(f"run the '{inner.shown_name}' command inside another", "command", inner.shown_name)
 
-    def _refuse_script(self, names: Words, keys: Words) -> Error | None:
+    def _refuse_script(self, names: Arguments, keys: Arguments) -> Error | None:
         for name in names:
             if error := self.refusal(COMMANDS[name], [name]):
                 return error
         return self._refuse_keys(keys)
 
-    def _refuse_keys(self, keys: Words) -> Error | None:
+    def _refuse_keys(self, keys: Arguments) -> Error | None:
         if self._key_matchers is None:
             self._key_matchers = [glob_matcher(pattern.encode()) for pattern in self._keys]
         for key in keys:
@@ -284,7 +284,7 @@ class User:
                 return Denied("access one of the keys used as arguments", "key", _shown(key))
         return None
 
-    def _refuse_channels(self, names: Words, literally: bool) -> Error | None:
+    def _refuse_channels(self, names: Arguments, literally: bool) -> Error | None:
         """A pattern must stand in the file as it is: the right to news:1 must not open PSUBSCRIBE news:*."""
         if self._channel_matchers is None:
             self._channel_matchers = {each: glob_matcher(each) for each in map(str.encode, self._channels)}
@@ -297,7 +297,7 @@ class User:
         return None
 
 
-def permitted(user: User, words: Words) -> Command | Error:
+def permitted(user: User, words: Arguments) -> Command | Error:
     """The command that these words name, if the user may say it, or the error to answer. Whatever a client
     says comes through here: on the client port, in MULTI and ONCE, over HTTP."""
     found = lookup(words)

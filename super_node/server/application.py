@@ -15,7 +15,7 @@ from super_node.checks.rounds import Tester
 from super_node.clients.mailbox import Mailbox
 from super_node.clients.port import ClientPort
 from super_node.clients.request import ClientRequest
-from super_node.commands import PLAIN, READ, Command, RefusedError, Words, lookup
+from super_node.commands import PLAIN, READ, Arguments, Command, RefusedError, lookup
 from super_node.fleet.board import BoardScan
 from super_node.fleet.config_files import ConfigFiles
 from super_node.fleet.health_checks import HealthChecks
@@ -65,7 +65,9 @@ class ServerApplication(Application):
         self.mailbox = Mailbox()
         self.client_port: ClientPort | None = None
         self.saved_sites: dict[int, str] = {}  # for a node that cannot apply its log: server/notifier.py
-        self.first_commands: Callable[[], list[Words]] = list  # of a leadership: server/successor_watch.py
+        self.first_commands: Callable[[], list[Arguments]] = (
+            list  # of a leadership: server/successor_watch.py
+        )
         self._node = node
         self._settings = NodeSettings(node.settings)
         self._news: deque[tuple[str, str]] = deque()  # channel and payload of the events to publish
@@ -304,7 +306,7 @@ class ServerApplication(Application):
         return self._state.configuration.has(self._state.node_id)
 
 
-def _is_client_read(words: Words) -> bool:
+def _is_client_read(words: Arguments) -> bool:
     row = PLAIN.get(words[0])
     if row is not None and row[2]:  # a plain write, nearly always
         return False

@@ -6,7 +6,7 @@ from functools import partial
 
 import msgspec
 
-from super_node.commands import COMMANDS, LEADER, NODE, Reach, RefusedError, Words, command, wrong_use
+from super_node.commands import COMMANDS, LEADER, NODE, Arguments, Reach, RefusedError, command, wrong_use
 from super_node.raft.core.configuration import Server
 from super_node.raft.request import Request
 from super_node.raft.worker.membership import Membership
@@ -22,7 +22,7 @@ _admin = partial(command, reach=Reach.NOTHING, admin=True, group="cluster")
     "RAFT TRANSFER [id]",
     LEADER,
     on=Transfers,
-    words=(2, 3),
+    arity=(2, 3),
     help="Transfers the leadership, optionally to the given member",
 )
 def transfer(transfers: Transfers, request: Request, now: float) -> None:
@@ -35,7 +35,7 @@ def transfer(transfers: Transfers, request: Request, now: float) -> None:
     "RAFT BACKUP OPEN | READ index offset | CLOSE index",
     NODE,
     on=SnapshotStreams,
-    words=(3, 5),
+    arity=(3, 5),
     reach=Reach.EVERYTHING,
     help="Streams this node's newest snapshot",
 )
@@ -59,7 +59,7 @@ def backup(streams: SnapshotStreams, request: Request, now: float) -> None:
     "RAFT ADD id host raft_port client_port http_port [AUTO]",
     LEADER,
     on=Membership,
-    words=(7, 8),
+    arity=(7, 8),
     help="Adds a node to the cluster as a learner; AUTO promotes it once it has caught up",
 )
 def add(membership: Membership, request: Request, now: float) -> None:
@@ -70,22 +70,22 @@ def add(membership: Membership, request: Request, now: float) -> None:
     membership.add(_server(words), request, now, promote=has_option)
 
 
-@_admin("RAFT PROMOTE id", LEADER, on=Membership, words=3, help="Promotes a learner to a voter")
+@_admin("RAFT PROMOTE id", LEADER, on=Membership, arity=3, help="Promotes a learner to a voter")
 def promote(membership: Membership, request: Request, now: float) -> None:
     membership.promote(_number(request.commands[0][2], "id"), request, now)
 
 
-@_admin("RAFT REMOVE id", LEADER, on=Membership, words=3, help="Removes a node from the cluster")
+@_admin("RAFT REMOVE id", LEADER, on=Membership, arity=3, help="Removes a node from the cluster")
 def remove(membership: Membership, request: Request, now: float) -> None:
     membership.remove(_number(request.commands[0][2], "id"), request, now)
 
 
-@_admin("RAFT SNAPSHOT", NODE, on=Snapshots, words=2, help="Takes a snapshot on this node now")
+@_admin("RAFT SNAPSHOT", NODE, on=Snapshots, arity=2, help="Takes a snapshot on this node now")
 def snapshot(snapshots: Snapshots, request: Request, _now: float) -> None:
     snapshots.take(request)
 
 
-def _server(words: Words) -> Server:
+def _server(words: Arguments) -> Server:
     """Return the node that RAFT ADD names, checked like an entry of config.yaml. Raises RefusedError."""
     fields = {
         "id": _number(words[2], "id"),

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import msgspec
 
-from super_node.commands import RefusedError, Words
+from super_node.commands import Arguments, RefusedError
 from super_node.database import driver
 from super_node.database.stored_ledger import stored_ledger
 from super_node.database.successors import succeeds
@@ -126,7 +126,7 @@ class SuccessorWatch:
                 with suppress(RefusedError):  # the next step repeats it
                     self._cluster.ask(*(word.decode() for word in command))
 
-    def due_commands(self) -> list[Words]:
+    def due_commands(self) -> list[Arguments]:
         """Return what this node has to log. A new leader does so before any client's command."""
         facts = self._facts()
         successor = self._successor

@@ -10,7 +10,7 @@ from typing import Any
 import hiredis
 
 from super_node.clients.request import ClientRequest
-from super_node.commands import INTERNAL, READ, Error, RefusedError, Words, lookup, unwrapped
+from super_node.commands import INTERNAL, READ, Arguments, Error, RefusedError, lookup, unwrapped
 from super_node.ledger_client import LedgerClient
 from super_node.machine.logins import FROM_PAGES
 from super_node.raft.failures import BUSY
@@ -72,7 +72,7 @@ def client_for(ask: Callable[..., Any]) -> LedgerClient:
     return LedgerClient(_FunctionAsker(ask))
 
 
-def _is_read(words: Words) -> bool:
+def _is_read(words: Arguments) -> bool:
     words = unwrapped(words)
     found = INTERNAL.get(words[0]) or lookup(words)
     return not isinstance(found, Error) and found.kind is READ

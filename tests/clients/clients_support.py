@@ -12,7 +12,7 @@ import redis
 
 from super_node.clients.mailbox import Mailbox
 from super_node.clients.server import ClientServer
-from super_node.commands import LEADER, NODE, Command, Error, Words, lookup
+from super_node.commands import LEADER, NODE, Arguments, Command, Error, lookup
 from super_node.machine.machine import Machine
 from super_node.raft.failures import BUSY
 from super_node.raft.request import Request
@@ -73,7 +73,7 @@ class Backend:
         self.gate.set()
         self.fail: Error | None = None
         self.batches: list[int] = []
-        self.logged: list[Words] = []
+        self.logged: list[Arguments] = []
         self._queue: queue.SimpleQueue[Request | None] = queue.SimpleQueue()
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._thread.start()
@@ -127,7 +127,7 @@ class Backend:
         else:
             request.answer([self.machine.read(words, self.now_ms) for words in commands])
 
-    def apply(self, commands: list[Words]) -> list[Any]:
+    def apply(self, commands: list[Arguments]) -> list[Any]:
         """One entry of the log. For tests: only while no request is under way."""
         self.logged += commands
         entry = self.machine.applied_index + 1, 1, self.now_ms, commands

@@ -27,8 +27,8 @@ from super_node.raft.batch import encode_commands
 from tests.support.documents import interval_document, reward_document
 
 RECORD = Path(__file__).with_name("golden.txt")
-Words = list[bytes]
-LogEntry = tuple[int, int, int, list[Words]]  # index, term, time, commands
+Arguments = list[bytes]
+LogEntry = tuple[int, int, int, list[Arguments]]  # index, term, time, commands
 
 # --- All that this file knows of the program: adapt it when modules and names change ---
 
@@ -51,7 +51,7 @@ def apply(machine: Machine, entry: LogEntry, leads: bool) -> list[Reply]:
     return machine.apply_commands(*entry, leads)
 
 
-def read(machine: Machine, words: Words, now_ms: int) -> Reply:
+def read(machine: Machine, words: Arguments, now_ms: int) -> Reply:
     """The reply to a read, or to a command that the command table refuses."""
     found = lookup(words)
     return found if isinstance(found, Error) else machine.read(words, now_ms)
@@ -75,13 +75,13 @@ def documents(machine: Machine) -> list[dict[str, Any]]:
 ANSWERED_BY_THE_NODE = (b"PING", b"ECHO", b"TIME", b"SELECT", b"UNWATCH", b"READONLY")
 
 
-def transaction(watched: list[tuple[bytes, int]], commands: list[Words]) -> Words:
+def transaction(watched: list[tuple[bytes, int]], commands: list[Arguments]) -> Arguments:
     """EXEC, as the log has it."""
     logged = [words for words in commands if words[0] not in ANSWERED_BY_THE_NODE]
     return [b"~EXEC", encode_transaction(watched, logged)]
 
 
-def forwarded(session: bytes, number: bytes, commands: list[Words]) -> Words:
+def forwarded(session: bytes, number: bytes, commands: list[Arguments]) -> Arguments:
     """Commands that another node sent to the leader."""
     return [b"~ONCE", session, number, encode_commands(commands)]
 
@@ -157,7 +157,7 @@ OPTIONS: dict[str, Sequence[bytes]] = {
 }
 
 
-def log() -> Iterator[tuple[LogEntry, Words]]:
+def log() -> Iterator[tuple[LogEntry, Arguments]]:
     """Each entry, and a command to be asked after it. No answer has any influence on what comes next."""
     draw = random.Random(1).random  # the only method that draws the same in every Python
     at_ms, sent, options = 1_700_000_000_000, [[b"DBSIZE"]], dict(OPTIONS)
@@ -165,11 +165,11 @@ def log() -> Iterator[tuple[LogEntry, Words]]:
     def pick(choices: Sequence[Any]) -> Any:
         return choices[int(draw() * len(choices))]
 
-    def command(forms: str) -> Words:
+    def command(forms: str) -> Arguments:
         words = pick(pick(forms.splitlines()).split(" | ")).split()
         return [pick(options[word]) if word in options else word.encode() for word in words]
 
-    def client_command() -> Words:
+    def client_command() -> Arguments:
         kind = draw()
         if kind < 0.08:
             return pick(sent[-300:])  # a client did not hear the answer and asks again

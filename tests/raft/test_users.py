@@ -19,7 +19,7 @@ from super_node.raft import RaftNode
 from super_node.runtime.rules import NEWEST
 from super_node.security.users import hash_of
 from super_node.settings.keys import LimitSettings
-from tests.support.asking import Words, connect, pack, read_replies, word
+from tests.support.asking import Arguments, connect, pack, read_replies, word
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
@@ -71,7 +71,7 @@ def admin(node: RaftNode, *words: str) -> Any:
     return say(node, "admin", words)[1]
 
 
-def ask(sock: socket.socket, *commands: Words) -> list[Any]:
+def ask(sock: socket.socket, *commands: Arguments) -> list[Any]:
     sock.sendall(pack(*commands))
     return read_replies(sock, len(commands))
 
@@ -203,7 +203,7 @@ def test_a_node_that_is_behind_describes_only_the_files_users(nodes: Nodes) -> N
 
 
 @pytest.mark.parametrize("login", [("HELLO", "9", "AUTH", "x", "y"), ("AUTH", "x", "y", "z")])
-def test_who_does_not_log_in_has_the_leader_asked_only_a_few_times(nodes: Nodes, login: Words) -> None:
+def test_who_does_not_log_in_has_the_leader_asked_only_a_few_times(nodes: Nodes, login: Arguments) -> None:
     with connect(nodes.others()[0].member.client_port) as sock:
         sock.sendall(pack(*[login, ("RESET",)] * 50, ("QUIT",)))
         assert 3 <= sock.makefile("rb").read().count(b"+RESET") <= 10

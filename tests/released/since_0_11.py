@@ -13,12 +13,12 @@ from urllib.parse import urlsplit
 import hiredis
 
 from super_node.security.users import hash_of
-from tests.support.asking import Words
+from tests.support.asking import Arguments
 from tests.support.visitors import Visitor
 
 SECRET = "the-secret-of-a-released-operator"
-INVITATION: Words = ["NODE", "INVITE", "ef" * 32, 3600, 0]
-QUESTIONS: list[Words] = [
+INVITATION: Arguments = ["NODE", "INVITE", "ef" * 32, 3600, 0]
+QUESTIONS: list[Arguments] = [
     INVITATION,  # if it were lost, this retry would add an entry to FLEET AUDIT
     ["NODE", "SITES"],
     ["SETTINGS", "SHOW"],
@@ -31,7 +31,7 @@ QUESTIONS: list[Words] = [
 ]
 
 
-def store(ask: Any, *commands: Words) -> None:
+def store(ask: Any, *commands: Arguments) -> None:
     replies = ask(commands)
     assert not any(isinstance(reply, hiredis.ReplyError) for reply in replies), replies
 

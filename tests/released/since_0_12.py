@@ -9,10 +9,10 @@ import json
 from typing import Any
 
 from tests.released.since_0_11 import store
-from tests.support.asking import Words
+from tests.support.asking import Arguments
 
 
-def after_payout(ask: Any, paid_period: str) -> list[Words]:
+def after_payout(ask: Any, paid_period: str) -> list[Arguments]:
     """Store withdrawals, a repeated download and a former web.url. Return the questions about them."""
     periods = json.loads(ask([["PERIOD", "LIST"]])[0])["periods"]
     running = min(period["period"] for period in periods if period["period"] > paid_period)

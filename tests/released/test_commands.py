@@ -20,7 +20,7 @@ def test_every_logged_command_claims_the_version_that_introduced_it() -> None:
 @pytest.mark.parametrize("rules", [{}, {"rules": Rules.HEALTH_CHECKS}], ids=["default", "named"])
 def test_a_new_command_with_a_released_version_is_reported(kind: Kind, rules: dict[str, Rules]) -> None:
     with mock.patch.dict(COMMANDS), mock.patch.dict(PLAIN):
-        command("BRANDNEW key", kind, on=KeyValue, words=2, group="string", help="", **rules)(lambda *_: OK)
+        command("BRANDNEW key", kind, on=KeyValue, arity=2, group="string", help="", **rules)(lambda *_: OK)
         (problem,) = problems(recorded(), claimed())
     assert problem.startswith("BRANDNEW ")
 

@@ -28,7 +28,7 @@ from super_node.runtime.program import VERSION
 from tests.machine.machine_support import SCRIPT_ARGUMENTS
 from tests.released import since_0_11, since_0_12
 from tests.released.kept import CLUSTER, archive_of
-from tests.support.asking import Words, connect, pack, read_replies
+from tests.support.asking import Arguments, connect, pack, read_replies
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 from tests.support.zones import ZONE, zone_with_midnight
@@ -48,7 +48,7 @@ IN_JSON = ("OWNER", "FLEET", "PERIOD", "MONEY", "REQUEST", "LOGIN")  # commands 
 MIDNIGHT_S = 6  # after the start
 SECRET = "the-secret-of-a-released-user"
 
-BEFORE: list[Words] = [
+BEFORE: list[Arguments] = [
     ["MSET", *(f"{kind}:{number}" for number in range(20) for kind in ("key", "value"))],
     ["SET", "bytes", "\0\r\n\u00ff"],
     ["SET", "late", "x", "EXAT", 4_000_000_000],
@@ -94,7 +94,7 @@ def closed_period(ask: Any) -> str | None:
     return next((each["period"] for each in periods if each["state"] == "closed"), None)
 
 
-def pay_period(ask: Any, url: str, checkout: Path, directory: Path) -> list[Words]:
+def pay_period(ask: Any, url: str, checkout: Path, directory: Path) -> list[Arguments]:
     """Correct the closed period and pay it. Return the questions about owners and money."""
 
     def payout(*words: str) -> None:
@@ -121,7 +121,7 @@ def pay_period(ask: Any, url: str, checkout: Path, directory: Path) -> list[Word
     ]
 
 
-def keep_books(ask: Any, period: str) -> list[Words]:
+def keep_books(ask: Any, period: str) -> list[Arguments]:
     """Store what 0.10.0 has added, and return the questions about it."""
     (payment,) = json.loads(ask([["MONEY", "PAYMENTS", 0]])[0])["payments"]
     replies = ask([
@@ -149,7 +149,7 @@ def keep_books(ask: Any, period: str) -> list[Words]:
     ]
 
 
-def _scripts() -> Iterator[Words]:
+def _scripts() -> Iterator[Arguments]:
     """Each known script on the same two keys. ONCE keeps what it answers, and what it leaves."""
     for sha, (script, _) in KNOWN.items():
         arguments = [SCRIPT_ARGUMENTS[name][0] for name in script.takes]
@@ -161,7 +161,7 @@ def _scripts() -> Iterator[Words]:
 
 
 SCRIPTS = list(_scripts())
-AFTER: list[Words] = [
+AFTER: list[Arguments] = [
     *SCRIPTS,
     ["UNLINK", "s1", "s2"],
     ["RENAME", "key:18", "renamed"],
@@ -188,7 +188,7 @@ AFTER: list[Words] = [
     ["ACL", "SETUSER", "gone", "on", f">{SECRET}"],
     ["ACL", "DELUSER", "gone"],
 ]
-QUESTIONS: list[Words] = [
+QUESTIONS: list[Arguments] = [
     ["DBSIZE"],
     *(["GET", key] for key in ("key:0", "key:19", "bytes", "late", "soon", "counter", "between")),
     ["MGET", "key:18", "renamed"],
@@ -227,7 +227,7 @@ def with_users(directory: Path) -> dict[str, Any]:
     return {"insecure": True, "users_file": str(file)}
 
 
-def answer(words: Words, reply: Any) -> Any:
+def answer(words: Arguments, reply: Any) -> Any:
     """A reply as answers.json has it: of an error its code, of FOLLOWER INFO the fields named above, of
     a history the turns that changed the balance, of notices and addresses what no later turn changes."""
     if isinstance(reply, hiredis.ReplyError):
@@ -304,7 +304,7 @@ def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
     with (directory / "node.log").open("ab") as log:
         process = subprocess.Popen(command, cwd=checkout, stdout=log, stderr=log)
 
-    def ask(commands: Sequence[Words]) -> list[Any]:
+    def ask(commands: Sequence[Arguments]) -> list[Any]:
         with connect(member["client_port"]) as sock:
             sock.sendall(pack(*commands))
             return read_replies(sock, len(commands))

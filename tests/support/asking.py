@@ -12,11 +12,11 @@ import hiredis
 
 LIMIT_S = 1.2 + 1.0  # two election timeouts of at most 600 ms, and slack for a busy machine
 REFUSED = {"CLUSTERDOWN", "INDETERMINATE"}
-Words = Sequence[str | int]
+Arguments = Sequence[str | int]
 _pack: Any = hiredis.pack_command  # its stub knows only commands of one word
 
 
-def pack(*commands: Words) -> bytes:
+def pack(*commands: Arguments) -> bytes:
     """Commands as RESP requests."""
     return b"".join(_pack(tuple(map(str, words))) for words in commands)
 
@@ -46,7 +46,7 @@ def read_replies(sock: socket.socket, count: int, timeout_s: float = 10.0) -> li
     return replies
 
 
-def ask_all(asked: Sequence[tuple[int, Words]], timeout_s: float) -> list[tuple[Any, float]]:
+def ask_all(asked: Sequence[tuple[int, Arguments]], timeout_s: float) -> list[tuple[Any, float]]:
     """Send each command to its port on a connection of its own, all at once: (reply, seconds) each.
 
     AssertionError naming the commands that had no answer after timeout_s.

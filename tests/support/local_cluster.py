@@ -26,7 +26,7 @@ import msgspec
 
 import super_node
 from super_node.cli.main import build_parser
-from super_node.commands import READ, Command, Error, Reply, Words, lookup
+from super_node.commands import READ, Arguments, Command, Error, Reply, lookup
 from super_node.fleet.calendar import due_plan, period_at
 from super_node.fleet.shared_settings import calendar_of
 from super_node.ledger.enrollment.followers import BANNED
@@ -132,7 +132,7 @@ class LocalCluster(ClusterClient):
 
     # --- the log
 
-    def apply(self, commands: list[Words]) -> list[Reply]:
+    def apply(self, commands: list[Arguments]) -> list[Reply]:
         """Apply the commands as one log entry."""
         with self.lock:
             return self.machine.apply_commands(self.machine.applied_index + 1, 1, self.now_ms, commands)

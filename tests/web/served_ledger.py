@@ -12,7 +12,7 @@ from unittest import mock
 from msgspec.structs import replace
 
 from super_node.clients.request import ClientRequest
-from super_node.commands import OK, Reply, Words
+from super_node.commands import OK, Arguments, Reply
 from super_node.database.report import Records
 from super_node.fleet.board import BoardScan
 from super_node.fleet.summary import summary
@@ -108,7 +108,7 @@ class ServedLedger:
     def json(self, target: str, user: str = "") -> Any:
         return json.loads(self.get(f"/api/v1/{target}", user).body)
 
-    def _reply(self, words: Words) -> Reply:
+    def _reply(self, words: Arguments) -> Reply:
         if words == [b"~BOARD"]:
             self._board = replace(scanned(self.book), made_s=float("-inf"))
             return OK

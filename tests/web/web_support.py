@@ -5,7 +5,7 @@ from __future__ import annotations
 import http.client
 from collections.abc import Callable
 
-from super_node.commands import Reply, Words
+from super_node.commands import Arguments, Reply
 from super_node.raft.request import Request
 from super_node.settings import Member
 from super_node.status import NodeStatus
@@ -45,7 +45,7 @@ def answer(site: Site, target: str, method: str = "GET", certificate: str = "", 
     return Application(site).answer(HttpRequest(method, target, given, certificate_user=certificate))
 
 
-def worker(reply: Callable[[Words], Reply]) -> Callable[[Request], bool]:
+def worker(reply: Callable[[Arguments], Reply]) -> Callable[[Request], bool]:
     """Return a `submit` that answers each command at once."""
 
     def submit(request: Request) -> bool:

@@ -15,7 +15,7 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
-from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words
+from super_node.commands import OK, READ, WRITE, Arguments, Reach, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor, LookupKey
 from super_node.ledger.enrollment import owner_commands, requests, roster
@@ -306,7 +306,7 @@ def reject_after_all(ledger: Ledger, context: Context, withdrawn_id: str, reason
         _close(ledger, context, replace(request, state=RequestState.OPEN), RequestState.REJECTED, reason)
 
 
-def _url_options(request: OwnerRequest, check: Check) -> Words:
+def _url_options(request: OwnerRequest, check: Check) -> Arguments:
     """Return the options of FOLLOWER SET that give the service's first check the proposed URL."""
     return words_keeping_secrets(replace(check, url=request.value))
 
@@ -361,7 +361,7 @@ def _downtime(ledger: Ledger, request: OwnerRequest) -> list[tuple[int, int]]:
 @_command(
     "REQUEST LIST cursor [OWNER owner] [ID id] [OPEN | CLOSED]",
     READ,
-    words=(3, 8),
+    arity=(3, 8),
     as_json=True,
     reach=Reach.FLEET,
     group="fleet",

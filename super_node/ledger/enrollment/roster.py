@@ -13,12 +13,12 @@ from super_node.commands import (
     OK,
     READ,
     WRITE,
+    Arguments,
     Command,
     Error,
     Reach,
     RefusedError,
     Reply,
-    Words,
     lookup,
 )
 from super_node.ledger import arguments, timekeeping
@@ -63,7 +63,7 @@ class FollowerSettings(NamedTuple):
     """The arguments of FOLLOWER SET. check: the URL and its options; empty if CHECK is not given."""
 
     options: dict[str, bytes]
-    check: Words
+    check: Arguments
 
     def parse_check(self, rules: int = NEWEST) -> tuple[Check, list[int]]:
         """Return the check, and the positions of the endpoints with KEEPSECRETS. Raises RefusedError."""
@@ -296,7 +296,7 @@ def lease(ledger: Ledger, context: Context, run: arguments.RunId, length_ms: Lea
     return 0
 
 
-def _lookup_applied(inner_command: Words) -> Command | Error:
+def _lookup_applied(inner_command: Arguments) -> Command | Error:
     """Return the description of the command inside FLEET APPLY, or why it cannot be there."""
     inner = lookup(inner_command)
     if isinstance(inner, Command) and inner.name not in _APPLIED:
@@ -304,7 +304,7 @@ def _lookup_applied(inner_command: Words) -> Command | Error:
     return inner
 
 
-def _check_apply(whole_command: Words) -> Error | None:
+def _check_apply(whole_command: Arguments) -> Error | None:
     inner = _lookup_applied(whole_command[3:])
     return inner if isinstance(inner, Error) else None
 
@@ -312,7 +312,7 @@ def _check_apply(whole_command: Words) -> Error | None:
 @_admin(
     "FLEET APPLY run command [arg ...]",
     WRITE,
-    words=(4, ANY),
+    arity=(4, ANY),
     reach=Reach.COMMAND,
     check=_check_apply,
     nested=False,

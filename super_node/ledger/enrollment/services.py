@@ -9,7 +9,7 @@ from itertools import chain
 from operator import attrgetter
 from typing import Annotated
 
-from super_node.commands import OK, WRITE, Reach, RefusedError, Reply, Words
+from super_node.commands import OK, WRITE, Arguments, Reach, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.enrollment import admission
 from super_node.ledger.enrollment.term_changes import set_terms
@@ -68,7 +68,7 @@ def _parse_name_of_rules_8(raw_name: bytes, options: Collection[bytes]) -> str:
     return arguments.outside_id(raw_name)
 
 
-def _parse_check(url: bytes, options: Words, rules: int) -> Check:
+def _parse_check(url: bytes, options: Arguments, rules: int) -> Check:
     """Return the check of FOLLOWER CHECK under a rules version. Raises RefusedError."""
     if rules < Rules.CHECK_OPTIONS:
         return parse_check_8(url, options)

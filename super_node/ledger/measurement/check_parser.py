@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from super_node.commands import RefusedError, Words
+from super_node.commands import Arguments, RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.measurement.check_options import OPTIONS, Option, one_status, uses_of
 from super_node.ledger.measurement.check_types import BYTE_STREAMS, TYPES, URL, Check, Endpoint, target_of
@@ -55,7 +55,7 @@ def _grammar(rules: int) -> _Grammar:
     return _GRAMMAR_10 if rules >= Rules.CHECK_TYPES else _GRAMMAR_9
 
 
-def parse_check(raw_url: bytes, options: Words, rules: int = NEWEST) -> Check:
+def parse_check(raw_url: bytes, options: Arguments, rules: int = NEWEST) -> Check:
     """Return the check that FOLLOWER CHECK's arguments describe. Raises RefusedError."""
     check, keeping = parse_change([raw_url, *options], rules)
     if keeping:
@@ -63,7 +63,7 @@ def parse_check(raw_url: bytes, options: Words, rules: int = NEWEST) -> Check:
     return check
 
 
-def parse_change(words: Words, rules: int = NEWEST) -> tuple[Check, list[int]]:
+def parse_change(words: Arguments, rules: int = NEWEST) -> tuple[Check, list[int]]:
     """Return a check, and the positions of the endpoints that follow AND KEEPSECRETS. Raises RefusedError."""
     grammar, rest = _grammar(rules), deque(words)
     first, keeping = _parse_endpoint(rest, grammar), []
@@ -89,7 +89,7 @@ def parse_change(words: Words, rules: int = NEWEST) -> tuple[Check, list[int]]:
     return check, keeping
 
 
-def words_keeping_secrets(check: Check) -> Words:
+def words_keeping_secrets(check: Check) -> Arguments:
     """Return the end of a FOLLOWER SET that sets this check with the stored secrets."""
     words: list[str] = []
     for endpoint in check.endpoints:
@@ -216,7 +216,7 @@ MAX_WORDS_8 = 12
 USE_8 = "ERR use FOLLOWER CHECK name url [STATUS n] [TEXT text] [WITHIN ms] [CERT days]"
 
 
-def parse_check_8(raw_url: bytes, options: Words) -> Check:
+def parse_check_8(raw_url: bytes, options: Arguments) -> Check:
     """Return the check as rules version 8 reads it. Raises RefusedError."""
     url = raw_url.decode("latin-1")
     if len(url) > MAX_URL_BYTES:

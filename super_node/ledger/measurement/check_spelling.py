@@ -12,7 +12,7 @@ from collections.abc import Container, Iterator, Sequence
 
 import msgspec
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.ledger.measurement.check_options import MAX_TEXT_BYTES, MAX_USES, OPTIONS, Values
 from super_node.ledger.measurement.check_types import Check
 
@@ -76,7 +76,7 @@ def _requoted(value: str) -> str:
     return found[1] if _LITERAL.fullmatch(found[1]) else f'"{found[1]}"'
 
 
-def words_as_meant(words: Words) -> Words:
+def words_as_meant(words: Arguments) -> Arguments:
     """Rewrite the URLs and conditions in a check's arguments. Errors are left to the parser."""
     rest = deque(each.decode(errors="surrogateescape") for each in words)
     room = MAX_USES - sum(each.upper() == b"JSON" for each in words)

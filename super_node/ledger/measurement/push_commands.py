@@ -33,7 +33,7 @@ _command = partial(handler, rules=Rules.PUSHES)
 @_command(
     "FOLLOWER PUSH name [TOKEN hash] [EVERY period] [GRACE time] [OFF]",
     WRITE,
-    words=(3, ANY),
+    arity=(3, ANY),
     reach=Reach.FOLLOWER,
     admin=True,
     group="followers",

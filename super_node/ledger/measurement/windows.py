@@ -68,7 +68,7 @@ def parse_window_options(raw_options: Sequence[bytes], rules: int = NEWEST) -> d
 @_admin(
     "FLEET ANNOUNCE id from seconds reason [GROUP text | FOLLOWER name] [WEEKLY zone]",
     WRITE,
-    words=(6, 10),
+    arity=(6, 10),
     bulk=True,
     help="Announces a maintenance window for a follower, a group or all, once or weekly",
 )

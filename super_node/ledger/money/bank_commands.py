@@ -197,7 +197,7 @@ def _may_span_years(dates: Iterable[int]) -> bool:
 
 @_bank(
     "MONEY RECONCILE DEBIT|REJECT|RETURN reason payment [payment ...]",
-    words=(5, ANY),
+    arity=(5, ANY),
     rules=Rules.BOOKS,
     granted_with="period|commit",
     help="Records what a bank reports for up to 500 payments, and returns how many have changed",

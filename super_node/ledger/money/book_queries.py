@@ -96,7 +96,7 @@ def _listed_balance(balance: Balance, decimals: int) -> ListedBalance:
 
 @_read(
     "MONEY PAYMENTS cursor [PAYOUT name] [OWNER id] [OPEN | RETURNED] [LATEST]",
-    words=(3, 9),
+    arity=(3, 9),
     reach=Reach.FLEET,
     help="Returns up to 1000 payments as JSON, oldest first",
 )
@@ -138,7 +138,7 @@ def _is_open(payment: BookedPayment) -> bool:
 
 
 @_read(
-    "MONEY FIND payment [payment ...]", words=(3, ANY), help="Returns those of up to 500 payments that exist"
+    "MONEY FIND payment [payment ...]", arity=(3, ANY), help="Returns those of up to 500 payments that exist"
 )
 def find_payments(ledger: Ledger, context: Context, *payment_ids: LookupKey) -> PaymentsPage:
     if len(payment_ids) > ENTRIES_A_PAGE:

@@ -52,7 +52,7 @@ correcting = partial(handler, kind=WRITE, group="fleet", admin=True, nested=Fals
 @correcting(
     "FLEET CORRECT id name period reason [FROM time | UNDO span] [WEIGHT n] [GROUP text] [OWNER owner] "
     "[ENROLLED] [ONWARD]",
-    words=(6, 16),
+    arity=(6, 16),
     help="Corrects a follower's weight, group, owner or enrollment in an unpaid period, once per id",
 )
 def correct(

@@ -62,7 +62,7 @@ CorrectionId = Annotated[str, arguments.id_named("correction")]  # excuses and c
 @handler(
     "FLEET EXCUSE id from until reason [FOLLOWER name | GROUP text]",
     WRITE,
-    words=(6, 8),
+    arity=(6, 8),
     admin=True,
     group="fleet",
     rules=Rules.OWNERS,

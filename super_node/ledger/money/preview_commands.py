@@ -9,7 +9,7 @@ from typing import Annotated
 from msgspec import Meta
 from msgspec.structs import replace
 
-from super_node.commands import READ, Error, Reach, RefusedError, Words, lookup
+from super_node.commands import READ, Arguments, Error, Reach, RefusedError, lookup
 from super_node.ledger import arguments, timekeeping
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import counting
@@ -43,7 +43,7 @@ class _Comparison:
     """Some followers without and with some commands. The constructor raises RefusedError."""
 
     def __init__(
-        self, ledger: Ledger, context: Context, names: Sequence[str], commands: Sequence[Words]
+        self, ledger: Ledger, context: Context, names: Sequence[str], commands: Sequence[Arguments]
     ) -> None:
         # A read has the time of the latest entry, which may be the very change that is to be undone.
         if any(is_undo(command) and command[7:8] == [b"%d" % context.at_ms] for command in commands):
@@ -150,7 +150,7 @@ def preview_change(
     return change
 
 
-def _encoded(command: Sequence[str]) -> Words:
+def _encoded(command: Sequence[str]) -> Arguments:
     return [text.encode() for text in command]
 
 
@@ -180,7 +180,7 @@ def preview_corrections(
     return shares
 
 
-def _follower_in(command: Words) -> str:
+def _follower_in(command: Arguments) -> str:
     description = lookup(command)
     name = b"" if isinstance(description, Error) else description.name
     if name in (b"FLEET CORRECT", b"FLEET WITHDRAW"):

@@ -397,7 +397,7 @@ def _grant_lease(notices: Notices, at_ms: int, run: str, length_ms: int, rank: i
 @_command(
     "NOTICE MARK turn name value [name value ...]",
     WRITE,
-    words=(5, ANY),
+    arity=(5, ANY),
     help="Stores marks, in which the notifier records what it has sent",
 )
 def mark(ledger: Ledger, context: Context, raw_generation: bytes, *pairs: bytes) -> bool:

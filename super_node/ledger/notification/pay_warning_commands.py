@@ -91,7 +91,7 @@ def _downtime_of(
 @_command(
     "NOTICE WARN period name milliseconds percent [name milliseconds percent ...]",
     WRITE,
-    words=(6, ANY),
+    arity=(6, ANY),
     granted_with="notice|mark",
     help="Adds a notice for each of up to 200 services that downtime will soon reduce its pay",
 )

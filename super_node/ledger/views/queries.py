@@ -7,7 +7,7 @@ from functools import partial
 from itertools import pairwise
 from typing import Annotated, Final, TypeVar
 
-from super_node.commands import COMMANDS, MOST, READ, Reach, RefusedError, Words, wrong_use
+from super_node.commands import COMMANDS, MOST, READ, Arguments, Reach, RefusedError, wrong_use
 from super_node.ledger.arguments import FollowerId, integer, integer_named
 from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, Follower, FollowerState, PastOutcome
 from super_node.ledger.enrollment.parameters import KnownFollower
@@ -203,14 +203,14 @@ StateFilter = Annotated[FollowerState, _parse_state]
 IntervalNumber = Annotated[int, integer_named("interval")]
 
 
-def _many_wanted(words: Words) -> bool:
+def _many_wanted(words: Arguments) -> bool:
     """Whether FOLLOWER LIST has to look at 1,000 followers or more."""
     return any(word.upper() == b"STATE" or (len(word) > 3 and word.isdigit()) for word in words[3:])
 
 
 @_follower(
     "FOLLOWER LIST [cursor [COUNT n] [STATE active|banned|left]]",
-    words=(2, 7),
+    arity=(2, 7),
     slow=_many_wanted,
     help="Lists the names of the followers, one page at a time",
 )
@@ -283,7 +283,7 @@ def top(ledger: Ledger, _context: Context, count: RowCount = _TOP_COUNT) -> list
 
 @_reward(
     "REWARD HISTORY name [COUNT n]",
-    words=(3, 5),
+    arity=(3, 5),
     reach=Reach.FOLLOWER,
     help="Returns a follower's most recent turns, newest first",
 )

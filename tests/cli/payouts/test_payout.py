@@ -18,7 +18,7 @@ import openpyxl
 import pytest
 
 import super_node
-from super_node.commands import Reply, Words
+from super_node.commands import Arguments, Reply
 from super_node.ledger.points import payouts
 from super_node.raft.failures import UNKNOWN_COMMAND
 from super_node.runtime.asking import fields
@@ -81,7 +81,7 @@ def listed(told: Any) -> list[tuple[str, int]]:
 def test_killed_in_the_middle_and_run_again_it_pays_every_point_once(fleet: Fleet) -> None:
     apply = fleet.cluster.apply
 
-    def kill_after_the_first_claim(commands: list[Words]) -> list[Reply]:
+    def kill_after_the_first_claim(commands: list[Arguments]) -> list[Reply]:
         replies = apply(commands)
         if fleet.cluster.machine.ledger.known("f-1").claimed:
             process.kill()

@@ -11,7 +11,7 @@ import h11
 import msgspec
 
 from super_node.clients.request import ClientRequest
-from super_node.commands import OK, Error, RefusedError, Reply, Words
+from super_node.commands import OK, Arguments, Error, RefusedError, Reply
 from super_node.fleet.board import BoardScan
 from super_node.fleet.summary import summary
 from super_node.machine.machine import Machine
@@ -140,7 +140,7 @@ def site(data: bytes) -> None:
         msgspec.json.decode(page.body)
 
 
-def _replied(words: Words) -> Reply:
+def _replied(words: Arguments) -> Reply:
     ledger = MACHINE.ledger
     if words == [b"~LEDGER"]:
         return summary(ledger, ledger.followers.in_order, [], Counter())

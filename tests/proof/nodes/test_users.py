@@ -29,7 +29,7 @@ from super_node.security.tls import client_name
 from tests.conftest import require_tool
 from tests.proof.nodes.test_disk import FULL, fill, follow, small_disk
 from tests.proof.nodes.test_installs import STEADY, outrun
-from tests.support.asking import Words, pack, read_replies, word
+from tests.support.asking import Arguments, pack, read_replies, word
 from tests.support.cluster import NAME, ROOT, Cluster, running
 from tests.support.installs import installs, last_of_log
 from tests.support.waiting import eventually
@@ -59,7 +59,7 @@ def dial(cluster: Cluster, node: int, certificate: str = "", port: str = "client
     return context.wrap_socket(sock, server_hostname="127.0.0.1")
 
 
-def say(cluster: Cluster, node: int, *commands: Words, certificate: str = "") -> list[Any]:
+def say(cluster: Cluster, node: int, *commands: Arguments, certificate: str = "") -> list[Any]:
     with dial(cluster, node, certificate) as sock:
         sock.sendall(pack(*commands))
         return read_replies(sock, len(commands))

@@ -14,7 +14,7 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.runtime.rules import Rules
 from tests.proof.simulation.money import CURRENCY, OPEN, Payout, Row
 from tests.proof.simulation.office import OWNERS
@@ -59,7 +59,7 @@ class Cashier:
             commands = [line.encode().split() for line in lines]
             simulation.workload.ask(node, commands, True, partial(self._answered, commands), lambda: None)
 
-    def _answered(self, commands: list[Words], replies: list[Any]) -> None:
+    def _answered(self, commands: list[Arguments], replies: list[Any]) -> None:
         for words, reply in zip(commands, replies, strict=True):
             self._money.acknowledge(words, reply)
 

@@ -18,7 +18,7 @@ import hiredis
 
 from super_node.machine.transactions import encode_transaction
 from tests.proof.simulation.checker import violated
-from tests.proof.simulation.model import Words
+from tests.proof.simulation.model import Arguments
 from tests.proof.simulation.process import SimulatedNode
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ READ_KEYS = (b"n0", b"n1", b"n2", b"k0", b"k1", b"k2", b"x0", b"x1", b"a", b"b",
 class Operation:
     """A command and what is known of it. copies: under way now; answer: as first heard, an error as text."""
 
-    words: Words
+    words: Arguments
     number: int
     once: bool
     sent_ms: float = 0.0

@@ -19,7 +19,7 @@ from super_node.runtime.rules import FIRST
 from tests.proof.simulation.books import Books, touched_at
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.faults import ServicePlan
-from tests.proof.simulation.model import UNKNOWN, Answer, Model, Words
+from tests.proof.simulation.model import UNKNOWN, Answer, Arguments, Model
 from tests.proof.simulation.process import Happenings, SimulatedNode
 
 DIGEST_EVERY = 16
@@ -151,20 +151,20 @@ class Machines:
 
     # --- what clients see -------------------------------------------------------------------------------
 
-    def index_of(self, words: Words, answer: object) -> int:
+    def index_of(self, words: Arguments, answer: object) -> int:
         """The entry that carried out a command which a client was answered."""
         index = self.model.applied_at.get(words)
         if index is None:
             violated(f"{words} is answered {answer!r}, but stands nowhere in the log")
         return index
 
-    def refuse(self, words: Words) -> None:
+    def refuse(self, words: Arguments) -> None:
         """A client was told that this command, which it sent once, is certainly not executed."""
         if self.exact and words in self.model.applied_at:
             violated(f"{words} is refused, but stands at {self.model.applied_at[words]}")
         self.model.refused.add(words)
 
-    def check_answer(self, words: Words, answer: Answer) -> None:
+    def check_answer(self, words: Arguments, answer: Answer) -> None:
         """The answer is that of the command's one execution."""
         wanted = self.model.answers.get(words, UNKNOWN)
         if self.exact and wanted != UNKNOWN and wanted != answer:

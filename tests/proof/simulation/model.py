@@ -10,7 +10,7 @@ from super_node.machine.transactions import decode_transaction
 from super_node.raft.batch import decode_commands
 from tests.proof.simulation.checker import violated
 
-Words = tuple[bytes, ...]
+Arguments = tuple[bytes, ...]
 Answer = int | bytes | list["Answer"] | None  # as a client's parser gives it; a status is bytes, too
 
 UNKNOWN = b"?"  # an answer that the model does not foretell: the ledger's
@@ -29,10 +29,10 @@ class Model:
         self.carried_out: list[list[bytes]] = []  # likewise: its commands, without copies
         self.at_ms = 0
         self.index = 0
-        self.answers: dict[Words, Answer] = {}  # the first one of each command
-        self.applied_at: dict[Words, int] = {}  # where each command stands first
-        self.refused: set[Words] = set()  # what clients were told will certainly not be carried out
-        self.single: set[Words] = set()  # what was sent once, and plain
+        self.answers: dict[Arguments, Answer] = {}  # the first one of each command
+        self.applied_at: dict[Arguments, int] = {}  # where each command stands first
+        self.refused: set[Arguments] = set()  # what clients were told will certainly not be carried out
+        self.single: set[Arguments] = set()  # what was sent once, and plain
         self.numbers: set[tuple[bytes, bytes]] = set()  # (session, number)
         self.node_sessions: dict[bytes, int] = {}  # the highest number of each
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.settings import APPROVAL
 from super_node.ledger.state import Ledger
@@ -104,7 +104,7 @@ class Money:
         """Return what is credited to an owner and in no live payment."""
         return self.credited.get(owner, 0) - self.total(owner, *LIVE)
 
-    def take(self, words: Words) -> None:
+    def take(self, words: Arguments) -> None:
         """A command is carried out or refused."""
         if words[:2] == [b"PERIOD", b"RECORD"]:
             name, sha256, number, page = (each.decode() for each in words[2:])
@@ -336,7 +336,7 @@ class Money:
             if change and change.plan != record.of_period.plan:
                 violated(f"{when} {record} is paid under another plan than its period's, {change}")
 
-    def acknowledge(self, words: Words, reply: object) -> None:
+    def acknowledge(self, words: Arguments, reply: object) -> None:
         """A client has this reply. An adjustment or a move that it confirms is in the books."""
         is_by_hand = words[:2] in ([b"MONEY", b"ADJUST"], [b"MONEY", b"MOVE"])
         if is_by_hand and isinstance(reply, bytes) and words[-1].decode() not in self.keys:

@@ -6,7 +6,7 @@ import json
 import random
 from dataclasses import dataclass, field
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.state import Ledger
 from tests.proof.simulation.checker import violated
@@ -40,7 +40,7 @@ class Office:
     withdraws: bool = False  # the newest entry
     audited: int = 0
 
-    def take(self, words: Words, at_ms: int) -> Words | None:
+    def take(self, words: Arguments, at_ms: int) -> Arguments | None:
         """Return a command without its user and run; None if it must be refused."""
         user, role = "default", ""
         if words[0] == b"~BY":
@@ -63,7 +63,7 @@ class Office:
             return words if self._follower(user, role, words) else None
         return words
 
-    def _fleet(self, words: Words, at_ms: int) -> None:
+    def _fleet(self, words: Arguments, at_ms: int) -> None:
         if words[1] == b"LEASE":
             if words[2] == self.lease[0] or self.lease[1] <= at_ms:
                 self.lease = words[2], at_ms + int(words[3])
@@ -81,7 +81,7 @@ class Office:
             ]
             self.corrections.append((int(words[3]), int(words[4]), names))
 
-    def _follower(self, user: str, role: str, words: Words) -> bool:
+    def _follower(self, user: str, role: str, words: Arguments) -> bool:
         """Return whether the ledger carries the command out."""
         verb, name = words[1], words[2].decode()
         before = self.terms.latest.get(name, Agreed())
@@ -170,7 +170,7 @@ class Office:
 
 def typed(
     rng: random.Random, names: list[str], urls: tuple[str, ...], at_ms: int, number: int
-) -> list[Words]:
+) -> list[Arguments]:
     """Return what an admin or an owner sends next. names: of known followers. number: never the same."""
     kind, name, owner = rng.random(), rng.choice(names), rng.choice(OWNERS)
     scope, user = (

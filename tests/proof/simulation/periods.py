@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
 from super_node.ledger.money.shares import PeriodReader
 from super_node.ledger.points.claims import PayoutClaim
@@ -60,7 +60,7 @@ class Periods:
         """Return how many periods have ended."""
         return sum(until <= at_ms for until in self.ends.values())
 
-    def take(self, words: Words, at_ms: int) -> None:
+    def take(self, words: Arguments, at_ms: int) -> None:
         """A command is carried out, and the terms are up to date."""
         if words[0] == b"~PERIODS":
             planned = {each["name"]: each["until"] for each in json.loads(words[2])}

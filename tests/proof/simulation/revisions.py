@@ -12,7 +12,7 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money.shares import PeriodReader
 from super_node.ledger.state import Ledger
@@ -48,7 +48,7 @@ class Revisions:
     index: int = 0
     _payouts: dict[str, str] = field(default_factory=dict)  # before the newest entry, by period
 
-    def take(self, words: Words) -> None:
+    def take(self, words: Arguments) -> None:
         """A command is carried out or refused."""
         if words[:2] == [b"FLEET", b"CORRECT"]:
             key, name, period, _reason, _, weight, _, owner = (each.decode() for each in words[2:])

@@ -15,7 +15,7 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING
 
-from super_node.commands import Words
+from super_node.commands import Arguments
 from super_node.fleet.shared_settings import due_update, values_of
 from super_node.ledger.settings import SettingsFile
 from super_node.ledger.state import Ledger
@@ -44,7 +44,7 @@ class SharedValues:
     rules: int = 0
     index: int = 0  # of the latest change
 
-    def take(self, machine: Machine, commands: list[Words], at_ms: int, members: int) -> None:
+    def take(self, machine: Machine, commands: list[Arguments], at_ms: int, members: int) -> None:
         """An entry has carried out these commands. members: the size of the Raft configuration."""
         ledger, rules, index = machine.ledger, machine.rules, machine.applied_index
         self.cases["upgrades from rules 10"] += self.rules == Rules.BOOKS < rules

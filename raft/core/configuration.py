@@ -1,8 +1,8 @@
-"""Who votes, who only listens, and what a quorum is (thesis chapter 4).
+"""The cluster's configuration: its voters, its learners and the definition of a quorum (thesis chapter 4).
 
-A configuration is an immutable value. The first comes from the founding members, every later one is a log
-entry of the kind CONFIGURATION and counts from the moment it is appended (thesis 4.1). Everything else asks
-this module, so that no other place counts nodes.
+A configuration is an immutable value. The first configuration lists the founding members. Every later
+configuration is a log entry of the kind CONFIGURATION, and takes effect as soon as it is appended
+(thesis 4.1). All other code asks this module about quorums, instead of counting nodes itself.
 """
 
 from __future__ import annotations
@@ -17,73 +17,72 @@ Number = TypeVar("Number", int, float)
 
 
 class ConfigurationFormatError(ValueError):
-    """Bytes that are no configuration."""
+    """The bytes are not a valid configuration."""
 
 
 class Server(msgspec.Struct, frozen=True, array_like=True):
-    """A member's addresses. identity: the random name of its data directory, "" until a leader has heard it:
-    a server that comes with another one has lost its disk, and with it its promises."""
+    """A member's addresses, and the identity of its data directory."""
 
     id: int
     host: str
     raft_port: int
     client_port: int
     http_port: int
+    # The random name of the member's data directory, or "" until a leader has recorded it. A server that
+    # presents a different identity has lost its disk, and therefore its vote and its log.
     identity: str = ""
 
 
 class Configuration(msgspec.Struct, frozen=True, array_like=True):
-    """voters decide elections and commitment; learners only receive the log (thesis 4.2.1).
+    """The members of a cluster."""
 
-    servers: the addresses of all of them, ascending ids. cluster_id: the random name that the first leader
-    gave the cluster, "" before. promote: learners that the leader makes voters once they have caught up.
-    """
-
-    voters: tuple[int, ...]
-    learners: tuple[int, ...] = ()
-    servers: tuple[Server, ...] = ()
-    cluster_id: str = ""
-    promote: tuple[int, ...] = ()
+    voters: tuple[int, ...]  # Voters decide elections and commitment.
+    learners: tuple[int, ...] = ()  # Learners only receive the log (thesis 4.2.1).
+    servers: tuple[Server, ...] = ()  # the addresses of the voters and learners, sorted by id
+    cluster_id: str = ""  # the random name that the first leader gives the cluster, or "" until then
+    promote: tuple[int, ...] = ()  # the learners that the leader promotes to voters once they have caught up
 
     def quorum(self) -> int:
-        """The size of a majority of the voters (paper 5.2): 2 of 2, 2 of 3, 3 of 4."""
+        """Return the size of a majority of the voters (paper 5.2): 2 of 2, 2 of 3, 3 of 4."""
         return len(self.voters) // 2 + 1
 
     def peers(self, node_id: int) -> tuple[int, ...]:
-        """Everyone else that receives the log, voters first."""
+        """Return all members except `node_id`, voters first."""
         return tuple([peer for peer in self.voters + self.learners if peer != node_id])
 
     def has_quorum(self, nodes: Iterable[int]) -> bool:
-        """Whether these nodes hold a majority of the voters. Others, and repeats, do not count."""
+        """Return whether `nodes` include a majority of the voters. Non-voters and duplicates are ignored."""
         return len(set(nodes) & set(self.voters)) >= self.quorum()
 
     def quorum_value(self, values: list[Number]) -> Number:
-        """The largest value that a majority has reached (paper 5.3, 5.4: the commit rule). values: the
-        voters', one each, in any order; the list is sorted."""
+        """Return the largest value that a majority has reached (the commit rule, paper 5.3 and 5.4).
+
+        `values` has one value per voter, in any order. This method sorts the list in place."""
         values.sort()
         return values[-(len(self.voters) // 2 + 1)]
 
     def has(self, node_id: int) -> bool:
-        """Whether the node is a member, voter or learner."""
+        """Return whether the node is a member, either a voter or a learner."""
         return node_id in self.voters or node_id in self.learners
 
     def server(self, node_id: int) -> Server | None:
-        """The member's addresses, None if it is none or they are not known."""
+        """Return the member's addresses, or None if the node is not a member or has no known addresses."""
         for server in self.servers:
             if server.id == node_id:
                 return server
         return None
 
     def identity_of(self, node_id: int) -> str:
-        """The name of the member's data directory, "" if it is not known."""
+        """Return the identity of the member's data directory, or "" if it is not recorded."""
         server = self.server(node_id)
         return "" if server is None else server.identity
 
-    # --- the changes, one at a time (thesis 4.1); each returns the configuration after it ---------
+    # --- changes, one server at a time (thesis 4.1) ---------------------------------------------------
 
     def with_learner(self, server: Server, *, promote: bool = False) -> Configuration:
-        """server joins without a vote, to catch up first (thesis 4.2.1). promote: the leader makes it a voter
-        once it has."""
+        """Return a copy with `server` as a learner, which catches up before it votes (thesis 4.2.1).
+
+        If `promote` is true, the leader promotes the learner to a voter once it has caught up."""
         return structs.replace(
             self,
             learners=tuple(sorted((*self.learners, server.id))),
@@ -92,7 +91,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         )
 
     def with_voter(self, node_id: int) -> Configuration:
-        """The learner becomes a voter."""
+        """Return a copy in which the learner `node_id` is a voter."""
         return structs.replace(
             self,
             voters=tuple(sorted((*self.voters, node_id))),
@@ -101,7 +100,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         )
 
     def without(self, node_id: int) -> Configuration:
-        """The member leaves."""
+        """Return a copy without the member `node_id`."""
         return structs.replace(
             self,
             voters=_less(self.voters, node_id),
@@ -111,7 +110,9 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         )
 
     def with_identities(self, heard: Mapping[int, str], cluster_id: str) -> Configuration:
-        """What was heard of members whose identity is not recorded yet; a cluster_id once known stays."""
+        """Return a copy that records the `identities` (by node id) and the `cluster_id`.
+
+        An identity or a cluster id that is already recorded does not change."""
         return structs.replace(
             self,
             servers=tuple(
@@ -122,7 +123,9 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         )
 
     def with_addresses(self, moved: Iterable[Server]) -> Configuration:
-        """These members are elsewhere now. One counts only with the data directory that is recorded."""
+        """Return a copy with the new addresses of the `moved` servers.
+
+        A moved server is ignored unless its id and its identity match those of a member."""
         now = {(server.id, server.identity): server for server in moved}
         return structs.replace(self, servers=tuple(now.get((it.id, it.identity), it) for it in self.servers))
 
@@ -140,16 +143,19 @@ _decoder = msgspec.msgpack.Decoder(Configuration)
 
 
 def encode_configuration(configuration: Configuration) -> bytes:
-    """The data of a CONFIGURATION entry, and what a snapshot's header carries."""
+    """Return the configuration as it is stored in a CONFIGURATION entry and in a snapshot's header."""
     return _encode(configuration)
 
 
 def decode_configuration(data: bytes) -> Configuration:
-    """Inverse of encode_configuration. Raises ConfigurationFormatError for what no leader would propose."""
+    """Decode the result of encode_configuration().
+
+    Raise ConfigurationFormatError if the data is not a configuration that a correct leader could propose."""
     try:
         configuration = _decoder.decode(data)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise ConfigurationFormatError(f"not a configuration: {error}") from error
+
     everyone = (*configuration.voters, *configuration.learners)
     described = {server.id for server in configuration.servers}
     if (
@@ -164,4 +170,5 @@ def decode_configuration(data: bytes) -> Configuration:
             f"not a configuration: voters {configuration.voters}, learners {configuration.learners}, "
             f"of them to promote {configuration.promote}, servers {sorted(described)}"
         )
+
     return configuration

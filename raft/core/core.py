@@ -1,20 +1,23 @@
-"""RaftCore: the events that go in, the effects that come out. No thread, clock, file or socket.
+"""RaftCore, the entry point of the Raft algorithm. It takes events and returns effects.
 
-    core.receive(sender, message, now)   a peer's message
-    core.tick(now)                       time passed
-    core.propose([...], now)             a leader's clients want entries
-    core.read(request_id, now)           a client wants to read
-    core.disk_done(index, term, now)     the log up to there is on disk
-    core.suspect(peer, now)              the peer's process seems dead
-    core.receiving(peer, now)            a part of the peer's next message has arrived
-    core.set_round_trip(ms)              the farthest peer is this far away
-    core.disconnected(peer, now)         messages to the peer may have been lost
-    core.change_configuration(c, now)    a member comes or goes
-    core.snapshot_installed(i, t, c, now)    a received snapshot is durable and loaded
-    core.take_effects()                  what the node must do now, see raft/core/effects.py
+The core uses no thread, clock, file or socket. The node (raft/node.py) calls it with these events:
 
-`now` is monotonic milliseconds and never goes back. One thread owns a core. Any exception but
-ProtocolViolation means that the state is not to be trusted: the process must stop.
+    core.receive(sender, message, now)      A peer's message has arrived.
+    core.tick(now)                          Time has passed.
+    core.propose([...], now)                The leader's clients submit entries.
+    core.read(request_id, now)              A client's read needs a read index.
+    core.disk_done(index, term, now)        The log is durable up to this entry.
+    core.suspect(peer, now)                 The peer's process seems to be dead.
+    core.receiving(peer, now)               A part of the peer's next message has arrived.
+    core.set_round_trip(ms)                 The round trip to the farthest peer has been measured.
+    core.disconnected(peer, now)            Messages to the peer may have been lost.
+    core.change_configuration(c, now)       A member is added or removed.
+    core.snapshot_installed(i, t, c, now)   A received snapshot is durable and loaded.
+
+core.take_effects() then returns the work that the node must do (raft/core/effects.py).
+
+`now` is a monotonic time in milliseconds, and never decreases. One thread owns a core. After any exception
+other than ProtocolViolation, the core's state cannot be trusted and the process must stop.
 """
 
 from __future__ import annotations
@@ -43,14 +46,15 @@ from super_node.raft.core.messages import (
 )
 from super_node.raft.core.state import CoreOptions, CoreState, Role
 
-# A term so far ahead is damage: at one election a millisecond it takes 34 years to get there. Whoever
-# followed it would drag the whole cluster along, and from the largest number there is no next term.
+# A message whose term is further ahead than this is corrupt: at one election per millisecond, such a jump
+# takes 34 years. A node that adopted the term would spread it to the whole cluster, and no term can follow
+# the largest integer.
 FURTHEST_TERM = 2**40
 LARGEST_TERM = 2**62  # the next ones still fit into 64 bits, signed ones too
 
 
 class RaftCore:
-    """One Raft server's algorithm (paper figure 2 and its extensions in Ongaro's thesis)."""
+    """The algorithm of one Raft server (paper figure 2, with the extensions in Ongaro's thesis)."""
 
     def __init__(
         self,
@@ -66,14 +70,18 @@ class RaftCore:
         snapshot_index: int = 0,
         later_configurations: Sequence[Entry] = (),
     ) -> None:
-        """hard_state and reader: what the disk holds. rng: this node's own, seeded differently from others'.
-        now: monotonic ms. identity: the name of this node's data directory.
+        """Create the core from the node's stored state, which is `hard_state` and the log in `reader`.
 
-        snapshot_index: the last entry that the machine's snapshot covers (0: there is none). configuration:
-        the one in force there. later_configurations: the log's CONFIGURATION entries, oldest first: what was
-        appended counts again after a restart (thesis 4.1)."""
+        `rng` must be seeded differently on each node. `now` is a monotonic time in milliseconds.
+        `identity` is the random name of this node's data directory.
+
+        `snapshot_index` is the last entry that the state machine's snapshot covers, or 0 without a snapshot.
+        `configuration` is the configuration in effect at that index. `later_configurations` are the log's
+        CONFIGURATION entries, oldest first. They take effect again after a restart, whether or not they are
+        committed (thesis 4.1)."""
         stored = hard_state or HardState()
         require(reader.term(reader.last_index) <= stored.term, "the log is ahead of the stored term")
+
         self.state = CoreState(
             *(node_id, configuration, stored, reader, options or CoreOptions(), rng, now),
             identity=identity,
@@ -84,31 +92,35 @@ class RaftCore:
     # --- events ---------------------------------------------------------------------------------------
 
     def tick(self, now: float) -> None:
-        """Time passed: heartbeats, CheckQuorum, election timeouts."""
+        """Do the work that is due at `now`: heartbeats, CheckQuorum and election timeouts."""
         state = self._at(now)
         if state.role is Role.LEADER:
             election.check_quorum(state)
             if state.role is Role.LEADER and now >= min(state.heartbeat_due_ms, state.round_due_ms()):
                 replication.broadcast_append_entries(state, heartbeat=True)
             return
+
         reads.give_up_old_reads(state)
         if now >= state.election_deadline_ms:
             election.on_election_timeout(state)
 
     def receive(self, sender: int, message: Message, now: float) -> None:
-        """A message from a peer.
+        """Handle a message from a peer.
 
-        Raises ProtocolViolation, with nothing changed, if no correct peer sends it."""
+        Raise ProtocolViolation, and change nothing, if no correct peer could have sent the message."""
         state = self._at(now)
         if not 0 <= message.term <= min(state.term + FURTHEST_TERM, LARGEST_TERM):
             raise ProtocolViolation(f"node {sender} sent term {message.term} in term {state.term}")
+
         if type(message) is AppendEntriesResponse:  # the most frequent message
             replication.handle_append_entries_response(state, sender, message)
             return
+
         if isinstance(message, (AppendEntries, InstallSnapshot, RequestVote)):
             name = message.candidate_id if isinstance(message, RequestVote) else message.leader_id
             if name != sender:
                 raise ProtocolViolation(f"node {sender} sent a message as node {name}")
+
         if isinstance(message, AppendEntries):
             replication.handle_append_entries(state, sender, message)
         elif isinstance(message, ReadIndexRequest):
@@ -127,35 +139,43 @@ class RaftCore:
             snapshots.handle_install_snapshot_response(state, sender, message)
 
     def propose(self, payloads: Sequence[bytes], now: float) -> int | None:
-        """Append one entry of commands per payload. Returns the first entry's index, or None if this is no
-        leader, or one that is handing over (or if there is no payload)."""
+        """Append one entry of commands per payload, and return the index of the first entry.
+
+        Return None if this node is not the leader, if it is transferring leadership, or if `payloads` is
+        empty."""
         state = self._at(now)
         if state.role is not Role.LEADER or state.transfer_target is not None or not payloads:
             return None
+
         first = state.log.last_index + 1
         kind = EntryKind.COMMANDS
         state.append([Entry(first + i, state.term, kind, data) for i, data in enumerate(payloads)])
         return first
 
     def read(self, request_id: int, now: float) -> None:
-        """Ask for a read index; request_id is unique for ever. Answered in reads_ready or reads_failed."""
+        """Request a read index. The result appears in the effects, in `reads_ready` or `reads_failed`.
+
+        `request_id` must never be reused, not even after a restart."""
         reads.request_read(self._at(now), request_id)
 
     def disk_done(self, index: int, term: int, now: float) -> None:
-        """Entries up to index are fsynced; term is that of the entry at index, in case it was replaced."""
+        """Record that the entries up to `index` are fsynced.
+
+        `term` is the term of the entry at `index`. It reveals whether that entry has since been replaced."""
         state = self._at(now)
         if index > state.durable_index and state.log.matches(index, term):
             state.durable_index = index
             if state.role is Role.LEADER:
                 replication.maybe_commit(state)
+
         state.log.stable_to(min(index, state.durable_index))
 
     def suspect(self, peer: int, now: float) -> None:
-        """Pings or the transport say that the peer's process is gone."""
+        """Record that the peer's process seems to be dead, according to the pings or the transport."""
         election.suspect_leader(self._at(now), peer)
 
     def receiving(self, peer: int, now: float) -> None:
-        """Bytes from the peer have arrived, but its message is not complete yet."""
+        """Record that bytes from the peer have arrived, although its message is not complete yet."""
         replication.hear_unfinished_message(self._at(now), peer)
 
     def set_round_trip(self, round_trip_ms: float) -> None:
@@ -164,35 +184,41 @@ class RaftCore:
             self.state.options = self.state.options.for_distance(round_trip_ms)
 
     def not_sent(self, peer: int, now: float) -> None:
-        """A message to the peer did not leave: there is no connection, or its outbox is full."""
+        """Record that a message to the peer was dropped, because of a missing connection or a full outbox."""
         replication.on_message_lost(self._at(now), peer)
 
     def disconnected(self, peer: int, now: float) -> None:
-        """The connection to the peer broke."""
+        """Record that the connection to the peer has broken."""
         state = self._at(now)
         replication.on_peer_disconnected(state, peer)
         if peer == state.leader_id:
             state.fail_follower_reads()
 
     def transfer(self, target: int | None, now: float) -> str | None:
-        """Hand leadership to target (None: the best voter). Returns why not, or None if it began; whether it
-        succeeds shows in the role."""
+        """Begin to transfer leadership to `target`, or to the most up-to-date voter if `target` is None.
+
+        Return the reason for a refusal, or None if the transfer has begun. If the transfer succeeds, this
+        node's role changes."""
         return transfer.begin_transfer(self._at(now), target)
 
     def change_configuration(self, configuration: Configuration, now: float) -> int | str:
-        """A leader's cluster gets or loses a member. Returns the entry's index (done once it is committed),
-        or why not."""
+        """Append a new configuration to the leader's log, for example to add or remove a member.
+
+        Return the entry's index, or the reason for a refusal. The change is complete once the entry is
+        committed."""
         return reconfiguration.change_configuration(self._at(now), configuration)
 
     def snapshot_installed(self, index: int, term: int, configuration: Configuration, now: float) -> bool:
-        """A snapshot that the leader sent is durable, and loaded. Returns whether it counts: then the machine
-        must become what was loaded before anything else is applied."""
+        """Record that a snapshot from the leader is durable and loaded. Return whether the core accepts it.
+
+        If the result is True, the caller must replace the state machine with the loaded state before it
+        applies another entry."""
         return snapshots.snapshot_installed(self._at(now), index, term, configuration)
 
     # --- effects --------------------------------------------------------------------------------------
 
     def take_effects(self) -> Effects:
-        """Everything that the events since the last call demand, to be carried out in the fields' order."""
+        """Return the effects of all events since the last call. Execute them in the order of their fields."""
         state = self.state
         if state.role is Role.LEADER:
             if state.broadcast_index < state.log.last_index:
@@ -203,13 +229,16 @@ class RaftCore:
                 transfer.advance_transfer(state)
             if state.departing or state.configuration.promote:
                 reconfiguration.advance_configuration(state)
+
         effects, state.effects = state.effects, Effects()
         effects.log, state.log.operations = state.log.operations, effects.log
         return effects
 
     def next_deadline_ms(self) -> float:
-        """When tick() has something to do at the latest, but for a leader's round_due_ms(): that is so near
-        that no other thread is woken for it."""
+        """Return the time by which tick() must be called next.
+
+        The result does not include a leader's round_due_ms(). That deadline is always so near that no timer
+        thread is woken for it."""
         state = self.state
         if state.role is Role.LEADER:
             due = state.heartbeat_due_ms
@@ -217,13 +246,16 @@ class RaftCore:
         return min(state.election_deadline_ms, reads.follower_read_deadline_ms(state))
 
     def check_lease(self, clock_ms: float) -> None:
-        """Drop the lease if it has ended by clock_ms, a reading of the clock that may be later than `now`."""
+        """Drop the lease if it has expired at `clock_ms`, which may be later than the last event's `now`."""
         if clock_ms >= reads.lease_until_ms(self.state):
             self.state.lease_from_ms = float("-inf")
 
     def _at(self, now: float) -> CoreState:
+        """Advance the state's time to `now`, and return the state."""
         state = self.state
-        if now < state.now:  # no require(): every event comes here, its text would be made each time
+        # Every event passes here, and require() would format its message each time.
+        if now < state.now:
             raise InvariantViolation(f"time went back from {state.now} to {now}")
+
         state.now = now
         return state

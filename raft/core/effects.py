@@ -1,13 +1,14 @@
-"""What the core asks its node to do, in the order in which it must be done.
+"""The effects: the work that the core asks its node to do. The node must execute them in this order:
 
-1. hard_state      written and fsynced before anything else leaves or is stored
-2. early_messages  the leader's AppendEntries: may leave while the disk works (thesis 10.2.1)
-3. log             truncations and appends, in this order, each durable before the next
-4. disk_done()     told to the core, which may commit; its further effects come with the next take
-5. messages        votes and acknowledgements: promises that rest on 1 and 3
-6. reads           last
+1. hard_state      Write and fsync the term and the vote, before anything else is sent or stored.
+2. early_messages  Send the leader's AppendEntries. They need not wait for its disk (thesis 10.2.1).
+3. log             Truncate and append in the given order. Each operation is durable before the next begins.
+4. disk_done()     Notify the core, which may commit entries. The next take_effects() returns the new effects.
+5. messages        Send the votes and acknowledgements. They promise that steps 1 and 3 are durable.
+6. reads           Serve `reads_ready`, and fail `reads_failed`.
 
-Entries up to the core's commit_index may be applied at any time: what is committed is on a majority's disks.
+The node may apply the entries up to the core's commit_index at any time, because a committed entry is
+already on the disks of a majority.
 """
 
 from __future__ import annotations
@@ -21,24 +22,24 @@ from super_node.raft.core.persistence import AppendLog, HardState, LogOperation,
 __all__ = ["AppendLog", "Effects", "Envelope", "HardState", "LogOperation", "ResetLog", "TruncateLog"]
 
 
-Envelope: TypeAlias = tuple[int, Message]
+Envelope: TypeAlias = tuple[int, Message]  # (recipient's node id, message)
 
 
 @dataclass(slots=True, init=False)
 class Effects:
-    """One turn's effects. Lists are handed over: the core does not touch them after take_effects()."""
+    """The effects of one batch of events. After take_effects(), the core no longer touches these lists."""
 
     hard_state: HardState | None
     early_messages: list[Envelope]
     log: list[LogOperation]
     messages: list[Envelope]
     reads_ready: list[tuple[int, int]]  # (request id, read index)
-    reads_failed: list[int]
-    configuration_changed: bool  # one was appended, taken back, committed or installed
-    news: list[str]  # one line each for the log: the story of an election
+    reads_failed: list[int]  # request ids
+    configuration_changed: bool  # whether a configuration was appended, truncated, committed or installed
+    news: list[str]  # lines for the program's log, such as the steps of an election
 
     def __init__(self) -> None:
-        # Written out: one or two are made each turn, and default factories take five times as long.
+        # Default factories would be slower, and each iteration of the node's loop creates one or two Effects.
         self.hard_state = None
         self.early_messages, self.log, self.messages = [], [], []
         self.reads_ready, self.reads_failed = [], []

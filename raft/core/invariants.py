@@ -1,17 +1,17 @@
-"""Safety checks that stay on under `python -O`: they raise, they never assert."""
+"""Safety checks. They raise exceptions instead of using `assert`, so they also run under `python -O`."""
 
 from __future__ import annotations
 
 
 class InvariantViolation(Exception):
-    """Raft's state contradicts itself: going on could lose or fork data, so the process must stop."""
+    """Raft's state is inconsistent. The process must stop, because continuing could lose or fork data."""
 
 
 class ProtocolViolation(Exception):
-    """A peer sent what no correct peer sends. The message is dropped; this node's state is untouched."""
+    """A peer sent a message that no correct peer sends. The message is dropped, and no state changes."""
 
 
 def require(condition: bool, what: str) -> None:
-    """Raise InvariantViolation naming `what` unless the condition holds."""
+    """Raise InvariantViolation with `message` unless the condition holds."""
     if not condition:
         raise InvariantViolation(what)

@@ -1,7 +1,8 @@
-"""The core's view of the log: the newest entries in memory, the others on disk, seen through a reader.
+"""The core's view of the log. The newest entries are in memory, and a LogReader reads the others from disk.
 
-The reader is the storage (or a list, in a simulation). The core never writes it: it records operations as
-effects, and keeps an entry here at least until the node reports it durable.
+The reader is the node's storage, or a list in a simulation. The core never writes to the storage. It records
+each change as an operation in the effects, and keeps an entry in memory at least until the node reports that
+the entry is durable.
 """
 
 from __future__ import annotations
@@ -19,8 +20,11 @@ FORGET_BYTES: Final = 1 << 20  # of compacted entries at a time: after a fork, f
 
 
 class LogReader(Protocol):
-    """What the core reads of the stored log. term() covers first_index - 1 (0, or the snapshot's term) to
-    last_index and raises IndexError elsewhere: a compacted term is never read as 0."""
+    """The core's read access to the stored log.
+
+    term() accepts the indexes from first_index - 1 to last_index. At first_index - 1 it returns the term of
+    the last compacted entry, or 0 for index 0. It raises IndexError for any other index, so the term of a
+    compacted entry is never mistaken for 0."""
 
     @property
     def first_index(self) -> int: ...
@@ -34,18 +38,17 @@ class LogReader(Protocol):
 
 
 class RaftLog:
-    """The whole log as Raft sees it. Owned by the core; not thread-safe.
-
-    cache_bytes: how much of what is durable stays in memory. room, low: see note_room().
-    """
+    """The whole log, including the entries that are not durable yet. The core owns it. Not thread-safe."""
 
     def __init__(self, reader: LogReader, cache_bytes: int = 0) -> None:
         self.reader = reader
-        self.cache_bytes = cache_bytes
+        self.cache_bytes = cache_bytes  # the maximum size of the durable entries that stay in memory
         self.last_index = reader.last_index
         self.last_term = reader.term(reader.last_index)
-        self.tail: list[Entry] = []  # the newest entries, with all that the reader may not have yet
-        self.tail_first = reader.last_index + 1
+
+        # The newest entries, including all entries that the reader may not have yet.
+        self.tail: list[Entry] = []
+        self.tail_first = reader.last_index + 1  # the index of tail[0]
         self.tail_bytes = 0
         self.operations: list[LogOperation] = []
         self.floor, self.floor_term = 1, 0  # a reset that the reader has not seen yet begins the log here
@@ -54,11 +57,11 @@ class RaftLog:
 
     @property
     def first_index(self) -> int:
-        """The first entry still in the log; 1 unless a snapshot replaced a prefix."""
+        """The index of the first entry in the log. It is 1 unless a snapshot has replaced a prefix."""
         return max(self.reader.first_index, self.floor)
 
     def term(self, index: int) -> int:
-        """The term of the entry at index; 0 for index 0. Raises IndexError outside the log."""
+        """Return the term of the entry at `index`, or 0 for index 0. Raise IndexError outside the log."""
         if index == self.last_index:
             return self.last_term
         if self.tail_first <= index < self.last_index:
@@ -68,21 +71,24 @@ class RaftLog:
         return self.floor_term if index == self.floor - 1 else self.reader.term(index)
 
     def matches(self, index: int, term: int) -> bool:
-        """Whether the log holds an entry with this index and term (paper 5.3, the consistency check)."""
-        if index == self.last_index:  # nearly always
+        """Return whether the log has an entry with this index and term (the consistency check, paper 5.3)."""
+        if index == self.last_index:  # the common case
             return term == self.last_term
         return self.first_index - 1 <= index <= self.last_index and self.term(index) == term
 
     def is_up_to_date(self, last_log_index: int, last_log_term: int) -> bool:
-        """Whether a candidate's log is at least as up-to-date as this one (paper 5.4.1)."""
+        """Return whether a candidate's log is at least as up-to-date as this log (paper 5.4.1)."""
         return (last_log_term, last_log_index) >= (self.last_term, self.last_index)
 
     def entries(self, lo: int, hi: int, max_bytes: int) -> tuple[Entry, ...]:
-        """Entries lo to hi - 1: at least one if there is one, then as many as fit into max_bytes of data."""
+        """Return the entries from `lo` to `hi` - 1, as many as fit into `max_bytes` of data.
+
+        Unless the range is empty, the result has at least one entry."""
         if lo >= hi:
             return ()
         if lo < self.tail_first:
             return self.reader.entries(lo, min(hi, self.tail_first), max_bytes)
+
         size = 0
         chosen: list[Entry] = []
         for position in range(lo - self.tail_first, hi - self.tail_first):
@@ -94,7 +100,7 @@ class RaftLog:
         return tuple(chosen)
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Append entries that follow directly on the last one. Records the operation."""
+        """Append entries that directly follow the last entry, and record the operation."""
         size = 0
         for entry in entries:
             if entry.index != self.last_index + 1 or entry.term < self.last_term:
@@ -102,28 +108,34 @@ class RaftLog:
                 raise InvariantViolation(f"append of {what}, after {self.last_index}, term {self.last_term}")
             self.last_index, self.last_term = entry.index, entry.term
             size += len(entry.data) + ENTRY_OVERHEAD
+
         self.tail.extend(entries)
         self.tail_bytes += size
         if self.room is not None:
             self.room -= size
+
         if self.operations and isinstance(self.operations[-1], AppendLog):
             self.operations[-1].entries.extend(entries)
         else:
             self.operations.append(AppendLog(list(entries)))
 
     def truncate(self, from_index: int) -> None:
-        """Remove every entry from from_index on. Records the operation."""
+        """Remove all entries from `from_index` on, and record the operation."""
         require(self.first_index <= from_index <= self.last_index, f"truncation from {from_index}")
+
         self.last_term = self.term(from_index - 1)
         self.last_index = from_index - 1
+
         self.tail_first = min(self.tail_first, from_index)
         self.tail_bytes -= _size(self.tail[from_index - self.tail_first :])
         del self.tail[from_index - self.tail_first :]
+
         self.operations.append(TruncateLog(from_index))
 
     def reset(self, index: int, term: int) -> None:
-        """Empty the log: a snapshot, whose last entry is this one, stands for it (paper figure 13, step 7).
-        Records the operation."""
+        """Discard the whole log, and record the operation (paper figure 13, step 7).
+
+        A snapshot replaces the log. `index` and `term` identify the last entry that the snapshot covers."""
         self.tail, self.tail_bytes = [], 0
         self.tail_first = self.floor = index + 1
         self.last_index = index
@@ -131,21 +143,23 @@ class RaftLog:
         self.operations.append(ResetLog(index, term))
 
     def note_room(self, room: int | None, low: bool) -> None:
-        """The disk takes so many bytes more (None: any number), of which what is about to be written needs
-        some. low: it is full but for a little; who leads should take nothing more."""
+        """Record that the disk can take `room` more bytes of the log. None means that space is not short.
+
+        The pending appends are subtracted from `room`. `low` means that the disk is nearly full, and that
+        a leader should accept no more writes."""
         if room is not None:
             room -= sum([_size(each.entries) for each in self.operations if isinstance(each, AppendLog)])
         self.room, self.low = room, low
 
     def fits(self, entries: Sequence[Entry]) -> bool:
-        """Whether entries will find room behind what is about to be written."""
+        """Return whether the entries fit on the disk after the pending appends."""
         return self.room is None or _size(entries) <= self.room
 
     def stable_to(self, index: int) -> None:
-        """Note that the reader has every entry up to index, and drop old entries from memory.
+        """Record that the reader has every entry up to `index`, and evict old entries from memory.
 
-        Entries beyond cache_bytes go many at a time, so that an entry costs the same on average. Compacted
-        entries go over several calls, so that no call takes long."""
+        When the tail exceeds cache_bytes, many entries are evicted at once, so that the average cost per
+        entry is constant. Compacted entries are evicted over several calls, so that no call takes long."""
         first_index = self.reader.first_index
         if self.tail_bytes <= self.cache_bytes and self.tail_first >= first_index:
             return
@@ -159,15 +173,18 @@ class RaftLog:
                 break
             self.tail_bytes -= len(entry.data) + ENTRY_OVERHEAD
             gone += 1
+
         del self.tail[:gone]
         self.tail_first += gone
 
     def first_index_of_term_at(self, index: int) -> int:
-        """The first index of the run of equal terms that contains index. Terms never fall along the log."""
+        """Return the first index that has the same term as the entry at `index`.
+
+        A binary search works because terms never decrease along the log."""
         return bisect_left(range(index), self.term(index), lo=self.first_index - 1, key=self.term)
 
     def last_index_of_term(self, term: int) -> int | None:
-        """The last index whose entry has this term; None if the log has none."""
+        """Return the index of the last entry with this term, or None if the log has no such entry."""
         index = bisect_right(range(self.last_index + 1), term, lo=self.first_index - 1, key=self.term) - 1
         return index if self.matches(index, term) else None
 

@@ -1,8 +1,8 @@
-"""The messages of Raft (paper figure 2; thesis 4.2.3, 6.4, 9.6), one narrow type each.
+"""The log entry and the messages of Raft (paper figure 2, and thesis 4.2.3, 6.4 and 9.6).
 
-A message names no sender: the connection it came over does, and the handshake proved it. Every message
-carries its sender's term. The tag is the wire's type name; a field is only ever added at the end, with a
-default.
+Each message has its own type, and carries a term. The receiver identifies the sender by the connection, which
+the handshake has authenticated (raft/peers/handshake.py). A type's tag is its name on the wire. For
+compatibility between releases, add a field only at the end of a message, and give it a default.
 """
 
 from __future__ import annotations
@@ -12,11 +12,9 @@ from typing import TypeAlias
 
 import msgspec
 
-# A log entry: what Raft replicates (paper figure 2, "log[]").
-
 
 class EntryKind(IntEnum):
-    """What an entry's data means; the numbers stand on disk and on the wire and never change."""
+    """The meaning of an entry's data. The numbers are stored on disk and sent to peers. Never change them."""
 
     NOOP = 0  # a leader's first entry in its term (paper section 8)
     COMMANDS = 1  # a batch of the application's commands: raft/batch.py
@@ -24,42 +22,41 @@ class EntryKind(IntEnum):
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One immutable entry. index and term start at 1; kind is an EntryKind; data is opaque to Raft."""
+    """An immutable log entry (paper figure 2, "log[]")."""
 
-    index: int
-    term: int
-    kind: int
-    data: bytes
+    index: int  # starts at 1
+    term: int  # starts at 1
+    kind: int  # an EntryKind
+    data: bytes  # opaque to Raft
 
 
 class RequestVote(msgspec.Struct, frozen=True, array_like=True, tag="rv", gc=False):
-    """RequestVote RPC (paper 5.2, 5.4.1). pre_vote: only asks whether a vote would be given (thesis 9.6);
-    term is then the term the candidate would start, not the one it is in. transfer: the leader itself asked
-    for this election (thesis 3.10), so nobody need be loyal to it. voter_identity: what the candidate's
-    configuration has recorded for the voter's data directory; "" for nothing. founding: it has
-    recorded no voter's."""
+    """The RequestVote RPC (paper 5.2, 5.4.1)."""
 
-    term: int
+    term: int  # In a pre-vote, this is the term that the candidate would start, not its current term.
     candidate_id: int
     last_log_index: int
     last_log_term: int
+    # Whether the candidate only asks if the voter would grant a vote (thesis 9.6).
     pre_vote: bool = False
+    # Whether the leader has requested this election (thesis 3.10). If so, voters need not protect the leader.
     transfer: bool = False
+    # The identity of the voter's data directory in the candidate's configuration, or "" if none is recorded.
     voter_identity: str = ""
+    # Whether the candidate's configuration records no voter's identity (raft/core/election.py).
     founding: bool = False
 
 
 class RequestVoteResponse(msgspec.Struct, frozen=True, array_like=True, tag="rvr", gc=False):
-    """Answer to RequestVote. A granted PreVote echoes the term asked for; else it is the voter's own."""
+    """The reply to RequestVote."""
 
-    term: int
+    term: int  # the voter's term, except that a granted pre-vote echoes the requested term
     vote_granted: bool
     pre_vote: bool = False
 
 
 class AppendEntries(msgspec.Struct, frozen=True, array_like=True, tag="ae"):
-    """AppendEntries RPC, also the heartbeat (paper 5.2, 5.3). round numbers the leader's broadcasts: an
-    answer that echoes it proves that the follower knew this leader after the round began (thesis 6.4)."""
+    """The AppendEntries RPC, which is also the heartbeat (paper 5.2, 5.3)."""
 
     term: int
     leader_id: int
@@ -67,78 +64,79 @@ class AppendEntries(msgspec.Struct, frozen=True, array_like=True, tag="ae"):
     prev_log_term: int
     entries: tuple[Entry, ...]
     leader_commit: int
+    # The number of the leader's latest broadcast. A reply that echoes the number proves that the follower
+    # still accepted this leader after that broadcast began (thesis 6.4).
     round: int = 0
 
 
 class AppendEntriesResponse(msgspec.Struct, frozen=True, array_like=True, tag="aer", gc=False):
-    """Answer to AppendEntries.
-
-    success: the logs agree up to match_index, and all of it is on the follower's disk. Otherwise
-    prev_log_index echoes what was refused, and conflict_index (with conflict_term, 0 if the follower's log is
-    too short) tells where to try next (paper 5.3, the optimisation at its end).
-
-    full: the follower's disk is: send no entries until it says otherwise. It may have taken fewer than were
-    sent, and match_index says how many.
-    """
+    """The reply to AppendEntries."""
 
     term: int
     success: bool
+    # On success, the follower's log matches the leader's up to this index, and is durable up to this index.
     match_index: int
-    round: int = 0
+    round: int = 0  # echoes the request's round
+
+    # On failure, prev_log_index echoes the rejected request's value. conflict_index and conflict_term show
+    # where the leader should retry (the optimization at the end of paper 5.3). conflict_term is 0 if the
+    # follower's log is too short.
     prev_log_index: int = 0
     conflict_index: int = 0
     conflict_term: int = 0
+
+    # Whether the follower's disk is full. If so, the leader sends no entries until a reply clears this flag.
+    # The follower may have stored fewer entries than the request had, as match_index shows.
     full: bool = False
 
 
 class ReadIndexRequest(msgspec.Struct, frozen=True, array_like=True, tag="ri", gc=False):
-    """A follower asks for a read index on behalf of its clients (thesis 6.4, last paragraph)."""
+    """A follower's request for a read index, on behalf of its clients (thesis 6.4, last paragraph)."""
 
     term: int
     request_id: int
 
 
 class ReadIndexResponse(msgspec.Struct, frozen=True, array_like=True, tag="rir", gc=False):
-    """The leader's answer: reads are linearizable once read_index is applied. ok False: not the leader."""
+    """The reply to ReadIndexRequest."""
 
     term: int
     request_id: int
-    read_index: int
-    ok: bool
+    read_index: int  # The reads are linearizable once the follower has applied this index.
+    ok: bool  # false if the sender is not the leader
 
 
 class TimeoutNow(msgspec.Struct, frozen=True, array_like=True, tag="tn", gc=False):
-    """The leader hands over: campaign at once, without PreVote (thesis 3.10).
-
-    manual: RAFT TRANSFER asked for it. The core neither sets nor reads this field."""
+    """The leader's request that a follower start an election at once, without PreVote (thesis 3.10)."""
 
     term: int
+    # Whether a user requested the transfer with RAFT TRANSFER. The core neither sets nor reads this field.
     manual: bool = False
 
 
 class InstallSnapshot(msgspec.Struct, frozen=True, array_like=True, tag="is"):
-    """A piece of a snapshot for a peer whose next entry is compacted away (paper section 7, figure 13).
+    """A chunk of a snapshot, for a peer whose next entry has been compacted (paper section 7, figure 13).
 
-    The snapshot covers all up to last_index; data are its file's bytes from offset on, of total bytes. The
-    file's header carries the configuration.
+    The message has no configuration, because the snapshot file's header contains it.
     """
 
     term: int
     leader_id: int
-    last_index: int
+    last_index: int  # the last entry that the snapshot covers
     last_term: int
-    offset: int
-    total: int
+    offset: int  # the position of `data` in the snapshot file
+    total: int  # the size of the snapshot file in bytes
     data: bytes
 
 
 class InstallSnapshotResponse(msgspec.Struct, frozen=True, array_like=True, tag="isr", gc=False):
-    """How far the snapshot of last_index has arrived: wanted is the offset of the next byte. Once all of it
-    is installed the follower says so with an AppendEntriesResponse."""
+    """The follower's progress in receiving a snapshot.
+
+    Once the follower has installed the whole snapshot, it sends an AppendEntriesResponse instead."""
 
     term: int
-    last_index: int
-    wanted: int
+    last_index: int  # identifies the snapshot
+    wanted: int  # the offset of the next byte that the follower needs
 
 
 Message: TypeAlias = (

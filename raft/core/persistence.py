@@ -1,6 +1,6 @@
-"""What the core asks its node to store. Import these names from raft/core/effects.py.
+"""The effects that ask the node to store something. Import these names from raft/core/effects.py.
 
-They are defined here because that module is compiled, and mypyc cannot compile a msgspec.Struct.
+They are defined here because effects.py is compiled, and mypyc cannot compile a msgspec.Struct.
 """
 
 from __future__ import annotations
@@ -13,26 +13,28 @@ from super_node.raft.core.messages import Entry
 
 
 class HardState(msgspec.Struct, frozen=True):
-    """currentTerm and votedFor: on disk before any answer that depends on them (paper figure 2)."""
+    """currentTerm and votedFor (paper figure 2). They must be on disk before a reply that depends on them."""
 
     term: int = 0
     voted_for: int | None = None
 
 
 class TruncateLog(msgspec.Struct, frozen=True, gc=False):
-    """Remove all entries from from_index on: they conflict with the leader's (paper 5.3)."""
+    """The removal of all entries from `from_index` on, which conflict with the leader's log (paper 5.3)."""
 
     from_index: int
 
 
 class AppendLog(msgspec.Struct, frozen=True):
-    """Append these entries, which follow directly on the log's last."""
+    """An append of entries that directly follow the log's last entry."""
 
     entries: list[Entry]
 
 
 class ResetLog(msgspec.Struct, frozen=True, gc=False):
-    """Empty the log: the snapshot of the entry at index, already durable, stands for it (paper figure 13)."""
+    """The removal of the whole log, which a snapshot replaces (paper figure 13).
+
+    The snapshot is already durable. `index` and `term` identify the last entry that it covers."""
 
     index: int
     term: int

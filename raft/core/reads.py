@@ -1,4 +1,8 @@
-"""Linearizable reads without writing the log: ReadIndex and leases (thesis 6.4, 6.4.1)."""
+"""Linearizable reads that write no log entry: ReadIndex and leases (thesis 6.4, 6.4.1).
+
+A *round* is one broadcast of AppendEntries. A round is *confirmed* once a quorum has replied to it, which
+proves that this node was still the leader when the round began.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +12,10 @@ from super_node.raft.core.state import NEVER, ROUND_GAP_MS, CoreState, PendingRe
 
 
 def request_read(state: CoreState, request_id: int) -> None:
-    """A local read wants a read index: the answer is in reads_ready or reads_failed.
+    """Request a read index for a local read. The result appears in `reads_ready` or `reads_failed`.
 
-    request_id must never have been used before, not even by an earlier run of this node: an answer that
-    was delayed by a pause must find nobody waiting.
+    `request_id` must never have been used before, not even by an earlier run of this node. Otherwise a reply
+    that a pause has delayed could be mistaken for the reply to a newer read.
     """
     if state.role is Role.LEADER:
         add_read(state, None, request_id)
@@ -23,7 +27,7 @@ def request_read(state: CoreState, request_id: int) -> None:
 
 
 def handle_read_index_request(state: CoreState, sender: int, request: ReadIndexRequest) -> None:
-    """A follower asks on behalf of its clients (thesis 6.4)."""
+    """Handle a follower's request for a read index (thesis 6.4). Reject it if this node is not the leader."""
     if state.role is Role.LEADER:
         add_read(state, sender, request.request_id)
     else:
@@ -31,9 +35,12 @@ def handle_read_index_request(state: CoreState, sender: int, request: ReadIndexR
 
 
 def handle_read_index_response(state: CoreState, response: ReadIndexResponse) -> None:
-    """The leader answered: whatever term it came from, it led after the read began."""
+    """Complete or fail the read that the leader has replied to.
+
+    The reply's term does not matter. A successful reply proves that its sender led after the read began."""
     if state.follower_reads.pop(response.request_id, None) is None:
         return
+
     if response.ok:
         state.effects.reads_ready.append((response.request_id, response.read_index))
     else:
@@ -41,20 +48,24 @@ def handle_read_index_response(state: CoreState, response: ReadIndexResponse) ->
 
 
 def give_up_old_reads(state: CoreState) -> None:
-    """A question or its answer may have been lost while the leader lives: no read waits for ever."""
+    """Fail the reads that have waited for the leader's reply for the longest election timeout.
+
+    A request or its reply can be lost even though the leader is alive, and no read may wait forever."""
     state.fail_follower_reads(state.now - state.options.election_timeout_max_ms)
 
 
 def follower_read_deadline_ms(state: CoreState) -> float:
-    """When the oldest question to the leader is given up."""
+    """Return when the oldest read that waits for the leader expires, or NEVER if no read waits."""
     oldest = next(iter(state.follower_reads.values())) if state.follower_reads else NEVER
     return oldest + state.options.election_timeout_max_ms
 
 
 def add_read(state: CoreState, origin: int | None, request_id: int) -> None:
-    """Leader: a read may use today's commit index, once leadership is proved after this moment.
+    """Register a read on the leader. `origin` is the requesting peer, or None for a local read.
 
-    Before this term's first commit the leader does not know what is committed: the read waits (6.4, step 1).
+    The read index is the current commit index. The read may use it once a later round is confirmed, or at
+    once under a valid lease. Before the first commit of its term, the leader does not know which entries are
+    committed, so the read waits for that commit (thesis 6.4, step 1).
     """
     read = PendingRead(origin, request_id, state.commit_index, state.round + 1)
     if state.commit_index < state.term_first_index:
@@ -66,27 +77,35 @@ def add_read(state: CoreState, origin: int | None, request_id: int) -> None:
 
 
 def lease_until_ms(state: CoreState) -> float:
-    """Until when nobody else can have been elected: a quorum acknowledged a round sent at lease_from, and
-    gives no vote for promise_ms from then (thesis 6.4.1). Monotonic time, less clock drift."""
+    """Return the monotonic time until which no other leader can be elected (thesis 6.4.1).
+
+    A quorum has acknowledged a round that was sent at lease_from_ms. Those nodes grant no vote for promise_ms
+    after that time. The lease is shortened to allow for clock drift."""
     return state.lease_from_ms + state.options.promise_ms * (1 - state.options.lease_drift)
 
 
 def advance_reads(state: CoreState) -> None:
-    """Leader, after each event: start a round if reads wait for one, answer those that a quorum confirmed."""
+    """Complete the reads whose round is confirmed, and begin a new round if other reads need one.
+
+    The leader calls this function after each batch of events."""
     if state.early_reads and state.commit_index >= state.term_first_index:
         for read in state.early_reads:
             read.read_index, read.needed_round = state.commit_index, state.round + 1
         state.reads.extend(state.early_reads)
         state.early_reads.clear()
+
     _confirm_rounds(state)
-    # Reads that arrive during a round share the next one. They do not wait for a distant quorum's replies.
+
+    # Reads that arrive during a round share the next round. If the quorum is distant, the next round begins
+    # after ROUND_GAP_MS, without waiting for the replies to the current round.
     may_begin = state.quorum_round >= state.round or state.now >= state.round_began_ms + ROUND_GAP_MS
     if may_begin and state.reads_need_round():
         broadcast_append_entries(state, heartbeat=True)
-        _confirm_rounds(state)  # a single voter is its own quorum
+        _confirm_rounds(state)  # A single voter is its own quorum.
 
 
 def _confirm_rounds(state: CoreState) -> None:
+    """Find the newest confirmed round, renew the lease from it, and complete the reads that waited for it."""
     confirmed = state.quorum_round
     if confirmed < state.round:  # else there is nothing to confirm
         me, progress = state.node_id, state.progress
@@ -96,17 +115,20 @@ def _confirm_rounds(state: CoreState) -> None:
                 for voter in state.configuration.voters
             ]
         )
+
     if confirmed > state.quorum_round:
         state.quorum_round = confirmed
         while state.rounds_sent and state.rounds_sent[0][0] <= confirmed:
             sent_ms = state.rounds_sent.popleft()[1]
             if not state.lease_void:
                 state.lease_from_ms = sent_ms
+
     while state.reads and state.reads[0].needed_round <= state.quorum_round:
         _answer(state, state.reads.popleft())
 
 
 def _answer(state: CoreState, read: PendingRead) -> None:
+    """Deliver the read index to the local node, or to the follower that requested it."""
     if read.origin is None:
         state.effects.reads_ready.append((read.request_id, read.read_index))
     else:

@@ -1,4 +1,7 @@
-"""Changes of the cluster's members, one server at a time (thesis chapter 4)."""
+"""Cluster membership changes, one server at a time (thesis chapter 4). Only the leader calls this module.
+
+raft/core/election.py explains the identity of a data directory, which a server needs in order to vote.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +17,14 @@ from super_node.raft.core.state import CoreState, Role
 
 
 def change_configuration(state: CoreState, configuration: Configuration) -> int | str:
-    """Leader: append a configuration; it is in force at once (thesis 4.1). Returns its index, or why not.
+    """Append a configuration, which takes effect at once (thesis 4.1).
 
-    Two configurations that differ by one voter have no disjoint quorums, but only if the older one is
-    committed, and only if an entry of this term is (Ongaro's correction of 2015): else a deposed leader's
-    configuration could still come back from the other side.
+    Return the entry's index, or the reason for a refusal.
+
+    The quorums of two configurations that differ by one voter always overlap. That makes a change safe only
+    under two conditions. The previous configuration must be committed, and an entry of the current term must
+    be committed (Ongaro's correction of 2015). Otherwise a deposed leader's uncommitted configuration could
+    return, and its quorum might not overlap with the quorum of this configuration.
     """
     if state.role is not Role.LEADER:
         return "this node is not the leader"
@@ -28,17 +34,20 @@ def change_configuration(state: CoreState, configuration: Configuration) -> int 
         return f"nothing of term {state.term} is committed yet"
     if state.configuration_index > state.commit_index or state.departing:
         return f"the change of entry {state.configuration_index} is not committed yet"
+
     if len(set(configuration.voters) ^ set(state.configuration.voters)) > 1:
         return "only one voter can come or go at a time"
     if not configuration.voters:
         return "a cluster needs a voter"
     if state.identity and (refusal := refuse_disks(state.configuration, configuration)):
         return refusal
+
     data = encode_configuration(configuration)
     try:
         decode_configuration(data)
     except ConfigurationFormatError as error:
         return str(error)
+
     index = state.log.last_index + 1
     state.append([Entry(index, state.term, EntryKind.CONFIGURATION, data)])
     maybe_commit(state)
@@ -46,8 +55,10 @@ def change_configuration(state: CoreState, configuration: Configuration) -> int 
 
 
 def refuse_disks(before: Configuration, after: Configuration) -> str | None:
-    """Why the configuration would leave too few who may vote: once any voter's data directory is recorded,
-    those that are not give no votes (election.keeps_its_promises)."""
+    """Return why the change from `before` to `after` would leave too few nodes able to vote, or None.
+
+    Once any voter's identity is recorded, a voter without a recorded identity grants no votes
+    (election.keeps_its_promises)."""
     recorded = [voter for voter in after.voters if after.identity_of(voter)]
     for newcomer in set(after.voters) - set(before.voters) - set(recorded):
         return f"the data directory of node {newcomer} is not recorded yet"
@@ -57,8 +68,10 @@ def refuse_disks(before: Configuration, after: Configuration) -> str | None:
 
 
 def refuse_removal(state: CoreState, node_id: int) -> str | None:
-    """Leader: why the member cannot go now. A configuration counts from the moment it is appended (thesis
-    4.1): if no quorum of its voters answers, nobody can commit it, and nobody can undo it."""
+    """Return why the member cannot be removed now, or None if it can be removed.
+
+    A configuration takes effect as soon as it is appended (thesis 4.1). If no quorum of the new configuration
+    responds, the change can be neither committed nor undone."""
     changed = state.configuration.without(node_id)
     if not changed.voters:
         return "the last voter cannot be removed"
@@ -70,16 +83,19 @@ def refuse_removal(state: CoreState, node_id: int) -> str | None:
 
 
 def _answers(state: CoreState, peer: int) -> bool:
-    """Whether it has answered in this term, within an election timeout, and since its connection broke. The
-    time alone does not tell: a new leader begins as if it had just heard everybody."""
+    """Return whether the peer has replied in this term, within an election timeout, and since a disconnect.
+
+    last_contact_ms alone cannot show this, because a new leader initializes it to the current time."""
     progress = state.progress[peer]
     since = max(state.now - state.options.election_timeout_max_ms, progress.disconnected_ms)
     return progress.acked_round > 0 and progress.last_contact_ms > since
 
 
 def caught_up(state: CoreState, learner: int) -> bool:
-    """Leader: whether the learner keeps pace, so that its vote would not hold up commits (thesis 4.2.1): it
-    did in the last round, answers, and has not been at the present round for longer than a round may take."""
+    """Return whether the learner is fast enough that it would not delay commits as a voter (thesis 4.2.1).
+
+    Its last catch-up round must have taken less than an election timeout. Its last reply and the start of
+    its current catch-up round must also lie within an election timeout."""
     progress = state.progress.get(learner)
     recent = state.now - state.options.election_timeout_min_ms
     return (
@@ -91,37 +107,49 @@ def caught_up(state: CoreState, learner: int) -> bool:
 
 
 def may_vote(state: CoreState, learner: int) -> bool:
-    """Leader: whether the learner would give votes. It gives none before its data directory's identity is
-    recorded (election.keeps_its_promises): as a voter it would only make quorums larger."""
+    """Return whether the learner would grant votes if it were promoted.
+
+    A node grants no votes until its identity is recorded (election.keeps_its_promises). Promoting it earlier
+    would only make the quorum larger."""
     return bool(state.configuration.identity_of(learner)) or not state.identity
 
 
 def is_promotion_due(voters: int, ready_learners: int) -> bool:
-    """Whether promotions can reach a larger odd number of voters. An even number needs a larger quorum than
-    the odd number below it, and tolerates no more failures."""
+    """Return whether promoting ready learners can result in a larger, odd number of voters.
+
+    An even number of voters needs a larger quorum than the odd number below it, and tolerates no more
+    failures."""
     return ready_learners >= (2 if voters % 2 else 1)
 
 
 def advance_configuration(state: CoreState) -> None:
-    """Leader, after each event: promote who has caught up, part from who has left."""
+    """Promote a learner that has caught up, and finish a removal that is committed.
+
+    The leader calls this function after each batch of events."""
     if state.configuration.promote and state.configuration_index <= state.commit_index:
         for learner in state.configuration.promote:
             if caught_up(state, learner) and may_vote(state, learner):
                 change_configuration(state, state.configuration.with_voter(learner))
                 break
+
     if state.departing and state.configuration_index <= state.commit_index:
         _part(state)
 
 
 def _part(state: CoreState) -> None:
-    """The configuration is committed: who is not in it hears so once more, and gets nothing from now on. A
-    leader that is not in it leads no more (thesis 4.2.2), and has the best of the others campaign at once."""
+    """Stop replicating to the members that the committed configuration has removed.
+
+    Each removed peer gets a last AppendEntries, from which it learns that its removal is committed. If the
+    leader has removed itself, it steps down (thesis 4.2.2), and asks the most up-to-date voter to start an
+    election at once."""
     state.departing = False
     for peer in [peer for peer in state.progress if not state.configuration.has(peer)]:
         send_append_entries(state, peer, heartbeat=True)
         del state.progress[peer]
+
     if state.node_id in state.configuration.voters:
         return
+
     successor = max(state.configuration.voters, key=lambda voter: state.progress[voter].match_index)
     state.effects.messages.append((successor, TimeoutNow(state.term)))
     why = f"removed from the cluster by entry {state.configuration_index}: node {successor} is to take over"

@@ -1,4 +1,4 @@
-"""Log replication (paper 5.3), the commit rule (5.4.2, figure 8), pipelining (thesis 10.2.1)."""
+"""Log replication (paper 5.3), the commit rule (paper 5.4.2, figure 8) and pipelining (thesis 10.2.1)."""
 
 from __future__ import annotations
 
@@ -13,12 +13,14 @@ _KINDS = frozenset(map(int, EntryKind))
 
 
 def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
-    """Send the peers what they lack; with heartbeat, an empty AppendEntries where there is nothing. Each
-    broadcast begins a round: answers that echo its number prove leadership after this moment (thesis 6.4).
+    """Send each peer the entries that it lacks. If `heartbeat` is true, send a message even without entries.
 
-    A commit and a read wait for a majority only. So for leave_out_ms after a broadcast to all, further ones
-    go to the quickest majority; the others then get several entries with one message and one sync. To Raft
-    that is no more than a slow network.
+    Each broadcast begins a new *round*. Replies that echo the round's number prove that this node was still
+    the leader after the round began (thesis 6.4).
+
+    A commit or a read needs only a majority. For leave_out_ms after a broadcast to all peers, further
+    broadcasts therefore go only to the fastest majority. The peers that are left out later receive several
+    entries in one message, and need only one fsync for them. Raft treats this like a slow network.
     """
     now, options = state.now, state.options
     state.round += 1
@@ -26,6 +28,7 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
     state.broadcast_index = state.log.last_index
     if options.lease_reads:
         state.rounds_sent.append((state.round, now))
+
     if now < state.leave_out_until_ms and now < state.heartbeat_due_ms:
         needed = _quickest_majority(state)
         state.left_out_due_ms = min(state.left_out_due_ms, now + options.leave_out_ms)
@@ -35,6 +38,7 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
         state.leave_out_until_ms, state.left_out_due_ms = now + options.leave_out_ms, NEVER
         if heartbeat:  # only then: a peer that gets no entries now must not go without word under steady load
             state.heartbeat_due_ms = now + options.heartbeat_interval_ms
+
     for peer, progress in state.progress.items():
         progress.left_out = peer not in needed
         if not progress.left_out:
@@ -42,8 +46,10 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
 
 
 def _quickest_majority(state: CoreState) -> list[int]:
-    """The voters that are furthest, as many as make a majority with this leader; and the peers that wait for
-    a read index, which they can use only once they have the log up to it."""
+    """Return the most up-to-date voters, as many as form a majority together with this leader.
+
+    The result also includes the peers that wait for a read index, because a peer can use a read index only
+    once it has the log up to that index."""
     voters = state.configuration.voters
     ranked = [
         (-progress.match_index, -progress.acked_round, peer)
@@ -56,10 +62,10 @@ def _quickest_majority(state: CoreState) -> list[int]:
 
 
 def send_append_entries(state: CoreState, peer: int, *, heartbeat: bool = False) -> None:
-    """Send a peer the entries from its next_index on, as far as its window reaches (paper 5.3)."""
+    """Send a peer the entries from its next_index on, as far as its in-flight window allows (paper 5.3)."""
     progress, log, options = state.progress[peer], state.log, state.options
     if progress.next_index < log.first_index:
-        # What comes next is compacted away: the node streams a snapshot. Word of this leader goes on.
+        # The peer's next entry is compacted, so the node streams a snapshot. The heartbeats continue.
         if heartbeat:
             _send(state, peer, log.first_index - 1, 0)
     elif progress.probing:
@@ -84,9 +90,12 @@ def send_append_entries(state: CoreState, peer: int, *, heartbeat: bool = False)
 
 
 def _send(state: CoreState, peer: int, prev: int, max_bytes: int) -> tuple[Entry, ...]:
-    """One AppendEntries with the entries behind prev, none if max_bytes is 0. Returns them."""
+    """Send one AppendEntries with the entries after `prev_index`, and return those entries.
+
+    If `max_bytes` is 0, the message has no entries."""
     end = min(state.log.last_index, prev + state.options.max_append_entries) + 1
     entries = state.log.entries(prev + 1, end, max_bytes) if max_bytes else ()
+
     message = AppendEntries(
         state.term, state.node_id, prev, state.log.term(prev), entries, state.commit_index, state.round
     )
@@ -95,18 +104,21 @@ def _send(state: CoreState, peer: int, prev: int, max_bytes: int) -> tuple[Entry
 
 
 def handle_append_entries_response(state: CoreState, sender: int, response: AppendEntriesResponse) -> None:
-    """Learn a follower's match, or where its log differs (paper 5.3). Stale answers change nothing."""
+    """Update a follower's progress from its reply to AppendEntries (paper 5.3). Ignore a stale reply."""
     if response.term > state.term:
         state.become_follower(response.term, None, f"term {response.term} seen at {sender}")
         return
+
     progress = state.progress.get(sender)
     if state.role is not Role.LEADER or response.term < state.term or progress is None:
         return
     if response.match_index > state.log.last_index or response.round > state.round:
         raise ProtocolViolation(f"node {sender} acknowledges what was never sent: {response}")
+
     progress.last_contact_ms = state.now
     progress.acked_round = max(progress.acked_round, response.round)
     progress.full = response.full
+
     if response.success:
         _on_match(state, sender, progress, response.match_index)
     else:
@@ -114,43 +126,54 @@ def handle_append_entries_response(state: CoreState, sender: int, response: Appe
 
 
 def _on_match(state: CoreState, peer: int, progress: Progress, match_index: int) -> None:
+    """Record that the peer's log matches up to `match_index`, and send the peer further entries."""
     if match_index > progress.match_index:
         progress.match_index, progress.match_round = match_index, state.round
         maybe_commit(state)
+
     if progress.full:
-        # What is in flight may have found no room. Heartbeats go on, and one will be answered otherwise.
+        # The entries in flight may not have fit on the peer's disk. Send only heartbeats until a reply shows
+        # that the disk has space again.
         progress.become_probing(progress.match_index + 1)
         progress.probe_sent = True
         return
+
     while progress.inflight and progress.inflight[0][0] <= match_index:
         progress.inflight_bytes -= progress.inflight.popleft()[1]
+
     if progress.probing and match_index >= progress.next_index - 1:
         progress.probing = False
         progress.next_index = progress.match_index + 1
     progress.next_index = max(progress.next_index, progress.match_index + 1)
+
     if match_index >= progress.catch_up_to and peer in state.configuration.learners:
         _end_catch_up_round(state, progress)
+
     if progress.next_index <= state.log.last_index and not progress.left_out:
         send_append_entries(state, peer)
 
 
 def _end_catch_up_round(state: CoreState, progress: Progress) -> None:
-    """A learner has what the log had when the round began: is it fast enough to vote (thesis 4.2.1)?"""
+    """Record whether a learner finished its catch-up round fast enough to vote, and begin the next round.
+
+    A catch-up round ends when the learner has all entries that the log had at its start (thesis 4.2.1)."""
     took_ms = state.now - progress.catch_up_began_ms
-    # The very first round is none: it has no beginning.
+    # The first call only begins a round. No round has started before it, so there is no duration to judge.
     progress.caught_up = progress.catch_up_to > 0 and took_ms < state.options.election_timeout_min_ms
     progress.catch_up_to, progress.catch_up_began_ms = state.log.last_index, state.now
 
 
 def _on_conflict(state: CoreState, peer: int, progress: Progress, response: AppendEntriesResponse) -> None:
-    """Move next_index back past a whole conflicting term at once (paper 5.3, end)."""
+    """Handle a rejection: move next_index back, past a whole conflicting term at once (end of paper 5.3)."""
     refused = response.prev_log_index
     if progress.match_index and refused <= progress.match_index and response.round > progress.match_round:
         _on_lost_entries(state, peer, progress, response)
+
     if refused <= progress.match_index or refused >= progress.next_index:
-        return  # an answer from before: that position is known to match, or was given up since
+        return  # The reply is stale: that index is known to match, or next_index has already moved back.
     if progress.probing and refused != progress.next_index - 1:
         return
+
     retry = response.conflict_index
     if response.conflict_term:
         last = state.log.last_index_of_term(response.conflict_term)
@@ -161,6 +184,7 @@ def _on_conflict(state: CoreState, peer: int, progress: Progress, response: Appe
         retry = (
             state.log.first_index
         )  # the oldest that can be sent: only if that fails is it a snapshot's turn
+
     progress.become_probing(retry)
     send_append_entries(state, peer)
 
@@ -168,10 +192,11 @@ def _on_conflict(state: CoreState, peer: int, progress: Progress, response: Appe
 def _on_lost_entries(
     state: CoreState, peer: int, progress: Progress, response: AppendEntriesResponse
 ) -> None:
-    """It was asked after it had acknowledged this entry, and has it no more: its disk lost what was promised.
+    """Handle a peer that rejects an entry that it had acknowledged earlier. Its disk has lost the entry.
 
-    Nothing that Raft proves holds for such a server; but left alone it would lack the log for as long as this
-    leader leads, without a word. So: say it, count it anew, and send from where its log ends.
+    Raft's guarantees do not hold for such a server. But if the leader ignored the rejection, the peer would
+    silently lack the log for the rest of the term. The leader therefore logs the loss and resets the peer's
+    match index, so that replication resumes where the peer's log ends.
     """
     state.effects.news.append(
         f"node {peer} has lost entries that it had acknowledged, from {response.conflict_index} of "
@@ -182,7 +207,7 @@ def _on_lost_entries(
 
 
 def maybe_commit(state: CoreState) -> None:
-    """Leader: commit what a majority has on disk, but only through an entry of this term (paper 5.4.2)."""
+    """Commit the highest index that a majority has on disk, if its entry is of this term (paper 5.4.2)."""
     me, progress = state.node_id, state.progress
     index = state.configuration.quorum_value(
         [
@@ -190,12 +215,15 @@ def maybe_commit(state: CoreState) -> None:
             for voter in state.configuration.voters
         ]
     )
+
     if index > state.commit_index and state.log.term(index) == state.term:
         state.commit(index)
 
 
 def on_message_lost(state: CoreState, peer: int) -> None:
-    """What follows would be refused: go back to what was acknowledged, and wait for the next heartbeat."""
+    """Stop pipelining after a lost message, because the peer would reject all later messages.
+
+    The next heartbeat probes the peer at its last acknowledged entry."""
     progress = state.progress.get(peer)
     if progress is not None and not progress.probing:
         progress.become_probing(progress.match_index + 1)
@@ -203,8 +231,10 @@ def on_message_lost(state: CoreState, peer: int) -> None:
 
 
 def on_peer_disconnected(state: CoreState, peer: int) -> None:
-    """What was in flight to this peer may be lost: find its log again from what it acknowledged; if that is
-    not known yet, from where it was being looked for: from 1 on would be the whole log, or a snapshot."""
+    """Probe the peer again from its last acknowledged entry, because the messages in flight may be lost.
+
+    If the peer was already being probed, keep its next_index. Its match_index may still be 0, and starting
+    at entry 1 would send the whole log or a snapshot."""
     progress = state.progress.get(peer)
     if progress is not None:
         progress.disconnected_ms = state.now
@@ -215,27 +245,31 @@ def on_peer_disconnected(state: CoreState, peer: int) -> None:
 
 
 def handle_append_entries(state: CoreState, sender: int, request: AppendEntries) -> None:
-    """AppendEntries RPC, receiver (paper figure 2). The answer leaves after the entries are on disk."""
+    """Handle an AppendEntries RPC (paper figure 2). The reply is sent once the entries are on disk."""
     if request.term < state.term:
         refusal = AppendEntriesResponse(state.term, False, 0, 0, request.prev_log_index)
         state.effects.messages.append((sender, refusal))
         return
+
     check_contiguous(request)
     if request.prev_log_index < state.commit_index:
         check_committed(state, request)
+
     hear_leader(state, sender, request.term)
     state.effects.messages.append((sender, append_to_log(state, request)))
 
 
 def hear_leader(state: CoreState, sender: int, term: int) -> None:
-    """The leader of the current, or of a newer, term has spoken (paper 5.2).
+    """Follow `sender`, the leader of the current or a newer term, and reset the election timeout (paper 5.2).
 
-    Raises ProtocolViolation if this node leads the term: a quorum has voted for it, so that the other cannot
-    have been elected. Its word alone must not stop the elected one."""
+    Raise ProtocolViolation if this node leads that term. A quorum has voted for this node, so the sender
+    cannot have been elected, and its claim alone must not stop the elected leader."""
     if state.role is Role.LEADER and term == state.term:
         raise ProtocolViolation(f"two leaders in term {term}: {state.node_id} and {sender}")
+
     if term > state.term or state.role is not Role.FOLLOWER or state.leader_id != sender:
         state.become_follower(term, sender, f"following leader {sender} in term {term}")
+
     state.last_leader_contact_ms = state.now
     state.leader_suspected = False
     state.reset_election_timeout()
@@ -244,8 +278,9 @@ def hear_leader(state: CoreState, sender: int, term: int) -> None:
 def hear_unfinished_message(state: CoreState, sender: int) -> None:
     """Count a part of a message from the leader as a heartbeat, and reply to it.
 
-    On a slow link a large entry takes longer than an election timeout, and the heartbeats queue behind it.
-    The reply confirms no round and only what is committed, so it proves nothing for a read or a commit."""
+    On a slow link, a large entry can take longer than an election timeout, and the heartbeats queue behind
+    it. The reply echoes no round and acknowledges only committed entries, so it cannot confirm a read or
+    advance the leader's commit index."""
     is_due = state.now - state.last_leader_contact_ms >= state.options.heartbeat_interval_ms
     if is_due and state.role is Role.FOLLOWER and state.leader_id == sender:
         hear_leader(state, sender, state.term)
@@ -254,16 +289,21 @@ def hear_unfinished_message(state: CoreState, sender: int) -> None:
 
 
 def check_contiguous(request: AppendEntries) -> None:
-    """Raise ProtocolViolation unless the entries follow prev_log_index one by one with sane terms, kinds that
-    this version knows (others could neither be applied nor, perhaps, read back) and sane configurations."""
+    """Raise ProtocolViolation unless the request's entries are well-formed.
+
+    The indexes must follow prev_log_index without a gap. The terms must neither decrease nor exceed the
+    request's term. Each configuration must be valid. This release must know each entry's kind, because an
+    entry of an unknown kind could not be applied, and perhaps not be read back from disk."""
     index, term = request.prev_log_index, request.prev_log_term
     if index < 0 or term < 0:
         raise ProtocolViolation(f"entries after entry {index} of term {term}")
+
     for entry in request.entries:
         index += 1
         if entry.index != index or not term <= entry.term <= request.term:
             raise ProtocolViolation(f"entry {entry.index} of term {entry.term} where {index} should be")
         term = entry.term
+
         if entry.kind not in _KINDS:
             raise ProtocolViolation(f"entry {entry.index} is of the unknown kind {entry.kind}")
         if entry.kind == EntryKind.CONFIGURATION:
@@ -274,8 +314,10 @@ def check_contiguous(request: AppendEntries) -> None:
 
 
 def check_committed(state: CoreState, request: AppendEntries) -> None:
-    """Raise ProtocolViolation if the leader contradicts what is committed here: every leader of this or a
-    later term has that in its log (paper 5.4.3), so this is none."""
+    """Raise ProtocolViolation if the request contradicts an entry that is committed here.
+
+    Every leader of this or a later term has all committed entries (paper 5.4.3), so the sender of such a
+    request cannot be a correct leader."""
     log = state.log
     prev = (request.prev_log_index, request.prev_log_term)
     for index, term in (prev, *((entry.index, entry.term) for entry in request.entries)):
@@ -288,18 +330,20 @@ def check_committed(state: CoreState, request: AppendEntries) -> None:
 
 
 def append_to_log(state: CoreState, request: AppendEntries) -> AppendEntriesResponse:
-    """AppendEntries, receiver, steps 2 to 5 (paper figure 2): check, truncate on conflict, append, commit.
+    """Check the log, truncate it on a conflict, append and commit (paper figure 2, steps 2 to 5).
 
-    On a full disk entries that find no room are not taken: it is as if the message had ended before them.
+    Return the reply. New entries that do not fit on the disk are dropped, as if the message had ended before
+    them.
     """
     log = state.log
     prev, entries = request.prev_log_index, request.entries
     if prev >= state.commit_index and not log.matches(prev, request.prev_log_term):
         return _refusal(state, request)
+
     last_new, full = prev + len(entries), log.low
     for position, entry in enumerate(entries):
         if entry.index < log.first_index or log.matches(entry.index, entry.term):
-            continue  # already here: never truncated, never written twice (paper 5.3)
+            continue  # An entry that is already present is neither truncated nor written again (paper 5.3).
         if log.room is not None and not log.fits(entries[position:]):
             last_new, full = entry.index - 1, True
             break
@@ -307,15 +351,19 @@ def append_to_log(state: CoreState, request: AppendEntries) -> AppendEntriesResp
             state.truncate(entry.index)
         state.append(entries[position:])
         break
+
     commit = min(request.leader_commit, last_new)
     if commit > state.commit_index:
         state.commit(commit)
+
     match = max(last_new, state.commit_index)
     return AppendEntriesResponse(state.term, True, match, request.round, full=full)
 
 
 def _refusal(state: CoreState, request: AppendEntries) -> AppendEntriesResponse:
-    """Say where the logs may agree (paper 5.3): our end, or the start of the term that conflicts."""
+    """Return a rejection that shows where the leader should retry (paper 5.3).
+
+    That place is the end of this log if the log is too short, and otherwise the conflicting term's start."""
     log, prev = state.log, request.prev_log_index
     if prev > log.last_index:
         where, term = log.last_index + 1, 0

@@ -1,19 +1,22 @@
-"""All state of the consensus core, and the only functions that change role, term or vote.
+"""All state of the Raft core, and the transitions between the roles.
 
-The transitions (paper figure 4, with PreVote from thesis 9.6 and CheckQuorum from thesis 6.2):
+The transitions are those of paper figure 4, with PreVote (thesis 9.6) and CheckQuorum (thesis 6.2):
 
     from            to             function              when
-    FOLLOWER        PRE_CANDIDATE  become_pre_candidate  the election timeout passed (a suspicion shortens it)
-    PRE_CANDIDATE   CANDIDATE      become_candidate      a quorum would vote for this node
-    CANDIDATE       LEADER         become_leader         a quorum voted for this node
+    FOLLOWER        PRE_CANDIDATE  become_pre_candidate  The election timeout expires, or expires early
+                                                         because the leader seems to be dead.
+    PRE_CANDIDATE   CANDIDATE      become_candidate      A quorum would vote for this node.
+    CANDIDATE       LEADER         become_leader         A quorum has voted for this node.
     PRE_CANDIDATE,
-    CANDIDATE       PRE_CANDIDATE  become_pre_candidate  the election timeout passed again (split vote)
-    any             FOLLOWER       become_follower       a higher term was seen, a leader of this term spoke,
-                                                         or a leader lost its quorum (then within its term),
-                                                         or a pre-candidate gives way to a rival
+    CANDIDATE       PRE_CANDIDATE  become_pre_candidate  The election timeout expires again (a split vote).
+    any             FOLLOWER       become_follower       A message has a higher term, or comes from this
+                                                         term's leader.
+                                                         A leader loses its quorum, and keeps its term.
+                                                         A pre-candidate withdraws in favor of a rival.
 
-The term only grows; the vote changes only from nobody to somebody, or with a new term. Everything here is
-owned by one thread; `now` is monotonic milliseconds handed in with each event.
+The term never decreases. Within a term, the vote can change only from no vote to one candidate.
+
+One thread owns all of this state. `now` is a monotonic time in milliseconds, which each event supplies.
 """
 
 from __future__ import annotations
@@ -32,11 +35,12 @@ from super_node.raft.core.log import LogReader, RaftLog
 from super_node.raft.core.messages import Entry, EntryKind, ReadIndexResponse
 
 NEVER: Final[float] = float("inf")
-ROUND_GAP_MS: Final[float] = 2.0  # the longest that a read waits for a round to begin
+# The longest that a read waits for its round, a broadcast of AppendEntries, to begin (raft/core/reads.py).
+ROUND_GAP_MS: Final[float] = 2.0
 
 
 class Role(Enum):
-    """What a node is in its term (paper 5.1)."""
+    """A node's role in its current term (paper 5.1)."""
 
     FOLLOWER = "follower"
     PRE_CANDIDATE = "pre-candidate"
@@ -46,33 +50,40 @@ class Role(Enum):
 
 @dataclass(frozen=True, slots=True)
 class CoreOptions:
-    """Times in ms, sizes in bytes of entry data. for_distance() derives the times that are in force."""
+    """The core's settings. Times are in milliseconds, and sizes are in bytes of entry data.
+
+    for_distance() derives the times that are in effect from the configured times."""
 
     election_timeout_min_ms: float = 300
     election_timeout_max_ms: float = 600
     heartbeat_interval_ms: float = 60
     lease_reads: bool = False
-    lease_drift: float = 0.1  # share of the lease given up to clocks that run at different rates
+    lease_drift: float = 0.1  # the fraction by which a lease is shortened to allow for clock drift
     max_append_bytes: int = 1 << 20  # per AppendEntries
     max_probe_bytes: int = 1 << 16  # per AppendEntries to a peer whose log is not known yet
-    max_append_entries: int = 4096  # per AppendEntries: empty entries cost memory too
-    max_inflight_bytes: int = 16 << 20  # per peer, sent and not acknowledged
+    max_append_entries: int = 4096  # per AppendEntries, because empty entries cost memory too
+    max_inflight_bytes: int = 16 << 20  # the limit per peer for data that is sent but not acknowledged
     max_inflight_messages: int = 128
-    leave_out_ms: float = 0  # for so long a peer may be left out that no majority needs: replication.py
-    cache_bytes: int = 0  # of the newest durable entries, which stay in memory
-    round_trip_ms: float = 0  # that the times allow for
-    configured: CoreOptions | None = None  # from which for_distance() has derived these options
+    # How long broadcasts may skip a peer that the majority does not need (raft/core/replication.py).
+    leave_out_ms: float = 0
+    cache_bytes: int = 0  # the maximum size of the durable entries that stay in memory
+    round_trip_ms: float = 0  # the round trip for which for_distance() has extended the times
+    configured: CoreOptions | None = None  # the options from which for_distance() has derived these options
 
     def for_distance(self, round_trip_ms: float) -> CoreOptions:
-        """Return the configured options with their times extended for a peer this far away.
+        """Return the configured options, with their times extended for a peer with this round trip.
 
-        A lost packet silences a TCP connection for up to two heartbeats and about one round trip, which the
-        shortest election timeout must outlast. A peer may have measured nothing yet, so the heartbeat
-        interval stays within half of the configured election timeout. A lease needs every heartbeat."""
+        A lost packet stalls a TCP connection for up to two heartbeat intervals plus about one round trip. The
+        shortest election timeout must be longer than that stall.
+
+        The heartbeat interval grows to at most half of the configured election timeout, because a peer may
+        not have extended its own timeout yet. With lease reads the interval does not grow at all, because
+        the lease needs every heartbeat."""
         floor = self.configured or self
         heartbeat_ms = floor.heartbeat_interval_ms
         if not floor.lease_reads:
             heartbeat_ms = max(heartbeat_ms, min(round_trip_ms, floor.election_timeout_min_ms / 2))
+
         return replace(
             floor,
             election_timeout_min_ms=floor.election_timeout_min_ms + 1.5 * round_trip_ms,
@@ -84,43 +95,49 @@ class CoreOptions:
 
     @property
     def promise_ms(self) -> float:
-        """With leases: how long a node gives no vote after a heartbeat. Leader and follower must agree on it,
-        so it never depends on a measurement."""
+        """How long a node grants no vote after a heartbeat, if lease reads are enabled.
+
+        The leader and its followers must agree on this time, so it never depends on a measurement."""
         return (self.configured or self).election_timeout_min_ms
 
     @property
     def request_deadline_ms(self) -> float:
-        """How long a request may wait: for an election, or for two round trips with retransmissions."""
+        """How long a request may wait. It covers an election, or two round trips with retransmissions."""
         return self.election_timeout_max_ms + 8 * self.round_trip_ms
 
 
 @dataclass(slots=True)
 class Progress:
-    """What the leader knows of one peer (paper figure 2, nextIndex and matchIndex).
+    """The leader's replication state for one peer (paper figure 2, nextIndex and matchIndex).
 
-    probing: the peer's log is not known; one message at a time, next_index moves back on refusals.
-    Otherwise messages are pipelined (thesis 10.2.1): next_index moves ahead as they are sent.
+    While the leader is *probing*, it does not know where the peer's log matches its own. It sends one message
+    at a time, and moves next_index back on each rejection. Otherwise the leader pipelines its messages
+    (thesis 10.2.1), and advances next_index as it sends them.
     """
 
     next_index: int
     match_index: int = 0
-    match_round: int = 0  # when match_index last grew: a refusal from a later round means lost entries
+    # The round in which match_index last grew. If the peer rejects an acknowledged entry in a later round,
+    # it has lost that entry.
+    match_round: int = 0
     probing: bool = True
     probe_sent: bool = False
     inflight: deque[tuple[int, int]] = field(default_factory=deque)  # (last index, bytes) per message
     inflight_bytes: int = 0
-    acked_round: int = 0
+    acked_round: int = 0  # the newest round that the peer has echoed
     last_contact_ms: float = 0.0
-    disconnected_ms: float = float("-inf")
-    left_out: bool = False  # of the latest broadcast
-    full: bool = False  # its disk is: it gets heartbeats only
-    # Learners: a round is over when what the log had at its beginning has arrived (thesis 4.2.1).
-    catch_up_to: int = 0
+    disconnected_ms: float = float("-inf")  # when the connection to the peer last broke
+    left_out: bool = False  # whether the latest broadcast skipped this peer
+    full: bool = False  # whether the peer's disk is full, in which case the peer gets only heartbeats
+
+    # A learner catches up in rounds, which are unrelated to the rounds of broadcasts. A catch-up round ends
+    # when the learner has all entries that the log had at the round's start (thesis 4.2.1).
+    catch_up_to: int = 0  # the index at which the current catch-up round ends
     catch_up_began_ms: float = 0.0
-    caught_up: bool = False  # the last round took less than an election timeout
+    caught_up: bool = False  # whether the last catch-up round took less than an election timeout
 
     def become_probing(self, next_index: int) -> None:
-        """Forget what is in flight and find the peer's log again from next_index."""
+        """Forget the messages in flight, and probe the peer's log from `next_index`."""
         self.probing = True
         self.probe_sent = False
         self.inflight.clear()
@@ -130,16 +147,16 @@ class Progress:
 
 @dataclass(slots=True)
 class PendingRead:
-    """A read that waits for proof of leadership. origin: the peer that asked; None for this node."""
+    """A read that waits until the leader has confirmed its leadership."""
 
-    origin: int | None
+    origin: int | None  # the peer that requested the read index, or None for a local read
     request_id: int
     read_index: int
-    needed_round: int
+    needed_round: int  # the round that a quorum must acknowledge
 
 
 class CoreState:
-    """The state of one Raft server (paper figure 2). Changed only by raft/core, on the owner's thread."""
+    """The state of one Raft server (paper figure 2). Only raft/core changes it, on the owning thread."""
 
     def __init__(
         self,
@@ -156,52 +173,64 @@ class CoreState:
         later_configurations: Sequence[Entry] = (),
     ) -> None:
         self.node_id, self.identity = node_id, identity
-        self.founded = False  # the node has heard of a cluster of its name: it must not found another
-        # Configurations with the index of their entry, oldest first: the last committed one, then at most one
-        # that is not committed yet. The newest counts (thesis 4.1); a truncation brings back the one before.
+        # Whether a peer has shown that this cluster already exists. If so, this node must not found another.
+        self.founded = False
+
+        # The configurations with the indexes of their entries, oldest first. The first is known to be
+        # committed, and only the last can be uncommitted. The last is in effect (thesis 4.1). If its entry is
+        # truncated, the previous configuration takes effect again.
         self.configurations: list[tuple[int, Configuration]] = [(snapshot_index, configuration)]
         for entry in later_configurations:
             if entry.index > snapshot_index:
                 self.configurations.append((entry.index, decode_configuration(entry.data)))
+
         self.options = options
-        self.rng = rng  # seeded differently on every node: equal seeds mean repeated split votes
-        # Persistent state: mirrored in effects.hard_state and effects.log whenever it changes.
+        self.rng = rng  # Each node needs its own seed, because equal seeds cause repeated split votes.
+
+        # Persistent state on all servers. Each change is copied to effects.hard_state or effects.log.
         self.term = hard_state.term
         self.voted_for = hard_state.voted_for
         self.log = RaftLog(reader, options.cache_bytes)
+
         # Volatile state on all servers.
         self.role = Role.FOLLOWER
         self.leader_id: int | None = None
         self.commit_index = max(self.log.first_index - 1, snapshot_index)
-        self.durable_index = self.log.last_index
+        self.durable_index = self.log.last_index  # the last entry that is fsynced on this node
         self.now = now
         self.last_leader_contact_ms = float("-inf")
         self.leader_suspected = False
         self.election_deadline_ms = 0.0
-        # With leases a restarted server may have promised a leader its silence just before (thesis 6.4.1).
+        # With lease reads, the server may have promised not to vote just before it restarted (thesis 6.4.1).
         self.no_votes_before_ms = now + options.promise_ms if options.lease_reads else now
-        # Candidates: who answered, and how. A dict, not a count: an answer may come twice.
+
+        # Volatile state on candidates: whether each voter granted its vote. A plain count would be wrong,
+        # because a reply can arrive twice.
         self.votes: dict[int, bool] = {}
-        # Leaders, anew in each term.
+
+        # Volatile state on leaders, which is reinitialized in each term.
         self.progress: dict[int, Progress] = {}
         self.heartbeat_due_ms = 0.0
-        self.leave_out_until_ms = 0.0  # the next broadcast from then on goes to every peer
-        self.left_out_due_ms = NEVER  # when those who were left out have to hear, if no broadcast comes
-        self.quorum_near_until_ms = float("-inf")  # see quorum_is_near()
+        self.leave_out_until_ms = 0.0  # The first broadcast after this time goes to every peer.
+        self.left_out_due_ms = NEVER  # the deadline for a broadcast to the peers that were left out
+        self.quorum_near_until_ms = float("-inf")  # the cache of quorum_is_near()
         self.round = self.quorum_round = 0
         self.round_began_ms = now
-        self.rounds_sent: deque[tuple[int, float]] = deque()  # and when, for a lease
-        self.lease_from_ms = float("-inf")
-        self.term_first_index = 0
-        self.broadcast_index = 0
-        self.reads: deque[PendingRead] = deque()  # wait for a round
-        self.early_reads: list[PendingRead] = []  # wait for this term's first commit
-        self.departing = False  # somebody, perhaps this leader, is not in the newest configuration
-        self.transfer_target: int | None = None  # leadership is on its way there: no proposals meanwhile
+        self.rounds_sent: deque[tuple[int, float]] = deque()  # (round, time sent) of unconfirmed rounds
+        self.lease_from_ms = float("-inf")  # The lease starts when the newest confirmed round was sent.
+        self.term_first_index = 0  # the index of this term's no-op entry
+        self.broadcast_index = 0  # the log's last index at the latest broadcast
+        self.reads: deque[PendingRead] = deque()  # the reads that wait for a round to be confirmed
+        self.early_reads: list[PendingRead] = []  # the reads that wait for this term's first commit
+        self.departing = False  # whether the newest configuration removes a peer or this leader
+        self.transfer_target: int | None = None  # During a leadership transfer, proposals are refused.
         self.transfer_deadline_ms = 0.0
-        self.transfer_sent = False  # TimeoutNow is out
-        self.lease_void = False  # it was out once in this term: no lease holds any more
-        self.follower_reads: dict[int, float] = {}  # asked of the leader, and when; oldest first
+        self.transfer_sent = False  # whether the current transfer has sent TimeoutNow
+        self.lease_void = False  # whether TimeoutNow was sent in this term, after which no lease is valid
+
+        # Volatile state on followers: when each pending ReadIndexRequest was sent, by id, oldest first.
+        self.follower_reads: dict[int, float] = {}
+
         self.effects = Effects()
         self.reset_election_timeout()
 
@@ -209,21 +238,23 @@ class CoreState:
 
     @property
     def configuration(self) -> Configuration:
-        """The one in force: the newest in the log, committed or not (thesis 4.1)."""
+        """The configuration in effect, which is the newest in the log, committed or not (thesis 4.1)."""
         return self.configurations[-1][1]
 
     @property
     def configuration_index(self) -> int:
-        """The index of its entry; the snapshot's, or 0, if it does not come from the log."""
+        """The index of the entry that holds the configuration in effect.
+
+        If that configuration is not from the log, this is the snapshot's index, or 0 without a snapshot."""
         return self.configurations[-1][0]
 
     @property
     def committed_configuration(self) -> Configuration:
-        """The newest that nothing can take back any more."""
+        """The newest configuration that is known to be committed."""
         return self.configurations[0][1]
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Append to the log. A configuration among the entries is in force from here on (thesis 4.1)."""
+        """Append entries to the log. A configuration among them takes effect at once (thesis 4.1)."""
         self.log.append(entries)
         for entry in entries:
             if entry.kind == EntryKind.CONFIGURATION:
@@ -232,17 +263,19 @@ class CoreState:
                 self._configuration_changed()
 
     def truncate(self, from_index: int) -> None:
-        """Remove the log from from_index on; a configuration in there never was (thesis 4.1)."""
+        """Remove the entries from `from_index` on, and revert any configuration among them (thesis 4.1)."""
         require(from_index > self.commit_index, f"committed entry {from_index} would be truncated")
         self.log.truncate(from_index)
         self.durable_index = min(self.durable_index, self.log.last_index)
+
         if self.configuration_index >= from_index:
             self.configurations = [each for each in self.configurations if each[0] < from_index]
             self._configuration_changed()
 
     def install(self, index: int, term: int, configuration: Configuration) -> None:
-        """A snapshot of all up to index stands for that part of the log; what follows stays if the log has
-        that very entry (paper figure 13, steps 6 to 8)."""
+        """Install a snapshot whose last entry has this index and term (paper figure 13, steps 6 to 8).
+
+        If the log has that entry, keep the entries after it. Otherwise discard the whole log."""
         if self.log.matches(index, term):
             later = [each for each in self.configurations if each[0] > index]
         else:
@@ -255,9 +288,10 @@ class CoreState:
         self._configuration_changed()
 
     def commit(self, index: int) -> None:
-        """Entries up to index are committed. The configurations before the last of them are history."""
+        """Advance the commit index, and drop the configurations older than the newest committed one."""
         if index <= self.commit_index:
             raise InvariantViolation(f"commit index {index} after {self.commit_index}")
+
         self.commit_index = index
         while len(self.configurations) > 1 and self.configurations[1][0] <= index:
             del self.configurations[0]
@@ -270,37 +304,43 @@ class CoreState:
         self.effects.news.append(
             f"configuration of entry {index}: voters {list(configuration.voters)}{learners}"
         )
+
         if self.role is Role.LEADER:
             self._follow_progress()
 
     def _follow_progress(self) -> None:
-        """Leader: know everyone who gets the log. Who leaves still gets it until that is committed."""
-        self.quorum_near_until_ms = float("-inf")  # it may be another quorum now
+        """Give the leader a Progress for each new member, and record whether a member is being removed.
+
+        A removed peer keeps its Progress, and so receives the log, until its removal is committed."""
+        self.quorum_near_until_ms = float("-inf")  # The quorum may have changed, so clear the cache.
         for peer in self.configuration.peers(self.node_id):
             if peer not in self.progress:
                 self.progress[peer] = Progress(self.log.last_index + 1, last_contact_ms=self.now)
+
         stay = self.configuration.has
         self.departing = not stay(self.node_id) or not all(stay(peer) for peer in self.progress)
 
     # --- time -----------------------------------------------------------------------------------------
 
     def reset_election_timeout(self) -> None:
-        """A new random timeout from now (paper 5.2: randomised to make split votes rare)."""
+        """Restart the election timeout. Its length is random, so that split votes are rare (paper 5.2)."""
         low, high = self.options.election_timeout_min_ms, self.options.election_timeout_max_ms
         self.election_deadline_ms = self.now + low + (high - low) * self.rng.random()
 
     def reads_need_round(self) -> bool:
-        """Leader: whether a read waits for a round that has not begun."""
+        """Return whether a read on the leader waits for a round that has not begun."""
         return bool(self.reads) and self.reads[-1].needed_round > self.round
 
     def round_due_ms(self) -> float:
-        """Leader: when reads, or peers that were left out, need a round before the next heartbeat."""
+        """Return when the leader must begin a round for waiting reads or for peers that were left out.
+
+        Return NEVER if nothing needs a round before the next heartbeat."""
         if self.reads_need_round():
             return min(self.left_out_due_ms, self.round_began_ms + ROUND_GAP_MS)
         return self.left_out_due_ms
 
     def quorum_contact_ms(self) -> float:
-        """When a quorum was last in contact with this leader, itself included."""
+        """Return the latest time since which a quorum has been in contact. The leader counts itself."""
         return self.configuration.quorum_value(
             [
                 self.now if voter == self.node_id else self.progress[voter].last_contact_ms
@@ -309,60 +349,73 @@ class CoreState:
         )
 
     def quorum_is_near(self) -> bool:
-        """Leader: whether a quorum was in contact within the shortest election timeout. Contacts only become
-        newer: what one look has found holds for the time that it has found."""
+        """Return whether a quorum has been in contact with the leader within the shortest election timeout.
+
+        Contact times only increase, so a true result is cached until quorum_near_until_ms."""
         if self.now >= self.quorum_near_until_ms:
             self.quorum_near_until_ms = self.quorum_contact_ms() + self.options.election_timeout_min_ms
         return self.now < self.quorum_near_until_ms
 
     def quorum_has_room(self, configuration: Configuration | None = None) -> bool:
-        """Leader: whether what it appends can become durable at a majority of the voters (default: those in
-        force), as far as full disks go. A node that does not answer cannot stand in for a full one."""
+        """Return whether a majority of the voters has disk space for the leader's new entries.
+
+        `configuration` defaults to the configuration in effect. If any voter's disk is full, unreachable
+        voters do not count toward the majority."""
         voting = configuration or self.configuration
         full = {peer for peer, progress in self.progress.items() if progress.full}
         if self.log.low:
             full.add(self.node_id)
         if full.isdisjoint(voting.voters):
             return True
+
         recent = self.now - self.options.election_timeout_max_ms
         away = {peer for peer, progress in self.progress.items() if progress.last_contact_ms <= recent}
         return voting.has_quorum(set(voting.voters) - full - away)
 
     def leader_is_alive(self) -> bool:
-        """Whether this node has reason to keep its leader (thesis 4.2.3: then it gives no votes)."""
+        """Return whether a leader seems to be alive, in which case this node grants no votes (thesis 4.2.3).
+
+        A leader counts itself as alive while it is in contact with a quorum."""
         if self.role is Role.LEADER:
             return self.quorum_is_near()
+
         recent = self.now - self.options.election_timeout_min_ms
         return (
             self.leader_id is not None and not self.leader_suspected and self.last_leader_contact_ms > recent
         )
 
     def lease_forbids_vote(self) -> bool:
-        """With leases: whether a leader may be reading on the strength of this node's word not to vote
-        (thesis 6.4.1). The word stands until its time is over, whatever is heard of newer terms meanwhile."""
+        """Return whether a leader's lease may rely on this node's promise not to vote (thesis 6.4.1).
+
+        The promise holds until it expires, even if this node learns of a newer term in the meantime."""
         if not self.options.lease_reads or self.role is Role.LEADER:
             return False
+
         promised = self.last_leader_contact_ms + self.options.promise_ms
         return self.now < max(self.no_votes_before_ms, promised)
 
     # --- transitions ----------------------------------------------------------------------------------
 
     def save_hard_state(self) -> None:
-        """Term and vote go to disk before any answer of this turn."""
+        """Ask the node to store the term and the vote, before it sends any message of the same effects."""
         self.effects.hard_state = HardState(self.term, self.voted_for)
 
     def become_follower(self, term: int, leader_id: int | None, why: str) -> None:
-        """Follow in `term` (paper 5.1). The vote survives a step-down within the term."""
+        """Become a follower in `term` (paper 5.1). A step-down within the same term keeps the vote.
+
+        `reason` is logged if the role, the leader or the term changes."""
         require(term >= self.term, f"term {term} after {self.term}")
         was, old_leader, new_term = self.role, self.leader_id, term > self.term
         if new_term:
             self.term = term
             self.voted_for = None
             self.save_hard_state()
+
         self.role = Role.FOLLOWER
         self.leader_id = leader_id
         self.leader_suspected = False
         self.votes.clear()
+
         if was is not Role.FOLLOWER:
             self.reset_election_timeout()
         if was is Role.LEADER:
@@ -372,8 +425,9 @@ class CoreState:
             self.effects.news.append(why)
 
     def become_pre_candidate(self) -> None:
-        """Ask for votes without touching term or vote (thesis 9.6)."""
+        """Become a pre-candidate, which changes neither the term nor the vote (thesis 9.6)."""
         require(self.role is not Role.LEADER, "a leader does not campaign")
+
         self.role = Role.PRE_CANDIDATE
         self.leader_id = None
         self.votes = {self.node_id: True}
@@ -381,8 +435,9 @@ class CoreState:
         self.reset_election_timeout()
 
     def become_candidate(self) -> None:
-        """A new term with a vote for oneself (paper 5.2)."""
+        """Become a candidate: start a new term, and vote for this node (paper 5.2)."""
         require(self.role is Role.PRE_CANDIDATE, f"{self.role} cannot become a candidate")
+
         self.role = Role.CANDIDATE
         self.term += 1
         self.voted_for = self.node_id
@@ -391,7 +446,7 @@ class CoreState:
         self.reset_election_timeout()
 
     def become_leader(self) -> None:
-        """Lead the term (paper 5.2, figure 2: nextIndex after the last entry, matchIndex 0)."""
+        """Become the leader (paper 5.2). nextIndex starts after the last entry, and matchIndex at 0."""
         require(self.role is Role.CANDIDATE, f"{self.role} cannot become leader")
         require(
             self.configuration.has_quorum(v for v, yes in self.votes.items() if yes), "no quorum of votes"
@@ -399,12 +454,14 @@ class CoreState:
         self.role = Role.LEADER
         self.leader_id = self.node_id
         self.leader_suspected = False
+
         self.progress = {
             peer: Progress(next_index=self.log.last_index + 1, last_contact_ms=self.now)
             for _, configuration in self.configurations
             for peer in configuration.peers(self.node_id)
         }
         self._follow_progress()
+
         self.round = self.quorum_round = 0
         self.rounds_sent.clear()
         self.left_out_due_ms = NEVER
@@ -418,12 +475,14 @@ class CoreState:
         self.effects.news.append(f"leader of term {self.term}, votes from {votes}")
 
     def _abandon_leadership(self) -> None:
+        """Fail the pending reads, and clear the leader's state."""
         for read in (*self.reads, *self.early_reads):
             if read.origin is None:
                 self.effects.reads_failed.append(read.request_id)
             else:
                 refusal = ReadIndexResponse(self.term, read.request_id, 0, False)
                 self.effects.messages.append((read.origin, refusal))
+
         self.reads.clear()
         self.early_reads.clear()
         self.progress.clear()
@@ -431,7 +490,7 @@ class CoreState:
         self.lease_from_ms = float("-inf")
 
     def fail_follower_reads(self, asked_until_ms: float = float("inf")) -> None:
-        """Give up what was asked of the leader until then."""
+        """Fail the reads whose ReadIndexRequest was sent at or before `sent_until_ms`. By default, all."""
         for request_id, asked_ms in list(self.follower_reads.items()):
             if asked_ms > asked_until_ms:
                 break

@@ -1,4 +1,7 @@
-"""Leadership transfer (thesis 3.10): the leader brings a follower up to date and has it campaign at once."""
+"""Leadership transfer (thesis 3.10).
+
+The leader brings a follower's log up to date, and then asks that follower to start an election at once.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +12,18 @@ from super_node.raft.core.state import CoreState, Role
 
 
 def begin_transfer(state: CoreState, target: int | None) -> str | None:
-    """Hand leadership to target, or to the voter with the longest log. Returns why not, None if it began.
+    """Begin to transfer leadership to `target`. If `target` is None, choose the voter with the longest log.
 
-    While it is under way nothing is proposed: a stream of writes would keep the target behind for ever
-    (hashicorp/raft 581). It is given up after an election timeout.
+    Return the reason for a refusal, or None if the transfer has begun.
+
+    The leader accepts no proposals during a transfer, because a stream of writes could keep the target
+    behind forever (hashicorp/raft 581). The leader abandons the transfer after an election timeout.
     """
     if state.role is not Role.LEADER:
         return "this node is not the leader"
     if state.transfer_target is not None:
         return f"a transfer to node {state.transfer_target} is under way"
+
     candidates = [voter for voter in state.configuration.voters if voter != state.node_id]
     if target is None:
         alive = [voter for voter in candidates if _can_take_over(state, voter)]
@@ -28,6 +34,7 @@ def begin_transfer(state: CoreState, target: int | None) -> str | None:
         return "this node leads already"
     if target not in candidates:
         return f"node {target} is not a voter"
+
     state.transfer_target, state.transfer_sent = target, False
     state.transfer_deadline_ms = state.now + state.options.election_timeout_max_ms
     state.effects.news.append(f"handing leadership of term {state.term} over to node {target}")
@@ -36,40 +43,45 @@ def begin_transfer(state: CoreState, target: int | None) -> str | None:
 
 
 def _can_take_over(state: CoreState, voter: int) -> bool:
-    """Return whether the voter has disk space, and has responded lately and since its connection broke."""
+    """Return whether the voter has disk space, and has replied recently and since its last disconnect."""
     peer = state.progress[voter]
     recent = state.now - state.options.election_timeout_min_ms
     return peer.last_contact_ms >= recent and peer.last_contact_ms > peer.disconnected_ms and not peer.full
 
 
 def advance_transfer(state: CoreState) -> None:
-    """Leader, after each event: send TimeoutNow once the target has the whole log, give up in time."""
+    """Send TimeoutNow once the target has the whole log. Abandon the transfer at its deadline.
+
+    The leader calls this function after each batch of events."""
     target = state.transfer_target
     if target is None:
         return
+
     if state.now >= state.transfer_deadline_ms:
         state.transfer_target = None
         state.effects.news.append(
             f"node {target} did not take over in time: still leader of term {state.term}"
         )
         return
+
     progress = state.progress[target]
     if progress.match_index < state.log.last_index:
         send_append_entries(state, target)
     elif not state.transfer_sent:
-        # From here on an election may come at any time, even after this transfer is given up: a lease
-        # would no longer be a promise (openraft 1749).
+        # The target may now start an election at any time, even after the leader abandons the transfer.
+        # Voters do not protect the leader in that election, so no lease is safe any more (openraft 1749).
         state.transfer_sent = state.lease_void = True
         state.lease_from_ms = float("-inf")
         state.effects.messages.append((target, TimeoutNow(state.term)))
 
 
 def handle_timeout_now(state: CoreState, sender: int, message: TimeoutNow) -> None:
-    """The leader of this term wants this node to take over (thesis 3.10)."""
+    """Start an election at once, because the current leader is transferring leadership here (thesis 3.10)."""
     if message.term != state.term or sender != state.leader_id or state.role is not Role.FOLLOWER:
         return
     if state.node_id not in state.configuration.voters:
         return
+
     state.effects.news.append(f"leader {sender} hands over: campaigning at once")
     state.become_pre_candidate()
     start_election(state, transfer=True)

@@ -86,7 +86,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         return structs.replace(
             self,
             learners=tuple(sorted((*self.learners, server.id))),
-            servers=_sorted((*self.servers, server)),
+            servers=_sorted_by_id((*self.servers, server)),
             promote=(*self.promote, server.id) if promote else self.promote,
         )
 
@@ -95,28 +95,28 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         return structs.replace(
             self,
             voters=tuple(sorted((*self.voters, node_id))),
-            learners=_less(self.learners, node_id),
-            promote=_less(self.promote, node_id),
+            learners=_without_id(self.learners, node_id),
+            promote=_without_id(self.promote, node_id),
         )
 
     def without(self, node_id: int) -> Configuration:
         """Return a copy without the member `node_id`."""
         return structs.replace(
             self,
-            voters=_less(self.voters, node_id),
-            learners=_less(self.learners, node_id),
+            voters=_without_id(self.voters, node_id),
+            learners=_without_id(self.learners, node_id),
             servers=tuple(server for server in self.servers if server.id != node_id),
-            promote=_less(self.promote, node_id),
+            promote=_without_id(self.promote, node_id),
         )
 
-    def with_identities(self, heard: Mapping[int, str], cluster_id: str) -> Configuration:
+    def with_identities(self, identities: Mapping[int, str], cluster_id: str) -> Configuration:
         """Return a copy that records the `identities` (by node id) and the `cluster_id`.
 
         An identity or a cluster id that is already recorded does not change."""
         return structs.replace(
             self,
             servers=tuple(
-                structs.replace(server, identity=server.identity or heard.get(server.id, ""))
+                structs.replace(server, identity=server.identity or identities.get(server.id, ""))
                 for server in self.servers
             ),
             cluster_id=self.cluster_id or cluster_id,
@@ -126,15 +126,16 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         """Return a copy with the new addresses of the `moved` servers.
 
         A moved server is ignored unless its id and its identity match those of a member."""
-        now = {(server.id, server.identity): server for server in moved}
-        return structs.replace(self, servers=tuple(now.get((it.id, it.identity), it) for it in self.servers))
+        moved_servers = {(server.id, server.identity): server for server in moved}
+        servers = tuple(moved_servers.get((server.id, server.identity), server) for server in self.servers)
+        return structs.replace(self, servers=servers)
 
 
-def _less(ids: tuple[int, ...], node_id: int) -> tuple[int, ...]:
-    return tuple(each for each in ids if each != node_id)
+def _without_id(ids: tuple[int, ...], node_id: int) -> tuple[int, ...]:
+    return tuple(other_id for other_id in ids if other_id != node_id)
 
 
-def _sorted(servers: tuple[Server, ...]) -> tuple[Server, ...]:
+def _sorted_by_id(servers: tuple[Server, ...]) -> tuple[Server, ...]:
     return tuple(sorted(servers, key=lambda server: server.id))
 
 
@@ -156,19 +157,19 @@ def decode_configuration(data: bytes) -> Configuration:
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise ConfigurationFormatError(f"not a configuration: {error}") from error
 
-    everyone = (*configuration.voters, *configuration.learners)
-    described = {server.id for server in configuration.servers}
+    members = (*configuration.voters, *configuration.learners)
+    server_ids = {server.id for server in configuration.servers}
     if (
         not configuration.voters
-        or len(set(everyone)) != len(everyone)
-        or min(everyone) < 1
-        or len(described) != len(configuration.servers)
-        or not described <= set(everyone)
+        or len(set(members)) != len(members)
+        or min(members) < 1
+        or len(server_ids) != len(configuration.servers)
+        or not server_ids <= set(members)
         or not set(configuration.promote) <= set(configuration.learners)
     ):
         raise ConfigurationFormatError(
             f"not a configuration: voters {configuration.voters}, learners {configuration.learners}, "
-            f"of them to promote {configuration.promote}, servers {sorted(described)}"
+            f"of them to promote {configuration.promote}, servers {sorted(server_ids)}"
         )
 
     return configuration

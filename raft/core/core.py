@@ -49,8 +49,8 @@ from super_node.raft.core.state import CoreOptions, CoreState, Role
 # A message whose term is further ahead than this is corrupt: at one election per millisecond, such a jump
 # takes 34 years. A node that adopted the term would spread it to the whole cluster, and no term can follow
 # the largest integer.
-FURTHEST_TERM = 2**40
-LARGEST_TERM = 2**62  # the next ones still fit into 64 bits, signed ones too
+MAX_TERM_JUMP = 2**40
+MAX_TERM = 2**62  # The terms after it still fit into a signed 64-bit integer.
 
 
 class RaftCore:
@@ -83,7 +83,13 @@ class RaftCore:
         require(reader.term(reader.last_index) <= stored.term, "the log is ahead of the stored term")
 
         self.state = CoreState(
-            *(node_id, configuration, stored, reader, options or CoreOptions(), rng, now),
+            node_id,
+            configuration,
+            stored,
+            reader,
+            options or CoreOptions(),
+            rng,
+            now,
             identity=identity,
             snapshot_index=snapshot_index,
             later_configurations=later_configurations,
@@ -93,14 +99,14 @@ class RaftCore:
 
     def tick(self, now: float) -> None:
         """Do the work that is due at `now`: heartbeats, CheckQuorum and election timeouts."""
-        state = self._at(now)
+        state = self._state_at(now)
         if state.role is Role.LEADER:
             election.check_quorum(state)
             if state.role is Role.LEADER and now >= min(state.heartbeat_due_ms, state.round_due_ms()):
                 replication.broadcast_append_entries(state, heartbeat=True)
             return
 
-        reads.give_up_old_reads(state)
+        reads.expire_follower_reads(state)
         if now >= state.election_deadline_ms:
             election.on_election_timeout(state)
 
@@ -108,8 +114,8 @@ class RaftCore:
         """Handle a message from a peer.
 
         Raise ProtocolViolation, and change nothing, if no correct peer could have sent the message."""
-        state = self._at(now)
-        if not 0 <= message.term <= min(state.term + FURTHEST_TERM, LARGEST_TERM):
+        state = self._state_at(now)
+        if not 0 <= message.term <= min(state.term + MAX_TERM_JUMP, MAX_TERM):
             raise ProtocolViolation(f"node {sender} sent term {message.term} in term {state.term}")
 
         if type(message) is AppendEntriesResponse:  # the most frequent message
@@ -117,9 +123,9 @@ class RaftCore:
             return
 
         if isinstance(message, (AppendEntries, InstallSnapshot, RequestVote)):
-            name = message.candidate_id if isinstance(message, RequestVote) else message.leader_id
-            if name != sender:
-                raise ProtocolViolation(f"node {sender} sent a message as node {name}")
+            claimed_id = message.candidate_id if isinstance(message, RequestVote) else message.leader_id
+            if claimed_id != sender:
+                raise ProtocolViolation(f"node {sender} sent a message as node {claimed_id}")
 
         if isinstance(message, AppendEntries):
             replication.handle_append_entries(state, sender, message)
@@ -143,26 +149,26 @@ class RaftCore:
 
         Return None if this node is not the leader, if it is transferring leadership, or if `payloads` is
         empty."""
-        state = self._at(now)
+        state = self._state_at(now)
         if state.role is not Role.LEADER or state.transfer_target is not None or not payloads:
             return None
 
-        first = state.log.last_index + 1
+        first_index = state.log.last_index + 1
         kind = EntryKind.COMMANDS
-        state.append([Entry(first + i, state.term, kind, data) for i, data in enumerate(payloads)])
-        return first
+        state.append([Entry(first_index + i, state.term, kind, data) for i, data in enumerate(payloads)])
+        return first_index
 
     def read(self, request_id: int, now: float) -> None:
         """Request a read index. The result appears in the effects, in `reads_ready` or `reads_failed`.
 
         `request_id` must never be reused, not even after a restart."""
-        reads.request_read(self._at(now), request_id)
+        reads.request_read(self._state_at(now), request_id)
 
     def disk_done(self, index: int, term: int, now: float) -> None:
         """Record that the entries up to `index` are fsynced.
 
         `term` is the term of the entry at `index`. It reveals whether that entry has since been replaced."""
-        state = self._at(now)
+        state = self._state_at(now)
         if index > state.durable_index and state.log.matches(index, term):
             state.durable_index = index
             if state.role is Role.LEADER:
@@ -172,11 +178,11 @@ class RaftCore:
 
     def suspect(self, peer: int, now: float) -> None:
         """Record that the peer's process seems to be dead, according to the pings or the transport."""
-        election.suspect_leader(self._at(now), peer)
+        election.suspect_leader(self._state_at(now), peer)
 
     def receiving(self, peer: int, now: float) -> None:
         """Record that bytes from the peer have arrived, although its message is not complete yet."""
-        replication.hear_unfinished_message(self._at(now), peer)
+        replication.handle_partial_message(self._state_at(now), peer)
 
     def set_round_trip(self, round_trip_ms: float) -> None:
         """Extend the configured timeouts for this round trip. Only liveness depends on the value."""
@@ -185,11 +191,11 @@ class RaftCore:
 
     def not_sent(self, peer: int, now: float) -> None:
         """Record that a message to the peer was dropped, because of a missing connection or a full outbox."""
-        replication.on_message_lost(self._at(now), peer)
+        replication.on_message_lost(self._state_at(now), peer)
 
     def disconnected(self, peer: int, now: float) -> None:
         """Record that the connection to the peer has broken."""
-        state = self._at(now)
+        state = self._state_at(now)
         replication.on_peer_disconnected(state, peer)
         if peer == state.leader_id:
             state.fail_follower_reads()
@@ -199,21 +205,21 @@ class RaftCore:
 
         Return the reason for a refusal, or None if the transfer has begun. If the transfer succeeds, this
         node's role changes."""
-        return transfer.begin_transfer(self._at(now), target)
+        return transfer.begin_transfer(self._state_at(now), target)
 
     def change_configuration(self, configuration: Configuration, now: float) -> int | str:
         """Append a new configuration to the leader's log, for example to add or remove a member.
 
         Return the entry's index, or the reason for a refusal. The change is complete once the entry is
         committed."""
-        return reconfiguration.change_configuration(self._at(now), configuration)
+        return reconfiguration.change_configuration(self._state_at(now), configuration)
 
     def snapshot_installed(self, index: int, term: int, configuration: Configuration, now: float) -> bool:
         """Record that a snapshot from the leader is durable and loaded. Return whether the core accepts it.
 
         If the result is True, the caller must replace the state machine with the loaded state before it
         applies another entry."""
-        return snapshots.snapshot_installed(self._at(now), index, term, configuration)
+        return snapshots.snapshot_installed(self._state_at(now), index, term, configuration)
 
     # --- effects --------------------------------------------------------------------------------------
 
@@ -230,7 +236,9 @@ class RaftCore:
             if state.departing or state.configuration.promote:
                 reconfiguration.advance_configuration(state)
 
-        effects, state.effects = state.effects, Effects()
+        effects = state.effects
+        state.effects = Effects()
+        # Swap the lists: the effects get the pending operations, and the log gets the effects' empty list.
         effects.log, state.log.operations = state.log.operations, effects.log
         return effects
 
@@ -241,8 +249,8 @@ class RaftCore:
         thread is woken for it."""
         state = self.state
         if state.role is Role.LEADER:
-            due = state.heartbeat_due_ms
-            return due if state.transfer_target is None else min(due, state.transfer_deadline_ms)
+            due_ms = state.heartbeat_due_ms
+            return due_ms if state.transfer_target is None else min(due_ms, state.transfer_deadline_ms)
         return min(state.election_deadline_ms, reads.follower_read_deadline_ms(state))
 
     def check_lease(self, clock_ms: float) -> None:
@@ -250,7 +258,7 @@ class RaftCore:
         if clock_ms >= reads.lease_until_ms(self.state):
             self.state.lease_from_ms = float("-inf")
 
-    def _at(self, now: float) -> CoreState:
+    def _state_at(self, now: float) -> CoreState:
         """Advance the state's time to `now`, and return the state."""
         state = self.state
         # Every event passes here, and require() would format its message each time.

@@ -41,7 +41,10 @@ class Effects:
     def __init__(self) -> None:
         # Default factories would be slower, and each iteration of the node's loop creates one or two Effects.
         self.hard_state = None
-        self.early_messages, self.log, self.messages = [], [], []
-        self.reads_ready, self.reads_failed = [], []
+        self.early_messages = []
+        self.log = []
+        self.messages = []
+        self.reads_ready = []
+        self.reads_failed = []
         self.configuration_changed = False
         self.news = []

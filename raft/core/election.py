@@ -49,9 +49,9 @@ def may_vote_for_itself(state: CoreState, configuration: Configuration) -> bool:
 
     If the node's identity is not recorded, the node may vote for itself only to found a cluster. A node that
     has seen an existing cluster belongs to that cluster or will join it, so it must not found another."""
-    recorded = configuration.identity_of(state.node_id)
-    if recorded or not state.identity:
-        return recorded == state.identity
+    recorded_identity = configuration.identity_of(state.node_id)
+    if recorded_identity or not state.identity:
+        return recorded_identity == state.identity
 
     return not state.founded and not any(configuration.identity_of(voter) for voter in configuration.voters)
 
@@ -71,7 +71,7 @@ def start_pre_vote(state: CoreState) -> None:
 
 
 def start_election(state: CoreState, *, transfer: bool = False) -> None:
-    """Become a candidate and request votes (paper 5.2). The requests are sent once the own vote is on disk.
+    """Become a candidate and request votes (paper 5.2). The requests are sent once its vote is on disk.
 
     `transfer` is true if the leader has requested this election (thesis 3.10).
     """
@@ -85,14 +85,15 @@ def start_election(state: CoreState, *, transfer: bool = False) -> None:
 
 
 def _ask_for_votes(state: CoreState, term: int, *, pre_vote: bool, transfer: bool = False) -> None:
-    last_index, last_term = state.log.last_index, state.log.last_term
+    last_index = state.log.last_index
+    last_term = state.log.last_term
     founding = not any(state.configuration.identity_of(voter) for voter in state.configuration.voters)
 
     for voter in state.configuration.voters:
         if voter != state.node_id:
-            recorded = state.configuration.identity_of(voter)
+            recorded_identity = state.configuration.identity_of(voter)
             request = RequestVote(
-                term, state.node_id, last_index, last_term, pre_vote, transfer, recorded, founding
+                term, state.node_id, last_index, last_term, pre_vote, transfer, recorded_identity, founding
             )
             state.effects.messages.append((voter, request))
 
@@ -100,12 +101,15 @@ def _ask_for_votes(state: CoreState, term: int, *, pre_vote: bool, transfer: boo
 def handle_request_vote(state: CoreState, sender: int, request: RequestVote) -> None:
     """Handle a RequestVote RPC (paper figure 2, the log check of 5.4.1, and thesis 4.2.3 and 9.6)."""
     if request.pre_vote:
-        answer_pre_vote(state, sender, request)
+        handle_pre_vote(state, sender, request)
         return
 
-    loyal = state.lease_forbids_vote() or (request.term > state.term and keeps_its_leader(state, sender))
-    if loyal and not request.transfer:
-        return  # thesis 4.2.3: a server that hears its leader lets nobody disturb it
+    protects_leader = state.lease_forbids_vote() or (
+        request.term > state.term and would_disrupt_leader(state, sender)
+    )
+    if protects_leader and not request.transfer:
+        return  # A server that is in contact with its leader ignores candidates (thesis 4.2.3).
+
     if request.term > state.term:
         state.become_follower(request.term, None, f"term {request.term} begins: {sender} is a candidate")
 
@@ -125,7 +129,7 @@ def handle_request_vote(state: CoreState, sender: int, request: RequestVote) -> 
     state.effects.messages.append((sender, RequestVoteResponse(state.term, granted)))
 
 
-def keeps_its_leader(state: CoreState, candidate: int) -> bool:
+def would_disrupt_leader(state: CoreState, candidate: int) -> bool:
     """Return whether a vote for the candidate would disrupt a live leader.
 
     If the candidate is the leader itself, it has stepped down, and there is no leader to protect."""
@@ -147,28 +151,28 @@ def keeps_its_promises(state: CoreState, request: RequestVote) -> bool:
     A candidate with a non-empty log can still found the cluster. The leader that wrote the log may have died
     before it recorded any identity, and without votes there would never be another leader.
     """
-    recorded = state.configuration.identity_of(state.node_id)
-    if state.identity in (recorded, request.voter_identity):
+    recorded_identity = state.configuration.identity_of(state.node_id)
+    if state.identity in (recorded_identity, request.voter_identity):
         return True
 
-    unknown = not recorded and not request.voter_identity and not state.founded
-    return unknown and request.founding and state.node_id in state.configuration.voters
+    may_found = not recorded_identity and not request.voter_identity and not state.founded
+    return may_found and request.founding and state.node_id in state.configuration.voters
 
 
-def answer_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None:
+def handle_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None:
     """Reply whether this node would vote for the sender. The term and the vote do not change (thesis 9.6)."""
     willing = (
         request.term > state.term
         and keeps_its_promises(state, request)
         and not state.lease_forbids_vote()
-        and not keeps_its_leader(state, sender)
+        and not would_disrupt_leader(state, sender)
     )
     granted = willing and state.log.is_up_to_date(request.last_log_index, request.last_log_term)
     term = request.term if granted else state.term
     state.effects.messages.append((sender, RequestVoteResponse(term, granted, True)))
 
     if granted:
-        _give_way(state, sender, request)
+        _withdraw_for_rival(state, sender, request)
     elif willing and (state.role is Role.PRE_CANDIDATE or state.leader_id is not None):
         # Both nodes have lost the leader, and this node's log is more up-to-date. Campaign at once.
         state.election_deadline_ms = state.now
@@ -178,7 +182,7 @@ def answer_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None
         state.become_follower(state.term, None, f"node {sender} no longer leads term {state.term}")
 
 
-def _give_way(state: CoreState, rival: int, request: RequestVote) -> None:
+def _withdraw_for_rival(state: CoreState, rival: int, request: RequestVote) -> None:
     """Abandon this node's pre-vote if the rival has a newer log, or an equal log and a lower id.
 
     Distant nodes often start their pre-votes within one round trip of each other. Both would win the
@@ -201,9 +205,9 @@ def handle_request_vote_response(state: CoreState, sender: int, response: Reques
         state.become_follower(response.term, None, f"term {response.term} seen at {sender}")
         return
 
-    campaigning = Role.PRE_CANDIDATE if response.pre_vote else Role.CANDIDATE
-    asked_term = state.term + 1 if response.pre_vote else state.term
-    if state.role is not campaigning or (response.vote_granted and response.term != asked_term):
+    expected_role = Role.PRE_CANDIDATE if response.pre_vote else Role.CANDIDATE
+    expected_term = state.term + 1 if response.pre_vote else state.term
+    if state.role is not expected_role or (response.vote_granted and response.term != expected_term):
         return
 
     state.votes[sender] = response.vote_granted or state.votes.get(sender, False)
@@ -233,15 +237,15 @@ def suspect_leader(state: CoreState, peer: int) -> None:
     if state.role is not Role.FOLLOWER or state.leader_id != peer:
         return
 
-    earliest = state.now
+    earliest_ms = state.now
     if state.options.lease_reads:
-        earliest = max(earliest, state.last_leader_contact_ms + state.options.election_timeout_min_ms)
+        earliest_ms = max(earliest_ms, state.last_leader_contact_ms + state.options.election_timeout_min_ms)
     elif not state.leader_suspected:
         state.leader_suspected = True
         state.effects.news.append(f"leader {peer} of term {state.term} is suspected dead")
 
-    soon = earliest + state.options.heartbeat_interval_ms * state.rng.random()
-    state.election_deadline_ms = min(state.election_deadline_ms, soon)
+    deadline_ms = earliest_ms + state.options.heartbeat_interval_ms * state.rng.random()
+    state.election_deadline_ms = min(state.election_deadline_ms, deadline_ms)
 
 
 def check_quorum(state: CoreState) -> None:
@@ -251,5 +255,5 @@ def check_quorum(state: CoreState) -> None:
 
     silent_ms = state.now - state.quorum_contact_ms()
     if silent_ms >= state.options.election_timeout_max_ms:
-        why = f"stepped down in term {state.term}: no quorum for {silent_ms:.0f} ms"
-        state.become_follower(state.term, None, why)
+        reason = f"stepped down in term {state.term}: no quorum for {silent_ms:.0f} ms"
+        state.become_follower(state.term, None, reason)

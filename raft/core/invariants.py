@@ -11,7 +11,7 @@ class ProtocolViolation(Exception):
     """A peer sent a message that no correct peer sends. The message is dropped, and no state changes."""
 
 
-def require(condition: bool, what: str) -> None:
+def require(condition: bool, message: str) -> None:
     """Raise InvariantViolation with `message` unless the condition holds."""
     if not condition:
-        raise InvariantViolation(what)
+        raise InvariantViolation(message)

@@ -15,8 +15,11 @@ from super_node.raft.core.effects import AppendLog, LogOperation, ResetLog, Trun
 from super_node.raft.core.invariants import InvariantViolation, require
 from super_node.raft.core.messages import Entry
 
-ENTRY_OVERHEAD: Final = 120  # bytes that an entry takes besides its data: roughly in memory, at most on disk
-FORGET_BYTES: Final = 1 << 20  # of compacted entries at a time: after a fork, freeing memory copies its pages
+# The bytes that an entry takes in addition to its data: an estimate for memory, and an upper bound for disk.
+ENTRY_OVERHEAD: Final = 120
+# The bytes of compacted entries that one call of stable_to() evicts. Freeing memory is slow after the fork
+# for a snapshot, because the kernel then copies each page that changes.
+EVICT_BYTES: Final = 1 << 20
 
 
 class LogReader(Protocol):
@@ -50,10 +53,14 @@ class RaftLog:
         self.tail: list[Entry] = []
         self.tail_first = reader.last_index + 1  # the index of tail[0]
         self.tail_bytes = 0
-        self.operations: list[LogOperation] = []
-        self.floor, self.floor_term = 1, 0  # a reset that the reader has not seen yet begins the log here
-        self.room: int | None = None
-        self.low = False
+        self.operations: list[LogOperation] = []  # the changes for the next effects
+
+        # The first index after the last reset(), and the term before it. The reader sees a reset only later.
+        self.floor = 1
+        self.floor_term = 0
+
+        self.room: int | None = None  # the bytes that still fit on the disk, or None if space is not short
+        self.low = False  # whether the disk is nearly full
 
     @property
     def first_index(self) -> int:
@@ -90,23 +97,26 @@ class RaftLog:
             return self.reader.entries(lo, min(hi, self.tail_first), max_bytes)
 
         size = 0
-        chosen: list[Entry] = []
+        entries: list[Entry] = []
         for position in range(lo - self.tail_first, hi - self.tail_first):
             entry = self.tail[position]
             size += len(entry.data)
-            if chosen and size > max_bytes:
+            if entries and size > max_bytes:
                 break
-            chosen.append(entry)
-        return tuple(chosen)
+            entries.append(entry)
+        return tuple(entries)
 
     def append(self, entries: Sequence[Entry]) -> None:
         """Append entries that directly follow the last entry, and record the operation."""
         size = 0
         for entry in entries:
             if entry.index != self.last_index + 1 or entry.term < self.last_term:
-                what = f"entry {entry.index}, term {entry.term}"
-                raise InvariantViolation(f"append of {what}, after {self.last_index}, term {self.last_term}")
-            self.last_index, self.last_term = entry.index, entry.term
+                new_entry = f"entry {entry.index}, term {entry.term}"
+                raise InvariantViolation(
+                    f"append of {new_entry}, after {self.last_index}, term {self.last_term}"
+                )
+            self.last_index = entry.index
+            self.last_term = entry.term
             size += len(entry.data) + ENTRY_OVERHEAD
 
         self.tail.extend(entries)
@@ -136,10 +146,14 @@ class RaftLog:
         """Discard the whole log, and record the operation (paper figure 13, step 7).
 
         A snapshot replaces the log. `index` and `term` identify the last entry that the snapshot covers."""
-        self.tail, self.tail_bytes = [], 0
-        self.tail_first = self.floor = index + 1
+        self.tail = []
+        self.tail_bytes = 0
+        self.tail_first = index + 1
+        self.floor = index + 1
+        self.floor_term = term
         self.last_index = index
-        self.last_term = self.floor_term = term
+        self.last_term = term
+
         self.operations.append(ResetLog(index, term))
 
     def note_room(self, room: int | None, low: bool) -> None:
@@ -148,8 +162,15 @@ class RaftLog:
         The pending appends are subtracted from `room`. `low` means that the disk is nearly full, and that
         a leader should accept no more writes."""
         if room is not None:
-            room -= sum([_size(each.entries) for each in self.operations if isinstance(each, AppendLog)])
-        self.room, self.low = room, low
+            room -= sum(
+                [
+                    _size(operation.entries)
+                    for operation in self.operations
+                    if isinstance(operation, AppendLog)
+                ]
+            )
+        self.room = room
+        self.low = low
 
     def fits(self, entries: Sequence[Entry]) -> bool:
         """Return whether the entries fit on the disk after the pending appends."""
@@ -165,17 +186,17 @@ class RaftLog:
             return
 
         kept_bytes = self.cache_bytes - self.cache_bytes // 32
-        kept_if_compacted = min(kept_bytes, self.tail_bytes - FORGET_BYTES)
-        gone = 0
+        kept_if_compacted = min(kept_bytes, self.tail_bytes - EVICT_BYTES)
+        evicted = 0
         for entry in self.tail:
             limit = kept_if_compacted if entry.index < first_index else kept_bytes
             if entry.index > index or self.tail_bytes <= limit:
                 break
             self.tail_bytes -= len(entry.data) + ENTRY_OVERHEAD
-            gone += 1
+            evicted += 1
 
-        del self.tail[:gone]
-        self.tail_first += gone
+        del self.tail[:evicted]
+        self.tail_first += evicted
 
     def first_index_of_term_at(self, index: int) -> int:
         """Return the first index that has the same term as the entry at `index`.

@@ -47,7 +47,7 @@ def handle_read_index_response(state: CoreState, response: ReadIndexResponse) ->
         state.effects.reads_failed.append(response.request_id)
 
 
-def give_up_old_reads(state: CoreState) -> None:
+def expire_follower_reads(state: CoreState) -> None:
     """Fail the reads that have waited for the leader's reply for the longest election timeout.
 
     A request or its reply can be lost even though the leader is alive, and no read may wait forever."""
@@ -56,8 +56,8 @@ def give_up_old_reads(state: CoreState) -> None:
 
 def follower_read_deadline_ms(state: CoreState) -> float:
     """Return when the oldest read that waits for the leader expires, or NEVER if no read waits."""
-    oldest = next(iter(state.follower_reads.values())) if state.follower_reads else NEVER
-    return oldest + state.options.election_timeout_max_ms
+    oldest_ms = next(iter(state.follower_reads.values())) if state.follower_reads else NEVER
+    return oldest_ms + state.options.election_timeout_max_ms
 
 
 def add_read(state: CoreState, origin: int | None, request_id: int) -> None:
@@ -71,7 +71,7 @@ def add_read(state: CoreState, origin: int | None, request_id: int) -> None:
     if state.commit_index < state.term_first_index:
         state.early_reads.append(read)
     elif state.options.lease_reads and state.now < lease_until_ms(state):
-        _answer(state, read)
+        _complete_read(state, read)
     else:
         state.reads.append(read)
 
@@ -90,7 +90,8 @@ def advance_reads(state: CoreState) -> None:
     The leader calls this function after each batch of events."""
     if state.early_reads and state.commit_index >= state.term_first_index:
         for read in state.early_reads:
-            read.read_index, read.needed_round = state.commit_index, state.round + 1
+            read.read_index = state.commit_index
+            read.needed_round = state.round + 1
         state.reads.extend(state.early_reads)
         state.early_reads.clear()
 
@@ -106,28 +107,29 @@ def advance_reads(state: CoreState) -> None:
 
 def _confirm_rounds(state: CoreState) -> None:
     """Find the newest confirmed round, renew the lease from it, and complete the reads that waited for it."""
-    confirmed = state.quorum_round
-    if confirmed < state.round:  # else there is nothing to confirm
-        me, progress = state.node_id, state.progress
-        confirmed = state.configuration.quorum_value(
+    confirmed_round = state.quorum_round
+    if confirmed_round < state.round:  # Otherwise every round is already confirmed.
+        node_id = state.node_id
+        progress = state.progress
+        confirmed_round = state.configuration.quorum_value(
             [
-                state.round if voter == me else progress[voter].acked_round
+                state.round if voter == node_id else progress[voter].acked_round
                 for voter in state.configuration.voters
             ]
         )
 
-    if confirmed > state.quorum_round:
-        state.quorum_round = confirmed
-        while state.rounds_sent and state.rounds_sent[0][0] <= confirmed:
+    if confirmed_round > state.quorum_round:
+        state.quorum_round = confirmed_round
+        while state.rounds_sent and state.rounds_sent[0][0] <= confirmed_round:
             sent_ms = state.rounds_sent.popleft()[1]
             if not state.lease_void:
                 state.lease_from_ms = sent_ms
 
     while state.reads and state.reads[0].needed_round <= state.quorum_round:
-        _answer(state, state.reads.popleft())
+        _complete_read(state, state.reads.popleft())
 
 
-def _answer(state: CoreState, read: PendingRead) -> None:
+def _complete_read(state: CoreState, read: PendingRead) -> None:
     """Deliver the read index to the local node, or to the follower that requested it."""
     if read.origin is None:
         state.effects.reads_ready.append((read.request_id, read.read_index))

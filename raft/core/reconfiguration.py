@@ -1,6 +1,7 @@
-"""Cluster membership changes, one server at a time (thesis chapter 4). Only the leader calls this module.
+"""Cluster membership changes, one server at a time (thesis chapter 4).
 
-raft/core/election.py explains the identity of a data directory, which a server needs in order to vote.
+The leader makes all changes. A server can vote only if the configuration records the identity of its data
+directory, as raft/core/election.py explains.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ def change_configuration(state: CoreState, configuration: Configuration) -> int 
         return "only one voter can come or go at a time"
     if not configuration.voters:
         return "a cluster needs a voter"
-    if state.identity and (refusal := refuse_disks(state.configuration, configuration)):
+    if state.identity and (refusal := check_voter_identities(state.configuration, configuration)):
         return refusal
 
     data = encode_configuration(configuration)
@@ -54,14 +55,17 @@ def change_configuration(state: CoreState, configuration: Configuration) -> int 
     return index
 
 
-def refuse_disks(before: Configuration, after: Configuration) -> str | None:
+def check_voter_identities(before: Configuration, after: Configuration) -> str | None:
     """Return why the change from `before` to `after` would leave too few nodes able to vote, or None.
 
     Once any voter's identity is recorded, a voter without a recorded identity grants no votes
     (election.keeps_its_promises)."""
     recorded = [voter for voter in after.voters if after.identity_of(voter)]
-    for newcomer in set(after.voters) - set(before.voters) - set(recorded):
-        return f"the data directory of node {newcomer} is not recorded yet"
+    unrecorded_new_voters = set(after.voters) - set(before.voters) - set(recorded)
+    if unrecorded_new_voters:
+        new_voter = next(iter(unrecorded_new_voters))
+        return f"the data directory of node {new_voter} is not recorded yet"
+
     if recorded and not after.has_quorum(recorded):
         return f"of the voters' data directories only those of {recorded} are recorded: no quorum could vote"
     return None
@@ -75,20 +79,25 @@ def refuse_removal(state: CoreState, node_id: int) -> str | None:
     changed = state.configuration.without(node_id)
     if not changed.voters:
         return "the last voter cannot be removed"
-    silent = [voter for voter in changed.voters if voter != state.node_id and not _answers(state, voter)]
-    if node_id not in state.configuration.voters or changed.has_quorum(set(changed.voters) - set(silent)):
+
+    unresponsive = [
+        voter for voter in changed.voters if voter != state.node_id and not _is_responsive(state, voter)
+    ]
+    responsive = set(changed.voters) - set(unresponsive)
+    if node_id not in state.configuration.voters or changed.has_quorum(responsive):
         return None
-    who = ", ".join(map(str, silent))
-    return f"without node {node_id} there would be no quorum: node {who} does not answer"
+
+    node_list = ", ".join(map(str, unresponsive))
+    return f"without node {node_id} there would be no quorum: node {node_list} does not answer"
 
 
-def _answers(state: CoreState, peer: int) -> bool:
+def _is_responsive(state: CoreState, peer: int) -> bool:
     """Return whether the peer has replied in this term, within an election timeout, and since a disconnect.
 
     last_contact_ms alone cannot show this, because a new leader initializes it to the current time."""
     progress = state.progress[peer]
-    since = max(state.now - state.options.election_timeout_max_ms, progress.disconnected_ms)
-    return progress.acked_round > 0 and progress.last_contact_ms > since
+    since_ms = max(state.now - state.options.election_timeout_max_ms, progress.disconnected_ms)
+    return progress.acked_round > 0 and progress.last_contact_ms > since_ms
 
 
 def caught_up(state: CoreState, learner: int) -> bool:
@@ -97,12 +106,12 @@ def caught_up(state: CoreState, learner: int) -> bool:
     Its last catch-up round must have taken less than an election timeout. Its last reply and the start of
     its current catch-up round must also lie within an election timeout."""
     progress = state.progress.get(learner)
-    recent = state.now - state.options.election_timeout_min_ms
+    cutoff_ms = state.now - state.options.election_timeout_min_ms
     return (
         progress is not None
         and progress.caught_up
-        and progress.last_contact_ms > recent
-        and progress.catch_up_began_ms > recent
+        and progress.last_contact_ms > cutoff_ms
+        and progress.catch_up_began_ms > cutoff_ms
     )
 
 
@@ -119,7 +128,8 @@ def is_promotion_due(voters: int, ready_learners: int) -> bool:
 
     An even number of voters needs a larger quorum than the odd number below it, and tolerates no more
     failures."""
-    return ready_learners >= (2 if voters % 2 else 1)
+    learners_needed = 2 if voters % 2 else 1
+    return ready_learners >= learners_needed
 
 
 def advance_configuration(state: CoreState) -> None:
@@ -133,17 +143,18 @@ def advance_configuration(state: CoreState) -> None:
                 break
 
     if state.departing and state.configuration_index <= state.commit_index:
-        _part(state)
+        _finish_removal(state)
 
 
-def _part(state: CoreState) -> None:
+def _finish_removal(state: CoreState) -> None:
     """Stop replicating to the members that the committed configuration has removed.
 
     Each removed peer gets a last AppendEntries, from which it learns that its removal is committed. If the
     leader has removed itself, it steps down (thesis 4.2.2), and asks the most up-to-date voter to start an
     election at once."""
     state.departing = False
-    for peer in [peer for peer in state.progress if not state.configuration.has(peer)]:
+    removed_peers = [peer for peer in state.progress if not state.configuration.has(peer)]
+    for peer in removed_peers:
         send_append_entries(state, peer, heartbeat=True)
         del state.progress[peer]
 
@@ -152,5 +163,7 @@ def _part(state: CoreState) -> None:
 
     successor = max(state.configuration.voters, key=lambda voter: state.progress[voter].match_index)
     state.effects.messages.append((successor, TimeoutNow(state.term)))
-    why = f"removed from the cluster by entry {state.configuration_index}: node {successor} is to take over"
-    state.become_follower(state.term, None, why)
+    reason = (
+        f"removed from the cluster by entry {state.configuration_index}: node {successor} is to take over"
+    )
+    state.become_follower(state.term, None, reason)

@@ -22,7 +22,8 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
     broadcasts therefore go only to the fastest majority. The peers that are left out later receive several
     entries in one message, and need only one fsync for them. Raft treats this like a slow network.
     """
-    now, options = state.now, state.options
+    now = state.now
+    options = state.options
     state.round += 1
     state.round_began_ms = now
     state.broadcast_index = state.log.last_index
@@ -30,22 +31,26 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
         state.rounds_sent.append((state.round, now))
 
     if now < state.leave_out_until_ms and now < state.heartbeat_due_ms:
-        needed = _quickest_majority(state)
+        recipients = _fastest_majority(state)
         state.left_out_due_ms = min(state.left_out_due_ms, now + options.leave_out_ms)
     else:
-        needed = list(state.progress)
-        heartbeat = heartbeat or state.left_out_due_ms != NEVER  # they may have missed a round, or a commit
-        state.leave_out_until_ms, state.left_out_due_ms = now + options.leave_out_ms, NEVER
-        if heartbeat:  # only then: a peer that gets no entries now must not go without word under steady load
+        recipients = list(state.progress)
+        # A peer that was left out may have missed a round or a commit, so it needs a heartbeat.
+        heartbeat = heartbeat or state.left_out_due_ms != NEVER
+        state.leave_out_until_ms = now + options.leave_out_ms
+        state.left_out_due_ms = NEVER
+        # Only a heartbeat postpones the next heartbeat. Otherwise, under steady load, a peer that can be sent
+        # no entries would never receive a message.
+        if heartbeat:
             state.heartbeat_due_ms = now + options.heartbeat_interval_ms
 
     for peer, progress in state.progress.items():
-        progress.left_out = peer not in needed
+        progress.left_out = peer not in recipients
         if not progress.left_out:
             send_append_entries(state, peer, heartbeat=heartbeat)
 
 
-def _quickest_majority(state: CoreState) -> list[int]:
+def _fastest_majority(state: CoreState) -> list[int]:
     """Return the most up-to-date voters, as many as form a majority together with this leader.
 
     The result also includes the peers that wait for a read index, because a peer can use a read index only
@@ -57,21 +62,29 @@ def _quickest_majority(state: CoreState) -> list[int]:
         if peer in voters
     ]
     ranked.sort()
-    needed = [each[2] for each in ranked[: len(voters) // 2 + (state.node_id not in voters)]]
-    return needed + [read.origin for read in state.reads if read.origin is not None]
+
+    peers_needed = len(voters) // 2
+    if state.node_id not in voters:
+        peers_needed += 1
+    fastest = [peer for _, _, peer in ranked[:peers_needed]]
+    return fastest + [read.origin for read in state.reads if read.origin is not None]
 
 
 def send_append_entries(state: CoreState, peer: int, *, heartbeat: bool = False) -> None:
     """Send a peer the entries from its next_index on, as far as its in-flight window allows (paper 5.3)."""
-    progress, log, options = state.progress[peer], state.log, state.options
+    progress = state.progress[peer]
+    log = state.log
+    options = state.options
+
     if progress.next_index < log.first_index:
         # The peer's next entry is compacted, so the node streams a snapshot. The heartbeats continue.
         if heartbeat:
             _send(state, peer, log.first_index - 1, 0)
     elif progress.probing:
         if not progress.probe_sent or heartbeat:
-            # Entries go with the first probe only: a repetition to a dead peer must stay cheap.
-            _send(state, peer, progress.next_index - 1, 0 if progress.probe_sent else options.max_probe_bytes)
+            # Only the first probe carries entries, so that repeated probes to a dead peer stay cheap.
+            max_bytes = 0 if progress.probe_sent else options.max_probe_bytes
+            _send(state, peer, progress.next_index - 1, max_bytes)
             progress.probe_sent = True
     else:
         while (
@@ -79,7 +92,8 @@ def send_append_entries(state: CoreState, peer: int, *, heartbeat: bool = False)
             and len(progress.inflight) < options.max_inflight_messages
             and progress.inflight_bytes < options.max_inflight_bytes
         ):
-            size, heartbeat = 0, False
+            heartbeat = False  # A message with entries also serves as the heartbeat.
+            size = 0
             for entry in _send(state, peer, progress.next_index - 1, options.max_append_bytes):
                 size += len(entry.data)
                 progress.next_index += 1
@@ -89,15 +103,21 @@ def send_append_entries(state: CoreState, peer: int, *, heartbeat: bool = False)
             _send(state, peer, progress.next_index - 1, 0)
 
 
-def _send(state: CoreState, peer: int, prev: int, max_bytes: int) -> tuple[Entry, ...]:
+def _send(state: CoreState, peer: int, prev_index: int, max_bytes: int) -> tuple[Entry, ...]:
     """Send one AppendEntries with the entries after `prev_index`, and return those entries.
 
     If `max_bytes` is 0, the message has no entries."""
-    end = min(state.log.last_index, prev + state.options.max_append_entries) + 1
-    entries = state.log.entries(prev + 1, end, max_bytes) if max_bytes else ()
+    end = min(state.log.last_index, prev_index + state.options.max_append_entries) + 1
+    entries = state.log.entries(prev_index + 1, end, max_bytes) if max_bytes else ()
 
     message = AppendEntries(
-        state.term, state.node_id, prev, state.log.term(prev), entries, state.commit_index, state.round
+        state.term,
+        state.node_id,
+        prev_index,
+        state.log.term(prev_index),
+        entries,
+        state.commit_index,
+        state.round,
     )
     state.effects.early_messages.append((peer, message))
     return entries
@@ -128,7 +148,8 @@ def handle_append_entries_response(state: CoreState, sender: int, response: Appe
 def _on_match(state: CoreState, peer: int, progress: Progress, match_index: int) -> None:
     """Record that the peer's log matches up to `match_index`, and send the peer further entries."""
     if match_index > progress.match_index:
-        progress.match_index, progress.match_round = match_index, state.round
+        progress.match_index = match_index
+        progress.match_round = state.round
         maybe_commit(state)
 
     if progress.full:
@@ -160,32 +181,37 @@ def _end_catch_up_round(state: CoreState, progress: Progress) -> None:
     took_ms = state.now - progress.catch_up_began_ms
     # The first call only begins a round. No round has started before it, so there is no duration to judge.
     progress.caught_up = progress.catch_up_to > 0 and took_ms < state.options.election_timeout_min_ms
-    progress.catch_up_to, progress.catch_up_began_ms = state.log.last_index, state.now
+
+    progress.catch_up_to = state.log.last_index
+    progress.catch_up_began_ms = state.now
 
 
 def _on_conflict(state: CoreState, peer: int, progress: Progress, response: AppendEntriesResponse) -> None:
     """Handle a rejection: move next_index back, past a whole conflicting term at once (end of paper 5.3)."""
-    refused = response.prev_log_index
-    if progress.match_index and refused <= progress.match_index and response.round > progress.match_round:
+    rejected_index = response.prev_log_index
+    if (
+        progress.match_index
+        and rejected_index <= progress.match_index
+        and response.round > progress.match_round
+    ):
         _on_lost_entries(state, peer, progress, response)
 
-    if refused <= progress.match_index or refused >= progress.next_index:
+    if rejected_index <= progress.match_index or rejected_index >= progress.next_index:
         return  # The reply is stale: that index is known to match, or next_index has already moved back.
-    if progress.probing and refused != progress.next_index - 1:
+    if progress.probing and rejected_index != progress.next_index - 1:
         return
 
-    retry = response.conflict_index
+    retry_index = response.conflict_index
     if response.conflict_term:
-        last = state.log.last_index_of_term(response.conflict_term)
-        if last is not None:
-            retry = last + 1
-    retry = max(progress.match_index + 1, min(retry, refused))
-    if retry < state.log.first_index <= refused:
-        retry = (
-            state.log.first_index
-        )  # the oldest that can be sent: only if that fails is it a snapshot's turn
+        last_index = state.log.last_index_of_term(response.conflict_term)
+        if last_index is not None:
+            retry_index = last_index + 1
+    retry_index = max(progress.match_index + 1, min(retry_index, rejected_index))
+    if retry_index < state.log.first_index <= rejected_index:
+        # Try the oldest entry that is still in the log. The peer needs a snapshot only if that fails too.
+        retry_index = state.log.first_index
 
-    progress.become_probing(retry)
+    progress.become_probing(retry_index)
     send_append_entries(state, peer)
 
 
@@ -202,16 +228,18 @@ def _on_lost_entries(
         f"node {peer} has lost entries that it had acknowledged, from {response.conflict_index} of "
         f"{progress.match_index} on: its disk or its settings (storage.fsync) cannot be trusted"
     )
-    progress.match_index, progress.caught_up = 0, False
+    progress.match_index = 0
+    progress.caught_up = False
     progress.become_probing(response.prev_log_index + 1)
 
 
 def maybe_commit(state: CoreState) -> None:
     """Commit the highest index that a majority has on disk, if its entry is of this term (paper 5.4.2)."""
-    me, progress = state.node_id, state.progress
+    node_id = state.node_id
+    progress = state.progress
     index = state.configuration.quorum_value(
         [
-            state.durable_index if voter == me else progress[voter].match_index
+            state.durable_index if voter == node_id else progress[voter].match_index
             for voter in state.configuration.voters
         ]
     )
@@ -247,19 +275,19 @@ def on_peer_disconnected(state: CoreState, peer: int) -> None:
 def handle_append_entries(state: CoreState, sender: int, request: AppendEntries) -> None:
     """Handle an AppendEntries RPC (paper figure 2). The reply is sent once the entries are on disk."""
     if request.term < state.term:
-        refusal = AppendEntriesResponse(state.term, False, 0, 0, request.prev_log_index)
-        state.effects.messages.append((sender, refusal))
+        rejection = AppendEntriesResponse(state.term, False, 0, 0, request.prev_log_index)
+        state.effects.messages.append((sender, rejection))
         return
 
     check_contiguous(request)
     if request.prev_log_index < state.commit_index:
         check_committed(state, request)
 
-    hear_leader(state, sender, request.term)
+    record_leader_contact(state, sender, request.term)
     state.effects.messages.append((sender, append_to_log(state, request)))
 
 
-def hear_leader(state: CoreState, sender: int, term: int) -> None:
+def record_leader_contact(state: CoreState, sender: int, term: int) -> None:
     """Follow `sender`, the leader of the current or a newer term, and reset the election timeout (paper 5.2).
 
     Raise ProtocolViolation if this node leads that term. A quorum has voted for this node, so the sender
@@ -275,7 +303,7 @@ def hear_leader(state: CoreState, sender: int, term: int) -> None:
     state.reset_election_timeout()
 
 
-def hear_unfinished_message(state: CoreState, sender: int) -> None:
+def handle_partial_message(state: CoreState, sender: int) -> None:
     """Count a part of a message from the leader as a heartbeat, and reply to it.
 
     On a slow link, a large entry can take longer than an election timeout, and the heartbeats queue behind
@@ -283,7 +311,7 @@ def hear_unfinished_message(state: CoreState, sender: int) -> None:
     advance the leader's commit index."""
     is_due = state.now - state.last_leader_contact_ms >= state.options.heartbeat_interval_ms
     if is_due and state.role is Role.FOLLOWER and state.leader_id == sender:
-        hear_leader(state, sender, state.term)
+        record_leader_contact(state, sender, state.term)
         reply = AppendEntriesResponse(state.term, True, state.commit_index, full=state.log.low)
         state.effects.messages.append((sender, reply))
 
@@ -294,7 +322,8 @@ def check_contiguous(request: AppendEntries) -> None:
     The indexes must follow prev_log_index without a gap. The terms must neither decrease nor exceed the
     request's term. Each configuration must be valid. This release must know each entry's kind, because an
     entry of an unknown kind could not be applied, and perhaps not be read back from disk."""
-    index, term = request.prev_log_index, request.prev_log_term
+    index = request.prev_log_index
+    term = request.prev_log_term
     if index < 0 or term < 0:
         raise ProtocolViolation(f"entries after entry {index} of term {term}")
 
@@ -319,8 +348,8 @@ def check_committed(state: CoreState, request: AppendEntries) -> None:
     Every leader of this or a later term has all committed entries (paper 5.4.3), so the sender of such a
     request cannot be a correct leader."""
     log = state.log
-    prev = (request.prev_log_index, request.prev_log_term)
-    for index, term in (prev, *((entry.index, entry.term) for entry in request.entries)):
+    previous = (request.prev_log_index, request.prev_log_term)
+    for index, term in (previous, *((entry.index, entry.term) for entry in request.entries)):
         if index > state.commit_index:
             return
         if index >= log.first_index - 1 and log.term(index) != term:
@@ -336,38 +365,46 @@ def append_to_log(state: CoreState, request: AppendEntries) -> AppendEntriesResp
     them.
     """
     log = state.log
-    prev, entries = request.prev_log_index, request.entries
-    if prev >= state.commit_index and not log.matches(prev, request.prev_log_term):
-        return _refusal(state, request)
+    prev_index = request.prev_log_index
+    entries = request.entries
+    if prev_index >= state.commit_index and not log.matches(prev_index, request.prev_log_term):
+        return _rejection(state, request)
 
-    last_new, full = prev + len(entries), log.low
+    last_new_index = prev_index + len(entries)
+    full = log.low
     for position, entry in enumerate(entries):
         if entry.index < log.first_index or log.matches(entry.index, entry.term):
             continue  # An entry that is already present is neither truncated nor written again (paper 5.3).
         if log.room is not None and not log.fits(entries[position:]):
-            last_new, full = entry.index - 1, True
+            last_new_index = entry.index - 1
+            full = True
             break
         if entry.index <= log.last_index:
             state.truncate(entry.index)
         state.append(entries[position:])
         break
 
-    commit = min(request.leader_commit, last_new)
-    if commit > state.commit_index:
-        state.commit(commit)
+    commit_index = min(request.leader_commit, last_new_index)
+    if commit_index > state.commit_index:
+        state.commit(commit_index)
 
-    match = max(last_new, state.commit_index)
-    return AppendEntriesResponse(state.term, True, match, request.round, full=full)
+    match_index = max(last_new_index, state.commit_index)
+    return AppendEntriesResponse(state.term, True, match_index, request.round, full=full)
 
 
-def _refusal(state: CoreState, request: AppendEntries) -> AppendEntriesResponse:
+def _rejection(state: CoreState, request: AppendEntries) -> AppendEntriesResponse:
     """Return a rejection that shows where the leader should retry (paper 5.3).
 
     That place is the end of this log if the log is too short, and otherwise the conflicting term's start."""
-    log, prev = state.log, request.prev_log_index
-    if prev > log.last_index:
-        where, term = log.last_index + 1, 0
+    log = state.log
+    prev_index = request.prev_log_index
+    if prev_index > log.last_index:
+        conflict_term = 0
+        conflict_index = log.last_index + 1
     else:
-        term = log.term(prev)
-        where = max(log.first_index_of_term_at(prev), state.commit_index + 1)
-    return AppendEntriesResponse(state.term, False, 0, request.round, prev, where, term, log.low)
+        conflict_term = log.term(prev_index)
+        conflict_index = max(log.first_index_of_term_at(prev_index), state.commit_index + 1)
+
+    return AppendEntriesResponse(
+        state.term, False, 0, request.round, prev_index, conflict_index, conflict_term, log.low
+    )

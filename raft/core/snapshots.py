@@ -10,10 +10,10 @@ from __future__ import annotations
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.invariants import ProtocolViolation, require
 from super_node.raft.core.messages import AppendEntriesResponse, InstallSnapshot, InstallSnapshotResponse
-from super_node.raft.core.replication import hear_leader
+from super_node.raft.core.replication import record_leader_contact
 from super_node.raft.core.state import CoreState, Role
 
-_LARGEST_INDEX = 2**62  # what is appended behind it still has an index of 64 bits
+_MAX_INDEX = 2**62  # The indexes of later entries still fit into 64 bits.
 
 
 def needs_snapshot(state: CoreState, peer: int) -> bool:
@@ -28,17 +28,17 @@ def handle_install_snapshot(state: CoreState, sender: int, request: InstallSnaps
     If the snapshot covers only entries that are already committed here, reply with the commit index. A late
     or duplicate snapshot therefore changes nothing."""
     if request.term < state.term:
-        refusal = InstallSnapshotResponse(state.term, request.last_index, 0)
-        state.effects.messages.append((sender, refusal))
+        rejection = InstallSnapshotResponse(state.term, request.last_index, 0)
+        state.effects.messages.append((sender, rejection))
         return
 
-    sane = 0 < request.last_term <= request.term and 0 < request.last_index <= _LARGEST_INDEX
-    if not sane:
+    is_valid = 0 < request.last_term <= request.term and 0 < request.last_index <= _MAX_INDEX
+    if not is_valid:
         raise ProtocolViolation(f"a snapshot of entry {request.last_index}, term {request.last_term}")
 
-    hear_leader(state, sender, request.term)
+    record_leader_contact(state, sender, request.term)
     if request.last_index <= state.commit_index:
-        _tell_match(state, sender)
+        _acknowledge_committed(state, sender)
 
 
 def takes_chunk(state: CoreState, request: InstallSnapshot) -> bool:
@@ -68,18 +68,18 @@ def snapshot_installed(state: CoreState, index: int, term: int, configuration: C
     """Install a received snapshot that is durable and loaded (paper figure 13, steps 5 to 8).
 
     Return False, and ignore the snapshot, if the commit index has reached the snapshot's in the meantime."""
-    counts = index > state.commit_index
-    if counts:
+    accepted = index > state.commit_index
+    if accepted:
         require(term <= state.term, f"a snapshot of term {term} in term {state.term}")
         state.install(index, term, configuration)
         state.effects.news.append(f"installed the snapshot of entry {index}, term {term}")
 
     if state.role is Role.FOLLOWER and state.leader_id is not None:
-        _tell_match(state, state.leader_id)
-    return counts
+        _acknowledge_committed(state, state.leader_id)
+    return accepted
 
 
-def _tell_match(state: CoreState, leader: int) -> None:
+def _acknowledge_committed(state: CoreState, leader: int) -> None:
     """Send the leader a successful AppendEntriesResponse for the commit index.
 
     This is safe because the committed entries are on this node's disk, and in the log of every later leader

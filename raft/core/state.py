@@ -79,18 +79,18 @@ class CoreOptions:
         The heartbeat interval grows to at most half of the configured election timeout, because a peer may
         not have extended its own timeout yet. With lease reads the interval does not grow at all, because
         the lease needs every heartbeat."""
-        floor = self.configured or self
-        heartbeat_ms = floor.heartbeat_interval_ms
-        if not floor.lease_reads:
-            heartbeat_ms = max(heartbeat_ms, min(round_trip_ms, floor.election_timeout_min_ms / 2))
+        configured = self.configured or self
+        heartbeat_ms = configured.heartbeat_interval_ms
+        if not configured.lease_reads:
+            heartbeat_ms = max(heartbeat_ms, min(round_trip_ms, configured.election_timeout_min_ms / 2))
 
         return replace(
-            floor,
-            election_timeout_min_ms=floor.election_timeout_min_ms + 1.5 * round_trip_ms,
-            election_timeout_max_ms=floor.election_timeout_max_ms + 2 * round_trip_ms,
+            configured,
+            election_timeout_min_ms=configured.election_timeout_min_ms + 1.5 * round_trip_ms,
+            election_timeout_max_ms=configured.election_timeout_max_ms + 2 * round_trip_ms,
             heartbeat_interval_ms=heartbeat_ms,
             round_trip_ms=round_trip_ms,
-            configured=floor,
+            configured=configured,
         )
 
     @property
@@ -172,8 +172,10 @@ class CoreState:
         snapshot_index: int = 0,
         later_configurations: Sequence[Entry] = (),
     ) -> None:
-        self.node_id, self.identity = node_id, identity
+        self.node_id = node_id
+        self.identity = identity  # the random name of this node's data directory (raft/core/election.py)
         # Whether a peer has shown that this cluster already exists. If so, this node must not found another.
+        # raft/housekeeping.py sets this flag.
         self.founded = False
 
         # The configurations with the indexes of their entries, oldest first. The first is known to be
@@ -214,7 +216,8 @@ class CoreState:
         self.leave_out_until_ms = 0.0  # The first broadcast after this time goes to every peer.
         self.left_out_due_ms = NEVER  # the deadline for a broadcast to the peers that were left out
         self.quorum_near_until_ms = float("-inf")  # the cache of quorum_is_near()
-        self.round = self.quorum_round = 0
+        self.round = 0  # the number of the latest broadcast of AppendEntries
+        self.quorum_round = 0  # the newest round that a quorum has acknowledged
         self.round_began_ms = now
         self.rounds_sent: deque[tuple[int, float]] = deque()  # (round, time sent) of unconfirmed rounds
         self.lease_from_ms = float("-inf")  # The lease starts when the newest confirmed round was sent.
@@ -269,7 +272,9 @@ class CoreState:
         self.durable_index = min(self.durable_index, self.log.last_index)
 
         if self.configuration_index >= from_index:
-            self.configurations = [each for each in self.configurations if each[0] < from_index]
+            self.configurations = [
+                (index, configuration) for index, configuration in self.configurations if index < from_index
+            ]
             self._configuration_changed()
 
     def install(self, index: int, term: int, configuration: Configuration) -> None:
@@ -277,13 +282,17 @@ class CoreState:
 
         If the log has that entry, keep the entries after it. Otherwise discard the whole log."""
         if self.log.matches(index, term):
-            later = [each for each in self.configurations if each[0] > index]
+            later_configurations = [
+                (entry_index, later) for entry_index, later in self.configurations if entry_index > index
+            ]
         else:
             require(self.role is not Role.LEADER, f"a leader without the committed entry {index}")
             self.log.reset(index, term)
-            self.durable_index, later = index, []
+            self.durable_index = index
+            later_configurations = []
+
         self.durable_index = max(self.durable_index, index)
-        self.configurations = [(index, configuration), *later]
+        self.configurations = [(index, configuration), *later_configurations]
         self.commit_index = index
         self._configuration_changed()
 
@@ -306,9 +315,9 @@ class CoreState:
         )
 
         if self.role is Role.LEADER:
-            self._follow_progress()
+            self._track_peers()
 
-    def _follow_progress(self) -> None:
+    def _track_peers(self) -> None:
         """Give the leader a Progress for each new member, and record whether a member is being removed.
 
         A removed peer keeps its Progress, and so receives the log, until its removal is committed."""
@@ -317,15 +326,16 @@ class CoreState:
             if peer not in self.progress:
                 self.progress[peer] = Progress(self.log.last_index + 1, last_contact_ms=self.now)
 
-        stay = self.configuration.has
-        self.departing = not stay(self.node_id) or not all(stay(peer) for peer in self.progress)
+        is_member = self.configuration.has
+        self.departing = not is_member(self.node_id) or not all(is_member(peer) for peer in self.progress)
 
     # --- time -----------------------------------------------------------------------------------------
 
     def reset_election_timeout(self) -> None:
         """Restart the election timeout. Its length is random, so that split votes are rare (paper 5.2)."""
-        low, high = self.options.election_timeout_min_ms, self.options.election_timeout_max_ms
-        self.election_deadline_ms = self.now + low + (high - low) * self.rng.random()
+        min_ms = self.options.election_timeout_min_ms
+        max_ms = self.options.election_timeout_max_ms
+        self.election_deadline_ms = self.now + min_ms + (max_ms - min_ms) * self.rng.random()
 
     def reads_need_round(self) -> bool:
         """Return whether a read on the leader waits for a round that has not begun."""
@@ -340,7 +350,7 @@ class CoreState:
         return self.left_out_due_ms
 
     def quorum_contact_ms(self) -> float:
-        """Return the latest time since which a quorum has been in contact. The leader counts itself."""
+        """Return when a quorum was last in contact with the leader. The leader counts itself."""
         return self.configuration.quorum_value(
             [
                 self.now if voter == self.node_id else self.progress[voter].last_contact_ms
@@ -361,16 +371,18 @@ class CoreState:
 
         `configuration` defaults to the configuration in effect. If any voter's disk is full, unreachable
         voters do not count toward the majority."""
-        voting = configuration or self.configuration
-        full = {peer for peer, progress in self.progress.items() if progress.full}
+        effective = configuration or self.configuration
+        full_nodes = {peer for peer, progress in self.progress.items() if progress.full}
         if self.log.low:
-            full.add(self.node_id)
-        if full.isdisjoint(voting.voters):
+            full_nodes.add(self.node_id)
+        if full_nodes.isdisjoint(effective.voters):
             return True
 
-        recent = self.now - self.options.election_timeout_max_ms
-        away = {peer for peer, progress in self.progress.items() if progress.last_contact_ms <= recent}
-        return voting.has_quorum(set(voting.voters) - full - away)
+        cutoff_ms = self.now - self.options.election_timeout_max_ms
+        unreachable = {
+            peer for peer, progress in self.progress.items() if progress.last_contact_ms <= cutoff_ms
+        }
+        return effective.has_quorum(set(effective.voters) - full_nodes - unreachable)
 
     def leader_is_alive(self) -> bool:
         """Return whether a leader seems to be alive, in which case this node grants no votes (thesis 4.2.3).
@@ -379,9 +391,11 @@ class CoreState:
         if self.role is Role.LEADER:
             return self.quorum_is_near()
 
-        recent = self.now - self.options.election_timeout_min_ms
+        cutoff_ms = self.now - self.options.election_timeout_min_ms
         return (
-            self.leader_id is not None and not self.leader_suspected and self.last_leader_contact_ms > recent
+            self.leader_id is not None
+            and not self.leader_suspected
+            and self.last_leader_contact_ms > cutoff_ms
         )
 
     def lease_forbids_vote(self) -> bool:
@@ -391,8 +405,8 @@ class CoreState:
         if not self.options.lease_reads or self.role is Role.LEADER:
             return False
 
-        promised = self.last_leader_contact_ms + self.options.promise_ms
-        return self.now < max(self.no_votes_before_ms, promised)
+        promised_until_ms = self.last_leader_contact_ms + self.options.promise_ms
+        return self.now < max(self.no_votes_before_ms, promised_until_ms)
 
     # --- transitions ----------------------------------------------------------------------------------
 
@@ -400,13 +414,16 @@ class CoreState:
         """Ask the node to store the term and the vote, before it sends any message of the same effects."""
         self.effects.hard_state = HardState(self.term, self.voted_for)
 
-    def become_follower(self, term: int, leader_id: int | None, why: str) -> None:
+    def become_follower(self, term: int, leader_id: int | None, reason: str) -> None:
         """Become a follower in `term` (paper 5.1). A step-down within the same term keeps the vote.
 
         `reason` is logged if the role, the leader or the term changes."""
         require(term >= self.term, f"term {term} after {self.term}")
-        was, old_leader, new_term = self.role, self.leader_id, term > self.term
-        if new_term:
+        old_role = self.role
+        old_leader = self.leader_id
+        is_new_term = term > self.term
+
+        if is_new_term:
             self.term = term
             self.voted_for = None
             self.save_hard_state()
@@ -416,13 +433,13 @@ class CoreState:
         self.leader_suspected = False
         self.votes.clear()
 
-        if was is not Role.FOLLOWER:
+        if old_role is not Role.FOLLOWER:
             self.reset_election_timeout()
-        if was is Role.LEADER:
+        if old_role is Role.LEADER:
             self._abandon_leadership()
-        if was is not Role.FOLLOWER or old_leader != leader_id or new_term:
+        if old_role is not Role.FOLLOWER or old_leader != leader_id or is_new_term:
             self.fail_follower_reads()
-            self.effects.news.append(why)
+            self.effects.news.append(reason)
 
     def become_pre_candidate(self) -> None:
         """Become a pre-candidate, which changes neither the term nor the vote (thesis 9.6)."""
@@ -448,9 +465,9 @@ class CoreState:
     def become_leader(self) -> None:
         """Become the leader (paper 5.2). nextIndex starts after the last entry, and matchIndex at 0."""
         require(self.role is Role.CANDIDATE, f"{self.role} cannot become leader")
-        require(
-            self.configuration.has_quorum(v for v, yes in self.votes.items() if yes), "no quorum of votes"
-        )
+        votes = sorted(voter for voter, granted in self.votes.items() if granted)
+        require(self.configuration.has_quorum(votes), "no quorum of votes")
+
         self.role = Role.LEADER
         self.leader_id = self.node_id
         self.leader_suspected = False
@@ -460,9 +477,10 @@ class CoreState:
             for _, configuration in self.configurations
             for peer in configuration.peers(self.node_id)
         }
-        self._follow_progress()
+        self._track_peers()
 
-        self.round = self.quorum_round = 0
+        self.round = 0
+        self.quorum_round = 0
         self.rounds_sent.clear()
         self.left_out_due_ms = NEVER
         self.lease_from_ms = float("-inf")
@@ -470,8 +488,9 @@ class CoreState:
         self.lease_void = False
         self.term_first_index = self.log.last_index + 1
         self.broadcast_index = self.log.last_index
-        self.heartbeat_due_ms = self.now + self.options.heartbeat_interval_ms  # the no-op goes out first
-        votes = sorted(voter for voter, yes in self.votes.items() if yes)
+        # The broadcast of the no-op entry serves as the first heartbeat.
+        self.heartbeat_due_ms = self.now + self.options.heartbeat_interval_ms
+
         self.effects.news.append(f"leader of term {self.term}, votes from {votes}")
 
     def _abandon_leadership(self) -> None:
@@ -480,8 +499,8 @@ class CoreState:
             if read.origin is None:
                 self.effects.reads_failed.append(read.request_id)
             else:
-                refusal = ReadIndexResponse(self.term, read.request_id, 0, False)
-                self.effects.messages.append((read.origin, refusal))
+                rejection = ReadIndexResponse(self.term, read.request_id, 0, False)
+                self.effects.messages.append((read.origin, rejection))
 
         self.reads.clear()
         self.early_reads.clear()
@@ -489,10 +508,10 @@ class CoreState:
         self.transfer_target = None
         self.lease_from_ms = float("-inf")
 
-    def fail_follower_reads(self, asked_until_ms: float = float("inf")) -> None:
+    def fail_follower_reads(self, sent_until_ms: float = float("inf")) -> None:
         """Fail the reads whose ReadIndexRequest was sent at or before `sent_until_ms`. By default, all."""
-        for request_id, asked_ms in list(self.follower_reads.items()):
-            if asked_ms > asked_until_ms:
+        for request_id, sent_ms in list(self.follower_reads.items()):
+            if sent_ms > sent_until_ms:
                 break
             del self.follower_reads[request_id]
             self.effects.reads_failed.append(request_id)

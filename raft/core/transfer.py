@@ -24,18 +24,19 @@ def begin_transfer(state: CoreState, target: int | None) -> str | None:
     if state.transfer_target is not None:
         return f"a transfer to node {state.transfer_target} is under way"
 
-    candidates = [voter for voter in state.configuration.voters if voter != state.node_id]
+    other_voters = [voter for voter in state.configuration.voters if voter != state.node_id]
     if target is None:
-        alive = [voter for voter in candidates if _can_take_over(state, voter)]
-        target = max(alive, key=lambda voter: state.progress[voter].match_index, default=None)
+        eligible = [voter for voter in other_voters if _can_take_over(state, voter)]
+        target = max(eligible, key=lambda voter: state.progress[voter].match_index, default=None)
         if target is None:
             return "no other voter answers, and has space on its disk"
     if target == state.node_id:
         return "this node leads already"
-    if target not in candidates:
+    if target not in other_voters:
         return f"node {target} is not a voter"
 
-    state.transfer_target, state.transfer_sent = target, False
+    state.transfer_target = target
+    state.transfer_sent = False
     state.transfer_deadline_ms = state.now + state.options.election_timeout_max_ms
     state.effects.news.append(f"handing leadership of term {state.term} over to node {target}")
     advance_transfer(state)
@@ -44,9 +45,13 @@ def begin_transfer(state: CoreState, target: int | None) -> str | None:
 
 def _can_take_over(state: CoreState, voter: int) -> bool:
     """Return whether the voter has disk space, and has replied recently and since its last disconnect."""
-    peer = state.progress[voter]
-    recent = state.now - state.options.election_timeout_min_ms
-    return peer.last_contact_ms >= recent and peer.last_contact_ms > peer.disconnected_ms and not peer.full
+    progress = state.progress[voter]
+    cutoff_ms = state.now - state.options.election_timeout_min_ms
+    return (
+        progress.last_contact_ms >= cutoff_ms
+        and progress.last_contact_ms > progress.disconnected_ms
+        and not progress.full
+    )
 
 
 def advance_transfer(state: CoreState) -> None:
@@ -70,7 +75,8 @@ def advance_transfer(state: CoreState) -> None:
     elif not state.transfer_sent:
         # The target may now start an election at any time, even after the leader abandons the transfer.
         # Voters do not protect the leader in that election, so no lease is safe any more (openraft 1749).
-        state.transfer_sent = state.lease_void = True
+        state.transfer_sent = True
+        state.lease_void = True
         state.lease_from_ms = float("-inf")
         state.effects.messages.append((target, TimeoutNow(state.term)))
 

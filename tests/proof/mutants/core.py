@@ -54,8 +54,8 @@ MUTANTS = (
     Mutant(
         5,
         "raft/core/election.py",
-        "    if state.role is not campaigning or (response.vote_granted and response.term != asked_term):\n",
-        "    if state.role is not campaigning:\n",
+        "is not expected_role or (response.vote_granted and response.term != expected_term):\n",
+        "is not expected_role:\n",
         "a vote given in another term counts",
         test="test_election.py::test_answers_to_an_earlier_campaign_do_not_count",
         scope="elections",
@@ -85,14 +85,14 @@ MUTANTS = (
     Mutant(
         13,
         "raft/core/election.py",
-        "        and not keeps_its_leader(state, sender)\n",
+        "        and not would_disrupt_leader(state, sender)\n",
         "",
         "a removed live server gets pre-votes, and then a new term",
     ),
     Mutant(
         13,
         "raft/core/election.py",
-        "    if loyal and not request.transfer:\n",
+        "    if protects_leader and not request.transfer:\n",
         "    if False:\n",
         "a vote request disturbs a living leader",
         test="test_disturbance.py::test_a_server_that_hears_its_leader_gives_no_vote",
@@ -129,31 +129,31 @@ MUTANTS = (
     Mutant(
         0,
         "raft/core/election.py",
-        "    return unknown and request.founding and state.node_id in state.configuration.voters\n",
-        "    return unknown and state.node_id in state.configuration.voters\n",
+        "    return may_found and request.founding and state.node_id in state.configuration.voters\n",
+        "    return may_found and state.node_id in state.configuration.voters\n",
         "a server without its disk votes once it has got the beginning of the log again",
         test="test_configuration.py",
     ),
     Mutant(
         0,
         "raft/core/election.py",
-        "    return unknown and request.founding and state.node_id in state.configuration.voters\n",
-        "    return unknown and request.last_log_index == 0\n",
+        "    return may_found and request.founding and state.node_id in state.configuration.voters\n",
+        "    return may_found and request.last_log_index == 0\n",
         "a founding leader that dies before it has recorded anyone leaves a cluster that never elects",
     ),
     Mutant(
         0,
         "raft/core/election.py",
-        "    if state.identity in (recorded, request.voter_identity):\n",
-        "    if state.identity == recorded:\n",
+        "    if state.identity in (recorded_identity, request.voter_identity):\n",
+        "    if state.identity == recorded_identity:\n",
         "a member that was away since the founding never votes, though its disk is recorded",
         test="test_promises.py",
     ),
     Mutant(
         0,
         "raft/core/election.py",
-        "    return unknown and request.founding and state.node_id in state.configuration.voters\n",
-        "    return unknown and request.founding\n",
+        "    return may_found and request.founding and state.node_id in state.configuration.voters\n",
+        "    return may_found and request.founding\n",
         "who is to join a cluster helps to found another",
         test="test_promises.py::test_who_joins_founds_no_cluster_and_waits_for_its_log",
     ),
@@ -179,8 +179,8 @@ MUTANTS = (
     Mutant(
         24,
         "raft/core/log.py",
-        "        self.last_term = self.floor_term = term\n",
-        "        self.last_term, self.floor_term = term, 0\n",
+        "        self.floor_term = term\n",
+        "        self.floor_term = 0\n",
         "the term of a snapshot's last entry is forgotten",
     ),
     Mutant(
@@ -201,7 +201,7 @@ MUTANTS = (
         30,
         "raft/core/reads.py",
         "        state.reads.append(read)\n",
-        "        _answer(state, read)\n",
+        "        _complete_read(state, read)\n",
         "a deposed leader serves reads",
         scope="reads",
     ),
@@ -278,15 +278,15 @@ MUTANTS = (
     Mutant(
         0,
         "raft/core/reconfiguration.py",
-        "    if state.identity and (refusal := refuse_disks(state.configuration, configuration)):\n",
-        "    if False:\n",
+        "if state.identity and (refusal := check_voter_identities(state.configuration, configuration)):\n",
+        "if False:\n",
         "a learner becomes a voter whose vote nobody can trust: two such and nobody is elected",
         test="test_configuration.py::test_a_voter_needs_a_recorded_disk",
     ),
     Mutant(
         0,
         "raft/core/reconfiguration.py",
-        "        and progress.catch_up_began_ms > recent\n",
+        "        and progress.catch_up_began_ms > cutoff_ms\n",
         "",
         "a learner that is stuck in its round is promoted",
     ),
@@ -315,8 +315,8 @@ MUTANTS = (
     Mutant(
         0,
         "raft/core/replication.py",
-        "    return needed + [read.origin for read in state.reads if read.origin is not None]\n",
-        "    return needed\n",
+        "    return fastest + [read.origin for read in state.reads if read.origin is not None]\n",
+        "    return fastest\n",
         "a follower that waits for a read index is left out",
     ),
     Mutant(
@@ -329,16 +329,16 @@ MUTANTS = (
     Mutant(
         16,
         "raft/core/replication.py",
-        "    if commit > state.commit_index:\n        state.commit(commit)\n",
-        "    state.commit_index = state.effects.committed = commit\n",
+        "    if commit_index > state.commit_index:\n        state.commit(commit_index)\n",
+        "    state.commit_index = state.effects.committed = commit_index\n",
         "a late AppendEntries sets the commit index back",
         scope="replication",
     ),
     Mutant(
         17,
         "raft/core/replication.py",
-        "    commit = min(request.leader_commit, last_new)\n",
-        "    commit = min(request.leader_commit, log.last_index)\n",
+        "    commit_index = min(request.leader_commit, last_new_index)\n",
+        "    commit_index = min(request.leader_commit, log.last_index)\n",
         "the commit index is not capped at the last entry sent",
         scope="conflicts",
     ),
@@ -356,8 +356,8 @@ MUTANTS = (
         "raft/core/replication.py",
         "    for position, entry in enumerate(entries):\n"
         "        if entry.index < log.first_index or log.matches(entry.index, entry.term):\n",
-        "    if last_new < log.last_index and last_new >= state.commit_index:\n"
-        "        state.truncate(last_new + 1)\n"
+        "    if last_new_index < log.last_index and last_new_index >= state.commit_index:\n"
+        "        state.truncate(last_new_index + 1)\n"
         "    for position, entry in enumerate(entries):\n"
         "        if entry.index < log.first_index or log.matches(entry.index, entry.term):\n",
         "a late AppendEntries erases what follows it",
@@ -383,15 +383,15 @@ MUTANTS = (
     Mutant(
         25,
         "raft/core/replication.py",
-        "        where, term = log.last_index + 1, 0\n",
-        "        where, term = log.last_index + 2, 0\n",
+        "        conflict_index = log.last_index + 1\n",
+        "        conflict_index = log.last_index + 2\n",
         "a refusal names the wrong index",
     ),
     Mutant(
         25,
         "raft/core/replication.py",
-        "False, 0, request.round, prev, where, term, log.low)\n",
-        "False, 0, request.round, log.last_index, where, term, log.low)\n",
+        "False, 0, request.round, prev_index, conflict_index, conflict_term, log.low\n",
+        "False, 0, request.round, log.last_index, conflict_index, conflict_term, log.low\n",
         "a refusal echoes its own end of the log instead of what was asked",
     ),
     Mutant(
@@ -420,8 +420,8 @@ MUTANTS = (
     Mutant(
         29,
         "raft/core/replication.py",
-        "            state.durable_index if voter == me else progress[voter].match_index\n",
-        "            state.log.last_index if voter == me else progress[voter].match_index\n",
+        "            state.durable_index if voter == node_id else progress[voter].match_index\n",
+        "            state.log.last_index if voter == node_id else progress[voter].match_index\n",
         "a leader counts its own entries before they are on its disk",
         scope="alone",
     ),
@@ -435,17 +435,16 @@ MUTANTS = (
     Mutant(
         0,
         "raft/core/replication.py",
-        "    if heartbeat:  # only then: a peer that gets no entries now must not go without word"
-        " under steady load\n",
-        "    if True:\n",
+        "        if heartbeat:\n            state.heartbeat_due_ms = ",
+        "        if True:\n            state.heartbeat_due_ms = ",
         "under steady load a follower whose probe was lost never hears of its leader again",
         test="test_replication.py::test_a_lost_probe_is_repeated_in_time_under_steady_load",
     ),
     Mutant(
         0,
         "raft/core/replication.py",
-        "    if prev >= state.commit_index and not log.matches(prev, request.prev_log_term):\n",
-        "    if prev > log.last_index:\n",
+        "    if prev_index >= state.commit_index and not log.matches(prev_index, request.prev_log_term):\n",
+        "    if prev_index > log.last_index:\n",
         "no consistency check (5.3)",
         scope="elections-3",
     ),
@@ -475,8 +474,8 @@ MUTANTS = (
     Mutant(
         43,
         "raft/core/snapshots.py",
-        "    counts = index > state.commit_index\n",
-        "    counts = True\n",
+        "    accepted = index > state.commit_index\n",
+        "    accepted = True\n",
         "a late snapshot sets the log back",
     ),
     Mutant(
@@ -505,8 +504,8 @@ MUTANTS = (
     Mutant(
         2,
         "raft/core/state.py",
-        "        if new_term:\n            self.term = term\n            self.voted_for = None\n",
-        "        self.voted_for = None\n        if new_term:\n            self.term = term\n",
+        "        if is_new_term:\n            self.term = term\n            self.voted_for = None\n",
+        "        self.voted_for = None\n        if is_new_term:\n            self.term = term\n",
         "a step-down erases the vote within its term",
         test="test_election.py::test_the_vote_survives_a_step_down_within_the_term",
         scope="elections",
@@ -514,8 +513,8 @@ MUTANTS = (
     Mutant(
         11,
         "raft/core/state.py",
-        "        self.configurations = [(index, configuration), *later]\n",
-        "        self.configurations = [*self.configurations[:1], *later]\n",
+        "        self.configurations = [(index, configuration), *later_configurations]\n",
+        "        self.configurations = [*self.configurations[:1], *later_configurations]\n",
         "campaigning after a snapshot with the configuration from before it",
     ),
     Mutant(
@@ -538,8 +537,8 @@ MUTANTS = (
     Mutant(
         37,
         "raft/core/state.py",
-        "            later = [each for each in self.configurations if each[0] > index]\n",
-        "            later = self.configurations\n",
+        "(entry_index, later) for entry_index, later in self.configurations if entry_index > index\n",
+        "(entry_index, later) for entry_index, later in self.configurations\n",
         "an installed snapshot leaves a stale configuration in force",
         test="test_snapshots.py::test_step_6_entries_that_follow_the_snapshot_are_retained",
     ),
@@ -553,16 +552,15 @@ MUTANTS = (
     Mutant(
         39,
         "raft/core/state.py",
-        "            self.configurations = [each for each in self.configurations if each[0] < from_index]\n",
-        "            pass\n",
+        "for index, configuration in self.configurations if index < from_index\n",
+        "for index, configuration in self.configurations\n",
         "a truncated configuration stays in force",
     ),
     Mutant(
         39,
         "raft/core/state.py",
-        "            self.durable_index, later = index, []\n",
-        "            self.durable_index = index\n"
-        "            later = [each for each in self.configurations if each[0] > index]\n",
+        "            later_configurations = []\n",
+        "            later_configurations = [pair for pair in self.configurations if pair[0] > index]\n",
         "a configuration survives the reset of its log",
         test="test_snapshots.py",
     ),
@@ -615,7 +613,8 @@ MUTANTS = (
     Mutant(
         32,
         "raft/core/transfer.py",
-        "        state.transfer_sent = state.lease_void = True\n"
+        "        state.transfer_sent = True\n"
+        "        state.lease_void = True\n"
         '        state.lease_from_ms = float("-inf")\n',
         "        state.transfer_sent = True\n",
         "the lease survives a transfer of leadership",

@@ -86,7 +86,7 @@ class Members:
         has lost its disk, or may not start with it, never catches up."""
         if self.is_lost(node_id, configuration):
             return False
-        refusal = reconfiguration.refuse_disks(configuration, configuration.with_voter(node_id))
+        refusal = reconfiguration.check_voter_identities(configuration, configuration.with_voter(node_id))
         return (refusal is None or not self.nodes[node_id].identity) and self._is_settled(node_id)
 
     def _may_vote(self, node_id: int, configuration: Configuration) -> bool:

@@ -13,7 +13,7 @@ from super_node.raft.core.configuration import Configuration, Server, encode_con
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import Entry, EntryKind, Message, RequestVote, RequestVoteResponse
-from super_node.raft.core.reconfiguration import refuse_disks
+from super_node.raft.core.reconfiguration import check_voter_identities
 from super_node.raft.core.state import CoreOptions, Role
 from tests.proof.simulation.disk import Disk
 from tests.raft.core.lab import TIMEOUT_MAX
@@ -158,6 +158,6 @@ def test_who_has_lost_its_disk_does_not_elect_itself_where_it_was_the_only_voter
 def test_the_first_record_names_a_quorum_or_nobody() -> None:
     """Once anyone is recorded, who is not gives no votes: a record of one of three would be the end."""
     before = FOUNDING
-    assert refuse_disks(before, before.with_identities({1: "disk-1"}, "c")) is not None
-    assert refuse_disks(before, before.with_identities({1: "disk-1", 3: "disk-3"}, "c")) is None
-    assert refuse_disks(before, before) is None
+    assert check_voter_identities(before, before.with_identities({1: "disk-1"}, "c")) is not None
+    assert check_voter_identities(before, before.with_identities({1: "disk-1", 3: "disk-3"}, "c")) is None
+    assert check_voter_identities(before, before) is None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.raft.core.core import FURTHEST_TERM
+from super_node.raft.core.core import MAX_TERM_JUMP
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.messages import (
     AppendEntries,
@@ -41,7 +41,7 @@ FOLLOWER, LEADER, AFTER_SNAPSHOT = 0, 2, 1
         pytest.param(LEADER, InstallSnapshot(4, 2, 99, 3, 0, 1, b""), id="a second leader with a snapshot"),
         pytest.param(FOLLOWER, InstallSnapshot(3, 2, 2**64 - 1, 3, 0, 1, b""), id="the last index"),
         pytest.param(FOLLOWER, RequestVote(2**64 - 1, 2, 99, 3), id="the last term there is"),
-        pytest.param(FOLLOWER, RequestVote(4 + FURTHEST_TERM, 2, 99, 3), id="an impossible term"),
+        pytest.param(FOLLOWER, RequestVote(4 + MAX_TERM_JUMP, 2, 99, 3), id="an impossible term"),
         pytest.param(FOLLOWER, ReadIndexRequest(-1, 1), id="term below 0"),
         pytest.param(FOLLOWER, TimeoutNow(2**63), id="a term beyond 63 bits"),
     ],

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from super_node.raft.core.invariants import InvariantViolation
-from super_node.raft.core.log import ENTRY_OVERHEAD, FORGET_BYTES, RaftLog
+from super_node.raft.core.log import ENTRY_OVERHEAD, EVICT_BYTES, RaftLog
 from super_node.raft.core.messages import Entry
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.log_store import LogStore
@@ -142,9 +142,9 @@ def test_entries_are_bounded_alike_from_memory_and_from_disk(cache_bytes: int) -
 
 
 def test_the_core_forgets_a_large_compacted_prefix_in_bounded_steps() -> None:
-    store = open_store(make_disk(), segment_bytes=FORGET_BYTES)
-    log = RaftLog(store, 64 * FORGET_BYTES)
-    written = make_entries(1, 16, size=FORGET_BYTES // 4 - ENTRY_OVERHEAD)
+    store = open_store(make_disk(), segment_bytes=EVICT_BYTES)
+    log = RaftLog(store, 64 * EVICT_BYTES)
+    written = make_entries(1, 16, size=EVICT_BYTES // 4 - ENTRY_OVERHEAD)
     log.append(written)
     store.append(written)
     store.truncate_prefix(12)
@@ -154,7 +154,7 @@ def test_the_core_forgets_a_large_compacted_prefix_in_bounded_steps() -> None:
         assert log.tail_first == first_in_memory
         assert log.first_index == 13
         assert not log.matches(11, 1)
-        assert log.entries(13, 17, FORGET_BYTES) == tuple(written[12:])
+        assert log.entries(13, 17, EVICT_BYTES) == tuple(written[12:])
 
 
 def test_the_core_forgets_what_is_compacted_away() -> None:

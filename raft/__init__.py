@@ -16,7 +16,7 @@ if __name__ == "raft":  # imported by its folder's name in a checkout
 
 
 def __getattr__(name: str) -> Any:
-    """Import the node only when it is asked for: raft.core and settings must not need all of it."""
+    """Import the node on first use, so that importing raft.core or the settings does not load all of it."""
     if name in __all__:
         from super_node.raft import node
 

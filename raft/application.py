@@ -1,10 +1,11 @@
-"""Everything that the Raft knows about the program that it replicates.
+"""The interface between the Raft and the program that it replicates, which is called the *application*.
 
-A subclass must implement the methods that raise NotImplementedError. The others are optional. In the other
-direction, an application uses RaftNode.submit and the parts in raft/worker/parts.py.
+A subclass must implement the methods that raise NotImplementedError. The other methods are optional. In the
+other direction, an application calls RaftNode.submit and the parts in raft/worker/parts.py. The *worker* is
+the thread that runs the node's loop (raft/node.py).
 
 Times are in milliseconds. `now` is monotonic. `at_ms` is *log time*: the wall clock that the leader stamps
-into each entry, so that all nodes apply it with the same time.
+into each entry, so that all nodes apply the entry with the same time.
 """
 
 from __future__ import annotations
@@ -34,10 +35,10 @@ class ReplicatedMachine:
     def __init__(self) -> None:
         self.applied_index = 0
         self.applied_term = 0
-        self.rules = FIRST  # the version that is in force: see raft/worker/versions.py
+        self.rules = FIRST  # the rules version in force: see raft/worker/versions.py
         self.newest_rules = NEWEST  # the newest version that this node supports
         self.sessions = SessionTable()  # a part of the state, so dump() and digest() must include it
-        self.digest_due = False
+        self.digest_due = False  # the last entry contained ~DIGEST: see raft/worker/digests.py
 
     @property
     def at_ms(self) -> int:
@@ -54,14 +55,14 @@ class ReplicatedMachine:
     ) -> list[Reply]:
         """Apply the next entry, set applied_index and applied_term, and return a reply for each command.
 
-        The Raft logs two commands itself. ~ONCE wraps forwarded writes: pass it to sessions.apply_once.
-        ~DIGEST asks the nodes to compare their states: set digest_due."""
+        The Raft logs two commands itself. ~ONCE wraps forwarded writes, and must be passed to
+        sessions.apply_once. ~DIGEST asks the nodes to compare their states, and must set digest_due."""
         raise NotImplementedError
 
     def freeze(self) -> ReplicatedMachine | None:
         """Return a copy on which a thread calls dump() or digest(). Raises NoSnapshotError.
 
-        None means that a forked child calls them on this machine: see raft/worker/child.py."""
+        If the result is None, a forked child calls those methods on this machine (raft/worker/child.py)."""
         return None
 
     def dump(self) -> Iterator[bytes]:
@@ -69,11 +70,11 @@ class ReplicatedMachine:
         raise NotImplementedError
 
     def become(self, other: ReplicatedMachine) -> None:
-        """Replace the state with that of a machine which was loaded from the leader's snapshot."""
+        """Replace this machine's state with the state of `other`, which was loaded from a snapshot."""
         raise NotImplementedError
 
     def digest(self) -> str:
-        """Return the state's SHA-256 in hex. Raises InvariantError."""
+        """Return the state's SHA-256 in hex. Raise InvariantError if the state is inconsistent."""
         raise NotImplementedError
 
     def is_small(self) -> bool:
@@ -87,15 +88,15 @@ class ReplicatedMachine:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Application:
-    """What the worker's loop calls. No method may block."""
+    """The hooks that the worker's loop calls. No method may block."""
 
     def __init__(self, meter: RaftMeter | None = None) -> None:
         self.meter = meter or RaftMeter()
         self.services = Services()
         self.mode = PRODUCT
-        self.log_cache_bytes = 64 << 20  # of recent entries; a peer that lags further is served from disk
+        self.log_cache_bytes = 64 << 20  # the cache of recent entries; older entries are read from disk
         self.uses_sessions_on_leader = False  # if True, the leader's own writes are resent after a failover
-        self.message_types: tuple[type[ApplicationMessage], ...] = ()  # that its nodes send to each other
+        self.message_types: tuple[type[ApplicationMessage], ...] = ()  # the application's own peer messages
         self.stall_tolerance_ms = NEVER  # an idle node wakes at least this often, to notice a pause
 
     def new_machine(self) -> ReplicatedMachine:
@@ -105,19 +106,21 @@ class Application:
     def load_machine(
         self, chunks: Iterable[bytes], source: str, on_progress: Callable[[int, int], None] | None
     ) -> ReplicatedMachine:
-        """Return the machine whose dump() gave these chunks, on any thread. Raises SnapshotFormatError."""
+        """Return the machine whose dump() produced these chunks. Raises SnapshotFormatError. Any thread."""
         raise NotImplementedError
 
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
-        """Return a request for the commands that another node has forwarded; None for an unknown protocol."""
+        """Return a request for the commands that another node has forwarded, or None if they are invalid.
+
+        An unknown `protocol` is invalid."""
         raise NotImplementedError
 
     def read(self, request: Request, at_ms: int) -> None:
-        """Answer a request that only reads, or pass it to Reads.repeat. Its read index has been applied."""
+        """Reply to a read-only request whose read index is applied, or pass the request to Reads.repeat."""
         raise NotImplementedError
 
     def execute(self, request: Request, now: float) -> None:
-        """Answer a request whose target is not the machine, now or later."""
+        """Execute a request whose target is not the machine. The reply may follow later."""
         raise NotImplementedError
 
     def read_clients(self, events: list[tuple[int, int]]) -> list[Request]:
@@ -125,22 +128,22 @@ class Application:
         return []
 
     def disconnect_clients(self) -> None:
-        """Close those sockets, because the worker ends."""
+        """Close the clients' sockets, because the worker is stopping."""
 
     def after_apply(self) -> int:
         """React to an applied entry or snapshot. Return its extra cost, counted in ordinary commands."""
         return 0
 
     def flush(self, now: float) -> float:
-        """Send what is queued, in every iteration. Return the time at which there is more to send."""
+        """Send the queued output. Return the time at which there is more to send. Runs in every iteration."""
         return NEVER
 
     def leader_tick(self, now: float, at_ms: int) -> bool:
-        """Propose the leader's periodic commands. Return False if its earlier ones are not applied."""
+        """Propose the leader's periodic commands. Return False if earlier commands are not applied yet."""
         return True
 
     def tick(self, now: float, at_ms: int) -> bool:
-        """Do every node's periodic work. Return whether more is waiting."""
+        """Do the periodic work of any node. Return whether more work is waiting."""
         return False
 
     def next_deadline(self, now: float, at_ms: int) -> float:
@@ -148,42 +151,44 @@ class Application:
         return NEVER
 
     def leader_elected(self, now: float, at_ms: int) -> None:
-        """This node or another one has become the leader. No request has been routed to it yet."""
+        """React to the election of this node or another node, before any request is routed to the winner."""
 
     def stepped_down(self) -> None:
-        """This node's leadership has ended."""
+        """React to the end of this node's leadership."""
 
     def members_changed(self) -> None:
-        """This node has committed a new configuration as the leader."""
+        """React to a new configuration that this node has committed as the leader."""
 
     def stalled(self) -> None:
-        """This process was paused for longer than an election timeout."""
+        """React to a pause of this process that was longer than an election timeout."""
 
     def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:
         """Handle a message of another node. Raises ProtocolViolation."""
 
     def disconnected(self, peer: int) -> None:
-        """Messages to or from this peer may have been lost."""
+        """React to a broken connection. Messages to or from this peer may have been lost."""
 
     def status_fields(self) -> dict[str, object]:
         """Return the application's fields of the NodeStatus that is being published."""
         return {}
 
     def current_status(self, published: NodeStatus) -> NodeStatus:
-        """Fill in the fields that must be newer than the published status, on any thread."""
+        """Return the status with the fields that must be fresher than the published status. Any thread."""
         return published
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Services:
-    """The application's own files, ports and threads. The methods are in the order of a node's life."""
+    """The application's own files, ports and threads. The methods are listed in order, from start to stop."""
 
     def prepare(self) -> Certificates | None:
-        """Run before the data directory is opened. Return the certificates for TLS between the nodes."""
+        """Prepare the start, before the data directory is opened.
+
+        Return the certificates for TLS between the nodes, or None if TLS is not used."""
         return None
 
     def open(self, network: PeerNetwork, opened: ExitStack) -> None:
-        """Build on the node's parts. What is added to `opened` is closed after the worker has ended."""
+        """Set up the services once the node's parts exist. `opened` is closed after the worker has ended."""
 
     def listen(self) -> None:
         """Open the ports. The Raft's port is open, but its threads do not run yet."""
@@ -205,4 +210,4 @@ class Services:
         """Finish the work that needs a leader. The leadership is transferred next."""
 
     def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:
-        """Stop the threads and the ports. Unless the disk hangs, the worker still answers requests."""
+        """Stop the threads and the ports. Unless the disk hangs, the worker still replies to requests."""

@@ -1,4 +1,4 @@
-"""The data of a log entry: a batch of commands in msgpack, the same on disk and between nodes."""
+"""The data of a log entry: a batch of commands in msgpack. The disk and the network use the same bytes."""
 
 from __future__ import annotations
 
@@ -34,6 +34,7 @@ def decode_batch(data: bytes) -> CommandBatch:
         batch = _batch_decoder.decode(data)
     except (msgspec.DecodeError, RecursionError) as error:
         raise BatchFormatError(f"not a command batch: {error}") from error
+
     if not 0 <= batch.at_ms <= _LARGEST_MS:
         raise BatchFormatError(f"time {batch.at_ms} of a command batch is out of range")
     require_names(batch.commands)
@@ -41,7 +42,7 @@ def decode_batch(data: bytes) -> CommandBatch:
 
 
 def encode_commands(commands: list[list[bytes]]) -> bytes:
-    """Return the commands as one argument of ~ONCE."""
+    """Return the commands as one argument of the command ~ONCE (raft/sessions.py)."""
     return _encode(commands)
 
 

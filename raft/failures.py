@@ -1,11 +1,11 @@
-"""Why a request has failed. The first word of an error is its code:
+"""The errors with which the Raft fails a request. The first word of an error is its code:
 
     CLUSTERDOWN, BUSY   nothing was executed, so a retry is safe
     INDETERMINATE       the commands may have been executed
     ERR                 a retry does not help
 
-These texts are a part of the protocol between nodes: they travel in ForwardReply, and released nodes compare
-some of them as a whole.
+These texts are a part of the protocol between nodes. They are sent in ForwardReply, and released nodes
+compare some of them in full, so they must not change.
 """
 
 from __future__ import annotations

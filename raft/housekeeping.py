@@ -1,8 +1,8 @@
-"""The worker's periodic work, and when it is due.
+"""Runs and schedules the worker's periodic work, which is called *housekeeping*.
 
-A busy node does it every HOUSEKEEPING_MS. A node *rests* while its log is unchanged and only heartbeats and
-pings arrive, and then postpones it for up to MAX_WAIT_MS. A resting leader without peers also skips its
-heartbeats.
+A busy node does its housekeeping every HOUSEKEEPING_MS. A node *rests* while its log is unchanged and only
+heartbeats and pings arrive. A resting node postpones housekeeping for up to MAX_WAIT_MS. A resting leader
+without peers also skips its heartbeats.
 """
 
 from __future__ import annotations
@@ -19,7 +19,9 @@ MAX_WAIT_MS = 500.0
 
 
 class Housekeeping:
-    """Owned by the worker. `now` is an iteration's monotonic time and `at_ms` its log time."""
+    """The periodic work of one node. Owned by the worker.
+
+    `now` is an iteration's monotonic time, and `at_ms` is its log time (raft/worker/clock.py)."""
 
     def __init__(self, node: OwningNode, parts: Parts, publish_status: Callable[[], None]) -> None:
         self._node = node
@@ -32,16 +34,17 @@ class Housekeeping:
         self._kept_ms = 0.0  # the time of the last housekeeping
         self._kept_index = 0  # the applied index at that time
         self.due_ms = 0.0
-        self.is_done = False  # the last iteration did all of it
+        self.is_done = False  # the last iteration ran housekeeping and left no work
         self.rests = False
         self.skips_heartbeats = False
 
     def before_effects(self, now: float, at_ms: int) -> None:
-        """Do the work whose effects this iteration executes."""
+        """Do the work that can produce effects, so that this iteration executes them."""
         parts = self._parts
         state = self._state
         if parts.network.peers.cluster_heard:
             state.founded = True
+
         parts.digests.poll(now)
         parts.snapshot_sender.advance(now)
         parts.snapshot_receiver.advance(now)
@@ -68,12 +71,13 @@ class Housekeeping:
         self._node.confirmations.note_replication(state)
         self._router.expire()
         self.is_done = not self._application.tick(now, at_ms)
+
         if parts.snapshots.busy and not parts.snapshot_receiver.loading:
             parts.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
         parts.network.keep_house(state.leader_id, leaderless, parts.machine.rules)
         self._publish_status()
-        parts.snapshots.deliver()  # after the status: a client may look for its snapshot there
+        parts.snapshots.deliver()  # after publishing, because a client may read the status after its reply
 
         self.rests = self.is_done and self._is_settled()
         self.skips_heartbeats = self.rests and self._needs_no_heartbeats()
@@ -83,7 +87,7 @@ class Housekeeping:
             self.due_ms = self.next_work_ms(now, now, at_ms)
 
     def next_work_ms(self, waits_from_ms: float, now: float, at_ms: int) -> float:
-        """Return when there is work at the latest, if nothing arrives before."""
+        """Return the time at which housekeeping is next due, if no event arrives earlier."""
         due_ms = min(
             waits_from_ms + (self._lone_wait_ms if self.skips_heartbeats else MAX_WAIT_MS),
             self._router.requests.next_deadline(),
@@ -94,22 +98,24 @@ class Housekeeping:
         return max(self._kept_ms + HOUSEKEEPING_MS, due_ms)
 
     def longest_gap_ms(self) -> float:
-        """Return the time between two iterations beyond which this process counts as having stalled."""
+        """Return the longest normal gap between two iterations. After a longer gap, the process has stalled."""
         gap_ms = self._state.options.election_timeout_min_ms
         return gap_ms + self._lone_wait_ms if self.skips_heartbeats else gap_ms
 
     def continue_rest(self, now: float) -> None:
-        """Become due at once if the leader or its quorum is lost."""
+        """Keep resting, but make housekeeping due at once if the leader or its quorum is lost."""
         if not self._state.leader_is_alive():
             self.due_ms = now
 
     def end_rest(self) -> None:
-        """Return to the pace of a busy node."""
+        """Resume the schedule of a busy node."""
         self.rests = False
         self.due_ms = min(self.due_ms, self._kept_ms + HOUSEKEEPING_MS)
 
     def changes_nothing(self, sender: int, message: PeerMessage) -> bool:
-        """Return whether the message only shows that its sender is alive. The loop notices a new term."""
+        """Return whether the message only shows that its sender is alive.
+
+        The term is not checked here, because the loop detects a new term itself."""
         state = self._state
         if type(message) is AppendEntries:
             return not message.entries and message.leader_commit == state.commit_index

@@ -20,11 +20,11 @@ from super_node.raft.worker.parts import OwningNode, Parts
 
 log = logging.getLogger(__name__)
 
-DIGEST_EVERY_PINGS = 5  # a digest is repeated because it may have been lost
+DIGEST_EVERY_PINGS = 5  # the latest digest is sent again with every fifth pong, in case it was lost
 
 
 class Inbox:
-    """Owned by the worker. `now` is the monotonic time of the current iteration, in milliseconds."""
+    """Dispatches peer messages. Owned by the worker. `now` is the iteration's monotonic time in ms."""
 
     def __init__(self, node: OwningNode, parts: Parts) -> None:
         self._node = node
@@ -50,7 +50,7 @@ class Inbox:
             self._receive_for_core(sender, message, now)
 
     def take_connection_events(self, now: float) -> bool:
-        """Handle unfinished messages and lost connections. Return whether one was lost or refused."""
+        """Handle partly received messages and failed connections. Return whether any connection failed."""
         network = self._parts.network
         while network.receiving:
             if (peer := network.receiving.pop()) == self._core.state.leader_id:
@@ -63,6 +63,7 @@ class Inbox:
         refused = network.refused
         network.broken = []
         network.refused = []
+
         for peer in broken:
             self._core.disconnected(peer, now)
             self._application.disconnected(peer)
@@ -103,6 +104,7 @@ class Inbox:
             standing=None if is_unfit else parts.placement.standing(),
         )
         parts.network.send(sender, pong)
+
         if ping.nonce % DIGEST_EVERY_PINGS == 0:
             parts.digests.tell(sender)
 
@@ -113,7 +115,8 @@ class Inbox:
         self._follow_round_trips()
         self._application.on_peer_message(sender, pong, now)
 
-        # A node needs two peers to notice that its clock is wrong, so its standing does not prove the time.
+        # A node needs two peers to detect that its own clock is wrong. A peer may therefore report a standing
+        # (raft/worker/placement.py) although its clock is wrong, so the clocks are compared here too.
         has_other_time = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
         self._parts.placement.note(
             sender, None if has_other_time else pong.standing, pong.figures.fsync_p99_ms, now

@@ -16,8 +16,8 @@ from super_node.runtime.figures import Figures
 
 LOOK_S = 1.0  # how often the meter thread samples the metrics
 SLOW_S: Final = 0.1  # an fsync or a command that takes longer raises an alert
-QUIET_S = 60.0  # see tell_seldom
-KEPT_TROUBLES = 50
+QUIET_S = 60.0  # tell_seldom logs at most one alert of a kind within this time
+KEPT_TROUBLES = 50  # the number of recent alerts that are kept
 
 # Kinds of alerts, as /metrics names them.
 SLOW_FSYNC = "slow_fsync"
@@ -30,16 +30,16 @@ log = logging.getLogger(__name__)
 class Trouble(NamedTuple):
     """An alert for the node's operator."""
 
-    at_ms: int  # wall clock
-    what: str
+    at_ms: int  # the wall clock when the alert was raised
+    what: str  # the alert's text
 
 
 class Histogram:
-    """A histogram of durations, to which one thread adds."""
+    """A histogram of durations. Only one thread may add to it."""
 
     def __init__(self, shortest_s: float, buckets: int) -> None:
-        self.bounds: list[float] = [shortest_s * 2**n for n in range(buckets)]  # each bucket's longest time
-        self.counts = [0] * (buckets + 1)  # the last one counts what exceeds all bounds
+        self.bounds: list[float] = [shortest_s * 2**n for n in range(buckets)]  # each bucket's upper bound
+        self.counts = [0] * (buckets + 1)  # the extra bucket counts the durations above all bounds
         self.sum_s = 0.0
 
     def add(self, seconds: float, times: int = 1) -> None:
@@ -47,7 +47,7 @@ class Histogram:
         bucket = 0
         bound = self.bounds[0]
         last = len(self.bounds)
-        while seconds > bound and bucket < last:  # compiled, quicker than a call of bisect
+        while seconds > bound and bucket < last:  # when compiled, this loop is quicker than calling bisect
             bucket += 1
             bound *= 2
         self.counts[bucket] += times
@@ -55,7 +55,7 @@ class Histogram:
 
 
 class RaftMeter:
-    """The worker counts. Any thread may read, and raise alerts."""
+    """A node's Raft metrics and alerts. Only the worker counts metrics. Any thread may read or alert."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self.fsyncs = Histogram(0.001, 14)
@@ -81,7 +81,7 @@ class RaftMeter:
         logger.log(level, "%s", what)
 
     def tell_seldom(self, kind: str, what: str) -> None:
-        """Raise an alert, but only count it if one of its kind was logged within QUIET_S."""
+        """Raise a rate-limited alert. If an alert of this kind was logged within QUIET_S, only count it."""
         logged_s, told = self._quiet.get(kind, (-QUIET_S, 0))
         now_s = self._clock()
         if now_s - logged_s < QUIET_S:

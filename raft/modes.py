@@ -1,7 +1,8 @@
-"""A node runs either the whole product or a user's StateMachine. The two must never share data or peers.
+"""A node runs in one of two *modes*: as the super node program, or as a library with a user's StateMachine.
 
-A mode therefore puts its prefix before the cluster's name in identity.json, in snapshots and in handshakes.
-No `cluster.name` contains a colon, so every release refuses the other mode as another cluster.
+Nodes of different modes must never share data or connect to each other. Each mode therefore puts its prefix
+before the cluster's name in identity.json, in snapshots and in handshakes. A `cluster.name` cannot contain a
+colon, so every release rejects the other mode as a different cluster.
 """
 
 from __future__ import annotations
@@ -13,15 +14,15 @@ from super_node.runtime.rules import FIRST, NEWEST
 
 
 class Mode(NamedTuple):
-    """What differs between the modes, including what messages tell an operator to do."""
+    """The values that differ between the modes, including the advice in messages for an operator."""
 
-    prefix: str
-    title: str
-    newest_rules: int  # the newest version of its log entries that this release supports
-    add: str  # how a member is added
-    remove: str
-    members: str  # where the members are listed
-    replace: str  # how node {id} gets all data again
+    prefix: str  # precedes the cluster's name in files and handshakes
+    title: str  # the mode's name in messages
+    newest_rules: int  # the newest rules version (raft/worker/versions.py) that this release supports
+    add: str  # how to add a member
+    remove: str  # how to remove a member
+    members: str  # how to list the members
+    replace: str  # how to give node {id} a fresh copy of all data
     other_cluster: str  # what to do about a peer from another cluster of the same name
     diverged: str  # what to do if the digest of node {id} differs from that of a majority
     no_verdict: str  # what to do if no majority has the same digest
@@ -71,12 +72,14 @@ def mode_of(stored_name: str) -> Mode:
 
 
 def configured_name(stored_name: str) -> str:
-    """Return the `cluster.name` in a name from a file or a handshake."""
+    """Return the `cluster.name` without the mode's prefix, for a name from a file or a handshake."""
     return stored_name.removeprefix(LIBRARY.prefix)
 
 
 def other_mode(stored_name: str, own_name: str) -> str | None:
-    """Return the words after "belongs to" if the stored name has another mode than this node's own name."""
+    """Describe the mismatch if the two cluster names have different modes, and otherwise return None.
+
+    The description completes a message that ends with "belongs to"."""
     mode = mode_of(stored_name)
     own_mode = mode_of(own_name)
     if mode is own_mode:
@@ -85,5 +88,5 @@ def other_mode(stored_name: str, own_name: str) -> str | None:
 
 
 def how_to_replace(mode: Mode, node_id: int) -> str:
-    """Return what to do about a node that has lost its votes and entries."""
+    """Return the advice for a node that has lost its votes and entries."""
     return "stop it, then " + mode.replace.replace("{id}", str(node_id))

@@ -1,9 +1,11 @@
 """RaftNode: one node's threads, and the loop of the worker thread that owns its state.
 
-raft/core/ has the algorithm: it takes events and returns effects. This file passes it the events and executes
-the effects. raft/application.py describes what is replicated. Of the node's helpers, `router` queues the
-clients' requests, `_housekeeping` does the periodic work, `_inbox` handles the peer messages that the paper
-does not have, and `parts` holds all others.
+raft/core/ has the algorithm: it takes events and returns effects. This file passes the events to the core and
+executes the effects. One pass of the loop is an *iteration*. raft/application.py describes what is
+replicated.
+
+The node has four helpers. `router` queues the clients' requests. `_housekeeping` does the periodic work.
+`_inbox` handles the peer messages that are not in the paper. `parts` holds the remaining components.
 
 The path of a write
 -------------------
@@ -14,8 +16,8 @@ The path of a write
 4. handle_append_entries: each follower appends the entry. Its _execute_effects syncs it, and then responds.
 5. _receive: the leader's core counts the responses, and commits the entry once a majority has it.
 6. _apply_and_reply: every node applies the entry. On the leader, that ends the Request, whose `on_done` sends
-   the replies to the client. For a forwarded write it sends a ForwardReply instead. The follower gets that in
-   _receive, and ends the client's Request.
+   the replies to the client. For a forwarded write, `on_done` sends a ForwardReply instead. The follower gets
+   that reply in _receive, and ends the client's Request.
 
 The threads
 -----------
@@ -24,7 +26,7 @@ The threads
     election            watch_elections       nothing: a timer that calls start_election
     heartbeat           watch_heartbeats      nothing: a timer that calls send_heartbeat
     ping                ping_nodes            nothing: a timer that calls send_ping_request
-    disk-watch          watch_disk            nothing, until the worker hangs on its disk: then the requests
+    disk-watch          watch_disk            nothing; takes over the requests if the worker's disk hangs
     meter               measure               the node's metrics; confirmed.json
     raft-accept         Acceptor              the listening socket
     raft-handshake-N    Acceptor              an incoming connection, until its handshake is done
@@ -35,8 +37,8 @@ The threads
     unlink              Disk                  a deleted file, while its space is released
 
 The client threads belong to the application, and pass their sockets to handle_client. Only the worker changes
-term, vote, role, log or machine. Other threads pass it requests (submit) and events (post), and read an
-immutable NodeStatus (status).
+the term, vote, role, log or state machine. Other threads pass requests (submit) and events (post) to the
+worker, and read an immutable NodeStatus (status).
 """
 
 from __future__ import annotations
@@ -136,11 +138,11 @@ class RaftNode:
         self.clock = clock or SystemClock()
         self.rng = rng or random.Random(hashlib.sha256(os.urandom(32) + b"%d" % node_id).digest())
         self.run_id = f"{self.rng.getrandbits(160):040x}"
-        self.confirmations = Confirmations()  # open() reads those of earlier runs
+        self.confirmations = Confirmations()  # open() loads the confirmations of earlier runs
 
         self.exit_code = 0
         self._running = False
-        self._disk_hangs = False  # nothing may wait for the disk any more
+        self._disk_hangs = False  # if True, the shutdown must not wait for the disk
         self.worker_ends = threading.Event()
         self._done = threading.Event()
         self._fatal_lock = threading.Lock()
@@ -151,15 +153,16 @@ class RaftNode:
         self._delays_elections = False
 
         # Owned by the worker.
-        self._owner = get_ident()  # the worker's thread
+        self._owner = get_ident()  # the id of the worker thread
         self.now = 0.0  # monotonic ms at the start of this iteration
-        self.at_ms = 0  # its log time: see _log_time
+        self.at_ms = 0  # the log time of this iteration: see _log_time
         self._stamped_ms = -NEVER  # the `now` for which at_ms was computed
-        self._seen_role = Role.FOLLOWER  # at the last _notice_role, like the next two
+        # The role, the term and the leader at the last call of _notice_role.
+        self._seen_role = Role.FOLLOWER
         self._seen_term = 0
         self._seen_leader: int | None = None
         self._posted: deque[Event] = deque()
-        self._violations = QuietLog(log)  # a peer may repeat the same violation for ever
+        self._violations = QuietLog(log)  # rate-limited, because a peer may repeat a violation forever
         self._unfinished = False  # the last iteration left work for the next one
         self._postponed = False  # the last iteration left its reads and housekeeping for the next one
         self._flush_due_ms = NEVER  # when the application has more to send
@@ -190,11 +193,11 @@ class RaftNode:
         self.iterate(messages, requests)
 
     def iterate(self, messages: Iterable[tuple[int, PeerMessage]], requests: Iterable[Request] = ()) -> None:
-        """Run one iteration: take what has arrived, let the core decide, execute its effects, apply, reply.
+        """Run one iteration: pass the new events to the core, execute its effects, apply entries and reply.
 
         Everything that arrived during the last fsync shares the next one (group commit)."""
         self._read_clock()
-        # take() answers a request with BUSY if too many are pending.
+        # take() fails a request with BUSY if too many are pending.
         accepted = [request for request in requests if self.router.requests.take(request)]
 
         # Peers first, then the timers: a heartbeat that has arrived prevents an election.
@@ -224,7 +227,8 @@ class RaftNode:
     def _receive_all(self, messages: Iterable[tuple[int, PeerMessage]], has_requests: bool) -> None:
         """Handle the peers' messages.
 
-        An idle node *rests*: it postpones housekeeping until anything but a heartbeat or a ping wakes it."""
+        An idle node *rests*, which means that it postpones housekeeping. Any event other than a heartbeat or
+        a ping ends the rest."""
         state = self.core.state
         housekeeping = self._housekeeping
         is_routine = housekeeping.rests
@@ -252,7 +256,7 @@ class RaftNode:
                 self._notice_role()  # the previous message may have won an election
                 self.router.on_forward(sender, message)  # its writes join the next entry
             else:
-                self._inbox.receive(sender, message, self.now)  # among them the replies to forwarded writes
+                self._inbox.receive(sender, message, self.now)  # includes the replies to forwarded writes
         except ProtocolViolation as violation:
             text = f"{violation} (is its version the same as ours?)"
             self._violations.write(logging.ERROR, "protocol", f"dropped a message of node {sender}", text)
@@ -312,15 +316,18 @@ class RaftNode:
 
             if effects.hard_state is not None:
                 parts.disk.save_hard_state(effects.hard_state)  # term and vote
+
             # The leader's AppendEntries may leave before its own fsync (thesis 10.2.1).
             for peer, message in effects.early_messages:
                 if not parts.network.send(peer, message):
                     self.core.not_sent(peer, self.now)
+
             if effects.log:
                 if effects.early_messages and state.role is Role.LEADER:
                     self._reply_before_sync()
                 parts.disk.write_log(effects.log)  # returns after the fsync
                 self.core.disk_done(last_index, last_term, self.now)  # only now does this node's copy count
+
             for peer, message in effects.messages:  # votes and responses, which promise what is on disk
                 self._send(peer, message)
             if effects.log and state.role is Role.FOLLOWER:
@@ -335,7 +342,7 @@ class RaftNode:
         parts.network.flush()
 
     def _reply_before_sync(self) -> None:
-        """Answer the writes that are already committed, so that their clients send more during the fsync."""
+        """Reply to the writes that are already committed, so their clients can send more during the fsync."""
         self.parts.applier.advance()
         self._application.flush(self.now)
         self.parts.network.flush()
@@ -349,7 +356,7 @@ class RaftNode:
             self.parts.network.send(peer, message)
 
     def _apply_and_reply(self) -> None:
-        """Apply the committed entries and answer their writes. Then answer the reads that are confirmed."""
+        """Apply the committed entries and reply to their writes. Then serve the confirmed reads."""
         applier = self.parts.applier
         self._unfinished = applier.advance()  # calls machine.apply_commands, and then request.answer
         self._notice_role()  # a leader that has removed itself must not serve reads
@@ -360,7 +367,7 @@ class RaftNode:
         reads = self.router.reads
         if self._postponed or (reads.confirmed and reads.serve(self._log_time())):
             self._unfinished = True
-        self._flush_due_ms = self._application.flush(self.now)  # its other output, such as notifications
+        self._flush_due_ms = self._application.flush(self.now)  # other output, such as notifications
 
     def _finish_housekeeping(self, is_due: bool) -> None:
         """Do the periodic work that must follow the effects, and set the timers again."""
@@ -384,17 +391,17 @@ class RaftNode:
             until = self._housekeeping.next_work_ms(now, self.now, self._log_time())
         until = min(until, self._flush_due_ms)
         if self.core.state.role is Role.LEADER:
-            if self.router.forwarding.can_send_more():  # the last replies have freed its own sessions
+            if self.router.forwarding.can_send_more():  # a leader that forwards to itself has a free session
                 return 0.0
             until = min(until, self.core.state.round_due_ms())
-            if self.router.proposals.gathered:  # they wait for more writes to share their entry
+            if self.router.proposals.gathered:  # these writes wait for more writes to share their entry
                 until = min(until, now + 1)
         return max(until - now, 0.0) / 1000
 
     def _log_time(self) -> int:
         """Return the timestamp for this iteration's entries: see LogClock in raft/worker/clock.py."""
         log_clock = self.parts.log_clock
-        if self._stamped_ms != self.now or log_clock.held:  # an entry or a pong may end a hold
+        if self._stamped_ms != self.now or log_clock.held:  # an entry or a pong may release held log time
             self._stamped_ms = self.now
             leads = self._seen_role is Role.LEADER
             self.at_ms = log_clock.stamp(self.now, self.machine.at_ms, leads=leads)
@@ -479,7 +486,7 @@ class RaftNode:
 
     def handle_request_vote(
         self,
-        term: int,  # noqa: ARG002 - the request has it
+        term: int,  # noqa: ARG002 - also in `request`
         candidate_id: int,
         request: RequestVote,
     ) -> None:
@@ -502,13 +509,16 @@ class RaftNode:
             self.send_ping_request(peer)
 
     def submit(self, request: Request) -> bool:
-        """Pass a request to the worker's next iteration, from any thread. False means: reply with BUSY."""
+        """Pass a request to the worker's next iteration. Call it from any thread.
+
+        Return False if the request was not queued. The caller should then reply with BUSY."""
         return self.router.requests.submit(request)
 
     def post(self, event: Event) -> None:
         """Run event(now) in the worker's next iteration. Call it from any thread.
 
-        Events beyond a bound are dropped: each is either repeated or a message that may be lost."""
+        If MAX_POSTED events are waiting, the event is dropped. That is safe, because every event is either
+        repeated or a message that the network could lose too."""
         if len(self._posted) < MAX_POSTED:
             self._posted.append(event)
         self.parts.network.poller.wake()
@@ -605,7 +615,8 @@ class RaftNode:
     def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None:
         """Ask a member for its vote or pre-vote, once term and vote are on disk. Worker thread only."""
         if not self.has_responded(raft_member):
-            self.send_ping_request(raft_member)  # the pong precedes the vote, so a winner knows the clocks
+            # The pong arrives before the vote, so the winner knows the voters' clocks for its first entry.
+            self.send_ping_request(raft_member)
         self.parts.network.send(raft_member, request)
 
     # --- the published status -------------------------------------------------------------------------
@@ -678,7 +689,7 @@ class RaftNode:
                 if self._disk.abandon(self._owner):
                     self.answer_all()
                 else:
-                    self.end_worker()  # another thread hangs, so the worker answers as it ends
+                    self.end_worker()  # another thread hangs, so the worker fails the requests as it ends
                 raise HungDiskError(hangs)
 
     def handle_client(self, client_socket: Stream, addr: object) -> None:
@@ -730,15 +741,15 @@ class RaftNode:
             self.build(storage, self._network, founding_configuration(storage.identity))
             opened.callback(self.parts.snapshots.close)
             state = self.core.state
-            if confirmed.cluster_id == state.configuration.cluster_id:  # so that id is committed
+            if confirmed.cluster_id == state.configuration.cluster_id:  # only a committed id is saved there
                 self._network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
 
             self._services.open(self._network, opened)
             self._opened = opened.pop_all()
-        release_free_pages()  # of the log segments that were read
+        release_free_pages()  # the memory that was used to read the log's segments
 
     def build(self, storage: Storage, network: Network, founding: Configuration) -> None:
-        """Build what the worker owns. The calling thread may call iterate() until raft_node_worker runs."""
+        """Build the worker's parts. The calling thread may call iterate() until raft_node_worker runs."""
         self.parts = Parts(self, self._application, storage, network, founding, self._answer_while_full)
         self.core = self.parts.core
         self.machine = self.parts.machine
@@ -769,15 +780,16 @@ class RaftNode:
             self._running = False
             self._stop_threads()
         if self._adapter is not None:
-            self._adapter.calls.abandon(NEVER)  # any that a blocked worker has not answered
+            self._adapter.calls.abandon(NEVER)  # fails the calls that a blocked worker has left pending
         if not self._disk_hangs and not self._threads.is_running(WORKER):  # a blocked worker may continue
             self._opened.close()
         self._done.set()
 
     def _hand_over(self) -> None:
-        """Spare clients an election when a leader is stopped on purpose (thesis 3.10)."""
+        """Transfer leadership before a planned stop, so that clients wait for no election (thesis 3.10)."""
         if not self.is_raft_leader(self.node_id) or not self._peers():
             return
+
         self.post(self._inbox.transfer_leadership)
         deadline = time.monotonic() + self.status().timing.election_timeout_ms[1] / 1000
         while self.is_raft_leader(self.node_id) and time.monotonic() < deadline:
@@ -788,14 +800,14 @@ class RaftNode:
         self._election.stop()
         self._heartbeat.stop()
         if self._disk_hangs:
-            # Release clients and peers, which would otherwise wait as long as the disk does. The exit of the
-            # process does the rest, and a snapshot's child dies with its parent.
+            # Disconnect clients and peers, which would otherwise wait as long as the disk hangs. The exit of
+            # the process releases everything else, and a snapshot's child process dies with its parent.
             self.end_worker()
             self._services.stop(HURRY_S, disk_hangs=True)
             self._network.close()
             return
 
-        # Clients first, while the worker can still answer what they have sent.
+        # Stop the client services first, while the worker can still reply to their requests.
         timeout_s = CLIENTS_S if self.exit_code == 0 else CLIENTS_AFTER_ERROR_S
         self._services.stop(timeout_s, disk_hangs=False)
         self.end_worker()
@@ -820,6 +832,7 @@ class RaftNode:
             other_release = isinstance(error, OtherReleaseError)  # a restart does not help
             self.exit_code = 2 if other_release else 1
             self._stopping.set()
+
         traceback = None if other_release else error
         log.critical("fatal in thread %s, stopping: %s", thread, error, exc_info=traceback)
         if self._adapter is not None:  # the program may not call stop() for a long time
@@ -857,7 +870,9 @@ class RaftNode:
 
 
 def application_of(node: RaftNode) -> Application:
-    """Return what the node replicates. It is no public attribute, whose name a subclass might already use."""
+    """Return the node's application.
+
+    This is not a public attribute of RaftNode, because a user's subclass might already use that name."""
     return node._application
 
 
@@ -881,6 +896,7 @@ def raft_node_worker(raft_node: RaftNode) -> None:
         raise
     finally:
         raft_node.parts.digests.close()
+
     raft_node.answer_all()
     network.flush()
     raft_node.parts.close()

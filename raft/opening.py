@@ -36,7 +36,7 @@ def new_network(
     message_types: tuple[type[ApplicationMessage], ...],
     on_fatal: Callable[[str, BaseException], None],
 ) -> PeerNetwork:
-    """Return the node's network. It neither listens nor dials before its start()."""
+    """Return the node's network. It neither listens nor connects until its start() is called."""
     cluster = node.settings.cluster
     member = node.settings.member(node.node_id)
     return PeerNetwork(

@@ -1,7 +1,7 @@
-"""A request: commands that are answered together, such as one client's pipeline.
+"""A request is a list of commands that get their replies together, such as one client's pipeline.
 
 Every request ends exactly once, with one encoded reply for each command. A reply that arrives after the
-request was given up is ignored.
+request has ended, for example with a timeout, is ignored.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ OnDone = Callable[[list[bytes]], None]
 
 
 class Target(Enum):
-    """Who answers a request."""
+    """The component that executes a request."""
 
     MACHINE = auto()  # the replicated machine: through the log if the request writes, else after a ReadIndex
     NODE = auto()  # Application.execute on this node
@@ -30,42 +30,45 @@ class Target(Enum):
 
 
 def ignore_replies(_replies: list[bytes]) -> None:
-    """The `on_done` of a request for which nobody waits."""
+    """Discard the replies. This is the `on_done` of a request for which no client waits."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Request:
-    """An application's subclass implements encode(), and may override the four methods after it."""
+    """Commands that wait for their replies.
+
+    An application's subclass must implement encode(). It may override weight(), is_slow(),
+    may_forward_reads() and may_be_logged()."""
 
     def __init__(
         self, commands: list[list[bytes]], writes: bool, protocol: int, on_done: OnDone = ignore_replies
     ) -> None:
-        self.commands = commands  # at least one
-        self.writes = writes  # False only for reads of the machine, so True for every other target
-        self.protocol = protocol  # tells the application on the leader how to encode the replies
+        self.commands = commands  # never empty
+        self.writes = writes  # False only if the request reads the machine; True for every other target
+        self.protocol = protocol  # selects how the application on the leader encodes the replies
         self.on_done = on_done
         self.target = Target.MACHINE
-        self.is_brief = False  # a read that its client can do without, so it waits for no election
+        self.is_brief = False  # an optional read, which has a short deadline and never waits for an election
         self.own_deadline = 0.0  # if not 0, the monotonic time that replaces the Raft's usual deadlines
 
         # The worker's bookkeeping. Times are monotonic ms.
-        self.count = len(commands)  # towards limits.max_pending_requests
+        self.count = len(commands)  # counts towards limits.max_pending_requests
         self.done = False
         self.may_have_run = False  # its writes are in the log, or were sent to a leader
-        self.held_until = 0.0  # how long it may wait for a leader
-        self.deadline = NEVER  # when it is given up
-        self.lacking_rules = 0  # the rules version that was too old for its commands, or 0
+        self.held_until = 0.0  # until when the request may wait for a leader
+        self.deadline = NEVER  # when the request is given up
+        self.lacking_rules = 0  # the rules version (raft/worker/versions.py) that lacked its commands, or 0
 
     def encode(self, replies: list[Reply]) -> list[bytes]:
         """Return the bytes of each reply."""
         raise NotImplementedError
 
     def weight(self) -> int:
-        """Return for how many commands the request counts in a log entry."""
+        """Return the request's share of a log entry's limit, measured in ordinary commands."""
         return len(self.commands)
 
     def is_slow(self) -> bool:
-        """Return whether these reads take so long that they end an iteration."""
+        """Return whether these reads are so slow that the remaining reads wait for the next iteration."""
         return False
 
     def may_forward_reads(self) -> bool:
@@ -87,9 +90,9 @@ class Request:
             self.on_done(encoded_replies)
 
     def fail(self, error: Error) -> None:
-        """Answer every command with the error."""
+        """End the request with this error as the reply to every command."""
         self.answer([error] * len(self.commands))
 
     def give_up(self, refusal: Error) -> None:
-        """Fail with `refusal`, which says that nothing ran, or with INDETERMINATE if it may have run."""
+        """Fail with INDETERMINATE if the commands may have been executed, and otherwise with `refusal`."""
         self.fail(INDETERMINATE if self.may_have_run else refusal)

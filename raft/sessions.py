@@ -1,26 +1,30 @@
-"""Sessions make a command run exactly once, although it may be logged twice (thesis 6.3). Replicated state.
+"""Sessions make a command run exactly once, even if it is logged twice (thesis 6.3).
+
+The session table is a part of the replicated state.
 
 A node logs the commands that it forwards as `~ONCE session number commands`. The first such entry executes
-the commands, and the table keeps their replies. A later copy only gets those replies. The name of a node's
-session begins with "~". A node has one number of a session in flight, so only the last replies are kept.
-Replies beyond MAX_FORWARDED_BYTES are returned the first time, and replaced by an error afterwards.
+the commands, and the table stores their replies. A later copy only gets the stored replies. The name of a
+node's session begins with "~". A node has only one sequence number of a session in flight, so only the last
+replies are stored. Replies beyond MAX_FORWARDED_BYTES are returned the first time, and a retry gets an error
+in their place.
 
-An application may offer sessions with other names to its clients, through recall() and keep(). Of such a
-session, the replies to the KEPT highest numbers are kept, each up to MAX_ANSWER_BYTES. A lower number is
+An application may offer sessions with other names to its clients, through recall() and keep(). Such a session
+stores the replies for its KEPT highest sequence numbers, each up to MAX_ANSWER_BYTES. A lower number is
 refused.
 
-These rules hold for all sessions. They use log time, so every node decides alike:
+These rules hold for all sessions. They use *log time*, the leader's timestamp in each entry, so every node
+makes the same decisions:
 
-- The same number with another command is an error.
+- Reusing a sequence number for another command is an error.
 - A session expires after IDLE_MS without use. The least recently used session also expires when there are
-  more than MAX_SESSIONS, or when they take more than MAX_TABLE_BYTES. That is about 24,000 sessions with 64
-  short replies each, or 100,000 with 14.
+  more than MAX_SESSIONS sessions, or when they take more than MAX_TABLE_BYTES. That size allows about 24,000
+  sessions with 64 short replies each, or 100,000 sessions with 14.
 - An expired session leaves a tombstone, which is an 8-byte hash of its name. That name is refused from then
   on, so a late retry is never executed again. At most MAX_TOMBSTONES are kept, each for TOMBSTONE_MS.
 
-Two risks remain. A retry is executed again if it comes more than 31 days late, or after 1,000,000 other
-sessions have expired since its own did. And with all tombstones in use, one new name in 10^13 has the hash
-of a tombstone and is refused, which loses nothing.
+Two risks remain. First, a retry is executed again if its session's tombstone has been removed. That happens
+after more than 31 days, or after 1,000,000 other sessions have expired. Second, with all tombstones in use,
+one new name in 10^13 has the same hash as a tombstone. That name is refused, which loses no data.
 """
 
 from __future__ import annotations
@@ -35,8 +39,8 @@ import msgspec
 from super_node.raft.batch import decode_commands
 from super_node.runtime.replies import OK, Error, RefusedError, Reply, Simple
 
-KEPT = 64
-MAX_ANSWER_BYTES = 4096
+KEPT = 64  # the number of replies that a client's session stores
+MAX_ANSWER_BYTES = 4096  # the largest reply that a client's session stores
 MAX_FORWARDED_BYTES = 64 * 1024
 MAX_SESSIONS = 100_000
 MAX_TABLE_BYTES = 256 * 1024 * 1024  # as counted with SESSION_COST and ANSWER_COST
@@ -45,10 +49,10 @@ MAX_TOMBSTONES = 1_000_000  # at most about 100 MB
 TOMBSTONE_MS = 30 * 24 * 60 * 60 * 1000
 MAX_NAME_BYTES = 128
 
-# The bytes that Python's objects take besides the data.
+# The memory overhead of Python's objects for one session and for one stored reply, in bytes.
 SESSION_COST = 500
 ANSWER_COST = 160
-PRINT_BYTES = 8  # of a fingerprint
+PRINT_BYTES = 8  # the length of a command's fingerprint
 _HOUR_MS = 60 * 60 * 1000
 _TIDIED_AT_ONCE = 16  # so that many sessions that expire together do not stall the worker
 
@@ -76,11 +80,10 @@ class Limits(msgspec.Struct, frozen=True):
 class Session(msgspec.Struct, array_like=True, gc=False):
     """One session's latest replies."""
 
-    last_ms: int  # when it was last used
-    size: int  # its estimated bytes
-    answers: dict[
-        int, bytes
-    ] = {}  # by number: the fingerprint, then the packed reply unless it was too large
+    last_ms: int  # the log time of the last use
+    size: int  # the estimated memory use in bytes
+    # By sequence number: the command's fingerprint, followed by the packed reply unless that was too large.
+    answers: dict[int, bytes] = {}
 
 
 class SavedSessions(msgspec.Struct):
@@ -135,10 +138,12 @@ class SessionTable:
         return replies
 
     def recall(self, name: bytes, number: int, fingerprint: bytes, at_ms: int) -> tuple[Reply] | None:
-        """Return the first reply to this number. None means: execute the command, and then call keep().
+        """Return the stored reply for this sequence number, in a tuple because a reply may be None.
 
-        Raises RefusedError if the command must not be executed."""
+        Return None if the number is new. The caller must then execute the command and call keep(). Raise
+        RefusedError if the command must not be executed."""
         self._tidy(at_ms)
+
         session = self.by_name.get(name)
         if session is not None and at_ms - session.last_ms >= self._limits.idle_ms:
             self._expire(name, at_ms)
@@ -162,7 +167,7 @@ class SessionTable:
         return (unpack(kept[PRINT_BYTES:]),)
 
     def keep(self, name: bytes, number: int, fingerprint: bytes, reply: Reply, at_ms: int) -> None:
-        """Store the first reply, after recall() has returned None. Other sessions may expire to make room."""
+        """Store a reply after recall() has returned None. Other sessions may expire to make room."""
         packed = pack(reply)
         if is_node_session(name) and isinstance(reply, list):
             if len(packed) > self._limits.forwarded_bytes:
@@ -175,6 +180,7 @@ class SessionTable:
             session = Session(at_ms, SESSION_COST + len(name))
             self.by_name[name] = session
             self.taken_bytes += session.size
+
         answers = session.answers
         answers[number] = fingerprint + packed
         growth = ANSWER_COST + len(packed)
@@ -194,7 +200,7 @@ class SessionTable:
         return SavedSessions(dict(self.by_name), self.taken_bytes, list(self.tombstones), list(self.hours))
 
     def restore(self, saved: SavedSessions) -> None:
-        """Replace the content with what save() has returned."""
+        """Replace the content with a result of save()."""
         self.by_name = OrderedDict(saved.by_name)
         self.taken_bytes = saved.taken_bytes
         self.tombstones = deque(saved.tombstones)
@@ -206,12 +212,13 @@ class SessionTable:
         self._dead = set(self.tombstones)
 
     def _tidy(self, at_ms: int) -> None:
-        """Remove some of the sessions and tombstones whose time is over."""
+        """Remove a limited number of expired sessions and tombstones."""
         for _ in range(_TIDIED_AT_ONCE):
             oldest = next(iter(self.by_name.items()), None)
             if oldest is None or at_ms - oldest[1].last_ms < self._limits.idle_ms:
                 break
             self._expire(oldest[0], at_ms)
+
         for _ in range(_TIDIED_AT_ONCE):
             if not self.hours or at_ms - (self.hours[0][0] + 1) * _HOUR_MS < self._limits.tombstone_ms:
                 break
@@ -254,11 +261,11 @@ def _hash(name: bytes) -> int:
 _ERROR = 1
 _SIMPLE = 2
 _LOST = 3
-_LOST_BYTES = 3
+_LOST_BYTES = 3  # the encoded size of a _LOST value
 
 
 def pack(reply: Reply) -> bytes:
-    """Return a reply in msgpack, in a form that tells errors and statuses from strings."""
+    """Return a reply in msgpack, in a form that distinguishes errors and statuses from strings."""
     return _PACKED_OK if reply is OK else _encode(_plain(reply))
 
 
@@ -269,8 +276,8 @@ def unpack(data: bytes) -> Reply:
 
 
 def _fitting(replies: list[Reply], max_bytes: int) -> list[Any]:
-    """Pack the replies that fit into max_bytes, and mark the others as lost."""
-    room = max_bytes - _LOST_BYTES * (len(replies) + 2)  # the array's own header takes 5 at most
+    """Pack the replies that fit into max_bytes, and mark the other replies as lost."""
+    room = max_bytes - _LOST_BYTES * (len(replies) + 2)  # the array's header takes at most 5 bytes
     fitting: list[Any] = []
     for reply in replies:
         packed = pack(reply)

@@ -1,4 +1,4 @@
-"""What a program needs to replicate a class of its own: docs/guides/state-machine.md."""
+"""The base class and the errors for a program that replicates its own state: docs/guides/state-machine.md."""
 
 from __future__ import annotations
 

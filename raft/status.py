@@ -1,7 +1,8 @@
-"""NodeStatus: the snapshot of itself that a node publishes for every thread to read.
+"""NodeStatus: an immutable view of a node's state, which any thread may read.
 
-The worker builds a new one when something has changed, and replaces the reference, so each reader sees one
-consistent moment. The fields marked "application" are public too. The Raft only passes them on.
+The worker thread builds a new NodeStatus after each change and replaces the reference, so every reader sees
+consistent values. The application (raft/application.py) supplies the fields marked "application". Those
+fields are public too, but the Raft does not interpret them.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from super_node.runtime.program import VERSION
 from super_node.runtime.rules import FIRST
 from super_node.settings import Member
 
-APPLYING = 100  # a node with more unapplied entries is catching up, not merely busy
+APPLYING = 100  # a node with more unapplied entries than this is catching up, and not merely busy
 
 
 class Heard(msgspec.Struct, frozen=True):
@@ -23,11 +24,11 @@ class Heard(msgspec.Struct, frozen=True):
     peer: int
     round_trip_ms: float
     heard_monotonic_s: float  # time.monotonic() of this node when the pong arrived
-    figures: Figures
+    figures: Figures  # the peer's metrics
 
 
 class Timing(msgspec.Struct, frozen=True, kw_only=True):
-    """The times that are in force on a node, in ms: the configured ones, extended for `round_trip_ms`."""
+    """A node's timeouts in force, in ms. They are the configured values, extended for `round_trip_ms`."""
 
     round_trip_ms: int = 0
     election_timeout_ms: tuple[int, int] = (0, 0)  # shortest, longest
@@ -36,79 +37,81 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """One moment of one node, as its worker saw it. Immutable; any thread may read it.
+    """A node's state at one moment. It is immutable, so any thread may read it.
 
-    Indexes count log entries from 1; 0 means none. docs/reference/python.md describes each field.
+    Log indexes start at 1, and 0 means none. docs/reference/python.md describes each field.
     """
 
     node_id: int
     cluster_name: str
-    cluster_id: str = ""  # the cluster's random name; "" until its first leader has given it one
-    run_id: str  # 40 hex digits, new at every start of the process
+    cluster_id: str = ""  # the cluster's random id; "" until the first leader has assigned it
+    run_id: str  # 40 hex digits that change at every start of the process
     version: str = VERSION
     started_monotonic_s: float  # time.monotonic() at the start of this process
 
     role: str  # "leader", "follower", "candidate", "pre-candidate", "learner" or "removed"
     term: int
-    leader_id: int | None  # None: this node knows of no leader in its term
-    voted_for: int | None  # in this term
-    has_quorum: bool = True  # of the leader: a majority answered within the last election timeout
+    leader_id: int | None  # None if this node knows no leader in its term
+    voted_for: int | None  # this node's vote in the current term
+    has_quorum: bool = True  # False only on a leader that no majority has replied to in an election timeout
 
     commit_index: int
     applied_index: int
     last_log_index: int
-    first_log_index: int  # oldest entry still in the log
-    snapshot_index: int = 0  # last entry that the newest snapshot covers
+    first_log_index: int  # the oldest entry that is still in the log
+    snapshot_index: int = 0  # the last entry that the newest snapshot covers
     snapshotting: bool = False  # a snapshot is being written
-    refusal: str = ""  # why the others refuse this node for good, and the fix; empty if they do not
-    last_digest_index: int = 0  # the last entry after which a majority had this node's digest
-    rules: int = FIRST  # the version in force: runtime/rules.py
-    newest_rules: int = FIRST  # that this release supports
+    refusal: str = ""  # why the other nodes permanently reject this node, and the fix; normally empty
+    last_digest_index: int = 0  # the last index at which a majority had the same state digest as this node
+    rules: int = FIRST  # the rules version in force: see runtime/rules.py
+    newest_rules: int = FIRST  # the newest rules version that this release supports
 
-    members: tuple[Member, ...]  # everybody's addresses, this node included
+    members: tuple[Member, ...]  # all members with their addresses, including this node
     voters: tuple[int, ...]  # ids, ascending
     learners: tuple[int, ...] = ()
     waiting: tuple[int, ...] = ()  # the learner that gets its vote when the next machine joins, if any
-    sites: dict[int, str] = {}  # application: the site names by id, also of former members
-    silent: tuple[int, ...] = ()  # peers that do not answer this node's pings
-    match: tuple[tuple[int, int], ...] = ()  # the leader's matchIndex: (peer id, index); empty elsewhere
+    sites: dict[int, str] = {}  # application: the site names by node id, including former members
+    silent: tuple[int, ...] = ()  # the peers that do not reply to this node's pings
+    match: tuple[tuple[int, int], ...] = ()  # (peer id, matchIndex) on the leader; empty on other nodes
 
     database_lag: int = 0  # application
     database_state: str = "ok"  # application
     unmeasured: str = ""  # application
     excused_intervals: int = 0  # application
-    pending_requests: int = 0  # commands that are accepted and not yet answered
+    pending_requests: int = 0  # the accepted commands that have no reply yet
     keys: int = 0  # application
     keys_with_expiry: int = 0  # application
     expired_keys: int = 0  # application
 
-    log_time_ms: int = 0  # of the last applied entry
+    log_time_ms: int = 0  # the leader's timestamp in the last applied entry
     log_time_held: bool = False  # log time ignores this node's clock, because no majority agrees with it
     clocks_ahead_s: tuple[tuple[int, int], ...] = ()  # (node id, seconds that its clock is ahead of log time)
 
-    priority: int = 0
+    priority: int = 0  # this node's priority for the leadership: see raft/worker/placement.py
     timing: Timing = Timing()
-    figures: Figures = Figures()
-    heard: tuple[Heard, ...] = ()  # of the peers that have ever answered a ping
+    figures: Figures = Figures()  # this node's metrics
+    heard: tuple[Heard, ...] = ()  # the latest pong of each peer that has ever replied to a ping
 
     def uptime_s(self, now_monotonic_s: float) -> int:
-        """Whole seconds since the process started; `now_monotonic_s` is time.monotonic()."""
+        """Return the whole seconds since the process started. `now_monotonic_s` is time.monotonic()."""
         return max(0, int(now_monotonic_s - self.started_monotonic_s))
 
     def member(self, node_id: int | None) -> Member | None:
-        """The member with this id, None if there is none."""
+        """Return the member with this id, or None if there is no such member."""
         return next((member for member in self.members if member.id == node_id), None)
 
     def label(self, node_id: int | None, noun: str = "node") -> str:
-        """Return what an operator's messages call a node: see node_label."""
+        """Return a node's name for messages to an operator: see node_label."""
         return node_label(self.sites, node_id, noun)
 
 
 def entries_under_way(round_trip_ms: float) -> float:
-    """Return how many entries current writes can account for, at one entry per millisecond."""
+    """Return how many entries a healthy node may lag behind because of the writes in flight.
+
+    The estimate assumes one new entry per millisecond of the round trip."""
     return APPLYING + round_trip_ms
 
 
 def is_recovering(status: NodeStatus) -> bool:
-    """Return whether the node has more of its log to apply than current writes explain."""
+    """Return whether the node has more unapplied entries than the writes in flight can explain."""
     return status.last_log_index - status.applied_index > entries_under_way(status.timing.round_trip_ms)

@@ -13,29 +13,29 @@ WORKER = "raft-worker"  # the name of the thread that runs a node's loop
 
 
 class NodeThreads:
-    """on_fatal(name, error) is called by a thread that has raised."""
+    """The threads of one node. A thread that raises an exception calls on_fatal(name, error)."""
 
     def __init__(self, on_fatal: Callable[[str, BaseException], None]) -> None:
-        self.stopping = threading.Event()  # tells every thread to return
+        self.stopping = threading.Event()  # signals every thread to return
         self._on_fatal = on_fatal
         self._joined: list[threading.Thread] = []
 
     def start(self, name: str, body: Callable[[], None], *, joined: bool = True) -> None:
-        """Start a thread. `joined`: the node waits for its end when it stops."""
+        """Start a thread. If `joined` is true, join() waits for the thread when the node stops."""
         thread = threading.Thread(target=self._run, args=(name, body), name=name, daemon=True)
         if joined:
             self._joined.append(thread)
         thread.start()
 
     def join(self) -> None:
-        """Wait for the threads to end, and log each that takes too long."""
+        """Wait for the threads to end, and log an error for each thread that takes too long."""
         for thread in self._joined:
             thread.join(JOIN_S)
             if thread.is_alive():
                 log.error("thread %s did not stop within %.0f s", thread.name, JOIN_S)
 
     def is_running(self, name: str) -> bool:
-        """Return whether a thread of this name that join() waits for has not ended."""
+        """Return whether a thread with this name is alive. Only threads started with `joined` count."""
         return any(thread.name == name and thread.is_alive() for thread in self._joined)
 
     def _run(self, name: str, body: Callable[[], None]) -> None:

@@ -1,8 +1,9 @@
 """The application of a node that replicates a user's StateMachine.
 
-RaftNode.propose and the other calls become requests (calls.py), which the worker routes like any other. The
-worker applies them to the user's machine (machine.py), and ends their futures. All of the user's code runs on
-the worker: the machine's methods, the leadership hook and the futures' callbacks.
+RaftNode.propose and the other calls become requests (calls.py). The worker, which is the thread that runs the
+node's loop, routes them like any other request. It applies them to the user's machine (machine.py), and
+completes their futures. All of the user's code runs on the worker: the machine's methods, the leadership hook
+and the futures' callbacks.
 """
 
 from __future__ import annotations
@@ -34,13 +35,13 @@ from super_node.settings.keys import RaftMember
 
 log = logging.getLogger(__name__)
 
-STEP_MS: Final = 20.0  # how long the user's machine should keep the worker from its heartbeats
-ENTRY_RESULT_BYTES: Final = 1 << 20  # how large the results of one entry should be; the limit is 8 MiB
+STEP_MS: Final = 20.0  # the target for how long the user's machine may delay the worker's heartbeats
+ENTRY_RESULT_BYTES: Final = 1 << 20  # the target size of one entry's results; the hard limit is 8 MiB
 LOG_CACHE_BYTES: Final = 4 << 20  # small, because the memory belongs to the user's program
 
 
 class Adapter(Application):
-    """raft/application.py says when the node calls each method."""
+    """Connects a user's StateMachine to the Raft. raft/application.py documents the overridden methods."""
 
     def __init__(
         self,
@@ -62,17 +63,18 @@ class Adapter(Application):
         self._compares_states = settings.raft.digest_interval_s > 0
         self._on_leadership = on_leadership
         self._clock = clock
-        self._leads = False  # what the hook was last told
+        self._leads = False  # the last value that was passed to on_leadership
         self._spent_ms = 0.0  # Applier.spent_ms after the previous entry
 
     def attach(self, parts: Parts) -> None:
-        """Restore the user's machine, and accept calls. Raises StorageError, and what snapshot() raises."""
+        """Restore the user's machine, and accept calls. Raises StorageError and snapshot()'s exceptions."""
         machine = parts.machine
         assert isinstance(machine, AdaptedMachine)
         self._parts = parts
         self._machine = machine
+
         if machine.applied_index == 0:
-            machine.encode_state()  # a faulty snapshot() would otherwise show only much later
+            machine.encode_state()  # detects a faulty snapshot() now, and not at the first snapshot
         machine.restore_loaded()
         self.calls.open(parts.router.requests)
 
@@ -103,6 +105,7 @@ class Adapter(Application):
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
         if protocol != PROTOCOL:
             return None
+
         request = MachineRequest(commands, True, self.calls)
         first = commands[0]
         if first[0] in TARGETS and len(first) == 2:
@@ -133,7 +136,7 @@ class Adapter(Application):
             request.fail(Error(f"ERR {error}"))
 
     def after_apply(self) -> int:
-        """Measure the last entry, so that the next ones have fewer commands if those are slow or large."""
+        """Measure the last entry, so that later entries have fewer commands if commands are slow or large."""
         machine = self._machine
         took_ms = self._parts.applier.spent_ms - self._spent_ms
         self._spent_ms = self._parts.applier.spent_ms
@@ -151,7 +154,7 @@ class Adapter(Application):
         self._notify(leads=False)
 
     def disconnect_clients(self) -> None:
-        self._notify(leads=False)  # the worker ends
+        self._notify(leads=False)  # the worker is stopping
 
     def _notify(self, *, leads: bool) -> None:
         if leads == self._leads or self._on_leadership is None:

@@ -1,4 +1,4 @@
-"""A user's calls, such as propose(). Each becomes a Request, and ends its future exactly once."""
+"""A user's calls, such as propose(). Each call becomes a Request, and completes its future exactly once."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from super_node.runtime.replies import Reply
 from super_node.settings import LimitSettings
 from super_node.settings.keys import RaftMember
 
-PROTOCOL: Final = 1  # of the replies: raft/adapter/replies.py
+PROTOCOL: Final = 1  # the version of the replies' encoding: see raft/adapter/replies.py
 
-# The commands beside APPLY. None of them is logged. Each has one argument, which is encoded plain data.
+# The commands other than APPLY. None of them is logged. Each has one argument, which is encoded plain data.
 QUERY: Final = b"QUERY"  # the question
 ADD: Final = b"ADD"  # the fields of a RaftMember
 REMOVE: Final = b"REMOVE"  # an id
@@ -32,12 +32,12 @@ TARGETS: Final = {ADD: Target.LEADER, REMOVE: Target.LEADER, TRANSFER: Target.TR
 
 
 class MachineRequest(Request):
-    """Commands for the user's machine or for the leader, from this node or from another."""
+    """Commands for the user's machine or for the leader. They come from this node or from a peer."""
 
     def __init__(self, commands: list[list[bytes]], writes: bool, calls: Calls) -> None:
         super().__init__(commands, writes, PROTOCOL)
         self.calls = calls
-        self.ends_iteration = False  # the queries of this iteration have taken long enough
+        self.ends_iteration = False  # this iteration's queries have used up their time
 
     def encode(self, replies: list[Reply]) -> list[bytes]:
         return [encode_reply(reply) for reply in replies]
@@ -50,7 +50,7 @@ class MachineRequest(Request):
 
 
 class Call(MachineRequest):
-    """One command of this node's program."""
+    """One command from the program that runs this node."""
 
     def end(self, encoded_replies: list[bytes]) -> None:
         if not self.done:
@@ -59,7 +59,9 @@ class Call(MachineRequest):
 
 
 class Calls:
-    """Any thread may call these methods. The thread that removes a call from `_pending` ends its future."""
+    """The pending calls of a node. Any thread may use this class.
+
+    The thread that removes a call from `_pending` completes the call's future."""
 
     def __init__(self, node_id: int, limits: LimitSettings, clock: Clock) -> None:
         self.command_weight = MAX_ENTRY_COMMANDS  # see Adapter.after_apply, which measures it
@@ -69,7 +71,7 @@ class Calls:
         self._clock = clock
         self._pending: dict[Call, CallFuture] = {}
         self._requests: Requests | None = None
-        self._pid = 0  # of the process that runs the worker
+        self._pid = 0  # the id of the process that runs the worker
         self._closed_because = ""
 
     def open(self, requests: Requests) -> None:
@@ -79,11 +81,11 @@ class Calls:
         self._closed_because = ""
 
     def close(self, reason: str) -> None:
-        """Fail every later call. The first reason stays."""
+        """Fail every later call with this reason. If already closed, keep the earlier reason."""
         self._closed_because = self._closed_because or reason
 
     def has_pending(self) -> bool:
-        """Return whether a future has not ended yet."""
+        """Return whether any call is still waiting for its result."""
         return bool(self._pending)
 
     def iteration_ms(self) -> float:
@@ -158,7 +160,7 @@ class Calls:
             future.set_result(plain.decode(reply))
 
     def abandon(self, until_ms: float) -> None:
-        """End the calls whose deadline is before this time, because the worker is blocked."""
+        """Fail the calls whose deadline is before `until_ms`, because the worker is blocked."""
         reason = f"node {self._node_id} is blocked, probably by a slow method of its machine"
         for call in list(self._pending):
             if call.own_deadline >= until_ms:

@@ -1,12 +1,12 @@
 """A user's state at one log index, encoded, so that another thread can write it or compute its digest.
 
-The data of the snapshot's chunks (raft/storage/snapshot_format.py), joined, is:
+The concatenated data of a snapshot's chunks (raft/storage/snapshot_format.py) has this layout:
 
-    0  length  u32, little endian   of the header
+    0  length  u32, little endian   the length of the header
     4  header  msgpack              MachineHeader
-       state   msgpack              what StateMachine.snapshot has returned: raft/adapter/plain.py
+       state   msgpack              the result of StateMachine.snapshot: see raft/adapter/plain.py
 
-This module is not compiled, so the worker can take the interpreter's lock during a digest.
+This module is not compiled with mypyc, so that the worker thread can acquire the GIL during a digest.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.raft.storage.snapshot_format import MAX_CHUNK
 
 VERSION = 1
-SMALL_BYTES = 16 << 10  # the digest of such a state takes a few milliseconds at most
+SMALL_BYTES = 16 << 10  # the digest of a state up to this size takes at most a few milliseconds
 _LENGTH_BYTES = 4
 
 
@@ -61,7 +61,7 @@ class FrozenMachine(ReplicatedMachine):
                 yield part[start : start + MAX_CHUNK]
 
     def digest(self) -> str:
-        """Hash only the user's state. The sessions hold results, which may differ without any harm."""
+        """Hash only the user's state. The sessions store results, which may harmlessly differ by node."""
         return _hash(plain.decode(self._state)).hex()
 
     def is_small(self) -> bool:
@@ -69,7 +69,7 @@ class FrozenMachine(ReplicatedMachine):
 
 
 def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, bytes]:
-    """Return a snapshot's header, and its state, decoded and encoded. Raises SnapshotFormatError."""
+    """Return a snapshot's header, its decoded state and its encoded state. Raises SnapshotFormatError."""
     data = memoryview(b"".join(chunks))
     end = _LENGTH_BYTES + int.from_bytes(data[:_LENGTH_BYTES], "little")
     encoded_header = data[_LENGTH_BYTES:end]
@@ -95,7 +95,7 @@ def _hash(value: Any) -> bytes:
     """Return a SHA-256 that is the same for equal values. Like `==`, it ignores the order of a dict."""
     kind = type(value)
     if kind is dict:
-        # A sum needs no order. Sorting a large dict would hold the interpreter's lock for too long.
+        # A sum does not depend on the order. Sorting a large dict would hold the GIL for too long.
         total = sum(int.from_bytes(_hash([key, item])) for key, item in value.items())
         return hashlib.sha256(b"dict%x" % total).digest()
     if kind is list:
@@ -104,7 +104,7 @@ def _hash(value: Any) -> bytes:
 
 
 def _comparable(value: Any) -> bytes:
-    """Return bytes that are the same for equal values, such as 1, 1.0 and True, and that show their end."""
+    """Return a self-delimiting encoding that is the same for equal values, such as 1, 1.0 and True."""
     kind = type(value)
     if kind is dict or kind is list:
         return b"\xc1" + _hash(value)  # no msgpack value begins with this byte

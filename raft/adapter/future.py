@@ -9,7 +9,8 @@ from typing import Any
 
 from super_node.raft.threads import WORKER
 
-# CallFuture sets these private attributes itself, but only on a Python whose Future has exactly these.
+# CallFuture initializes these private attributes of Future itself, but only if this Python version's Future
+# has exactly these attributes.
 _ATTRIBUTES = {"_condition", "_state", "_result", "_exception", "_waiters", "_done_callbacks"}
 _HAS_KNOWN_ATTRIBUTES = vars(Future()).keys() == _ATTRIBUTES
 
@@ -17,7 +18,7 @@ _HAS_KNOWN_ATTRIBUTES = vars(Future()).keys() == _ATTRIBUTES
 class _LazyCondition(_thread.RLock):  # type: ignore[misc]
     """A future's lock, which creates a Condition only once a thread waits.
 
-    With many calls in flight, creating and collecting their Conditions takes a quarter of the time."""
+    With many calls in flight, creating and garbage-collecting a Condition for each call is expensive."""
 
     _condition: Condition | None = None
 
@@ -29,13 +30,13 @@ class _LazyCondition(_thread.RLock):  # type: ignore[misc]
     def notify_all(self) -> None:
         if self._condition is not None:
             self._condition.notify_all()
-            self._condition = None  # it refers to this lock
+            self._condition = None  # breaks the reference cycle with this lock
 
 
 class CallFuture(Future[Any]):
     """A future that cannot be cancelled, and that refuses to block the thread which has to complete it."""
 
-    has_ended = False  # set just before its result; cheaper to read than done(), which takes a lock
+    has_ended = False  # set just before the result; cheaper to read than done(), which takes a lock
 
     def __init__(self) -> None:
         if not _HAS_KNOWN_ATTRIBUTES:

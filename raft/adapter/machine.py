@@ -1,4 +1,4 @@
-"""Wraps a user's StateMachine in what the Raft needs of a machine: indexes, sessions and encoded replies.
+"""Wraps a user's StateMachine, and adds the applied index, the sessions and encoded replies for the Raft.
 
 A user's command is logged as `APPLY data` inside a ~ONCE (raft/sessions.py). raft/adapter/plain.py encodes
 the data.
@@ -26,23 +26,26 @@ log = logging.getLogger(__name__)
 
 APPLY: Final = b"APPLY"
 BYTES_PER_ROW: Final = 100
-# A command that is sent again after a failover gets every result that it could have got the first time.
+# The sessions store as many bytes as a reply can carry. A command that is sent again after a failover
+# therefore gets every result that its first attempt could have returned.
 SESSION_LIMITS: Final = Limits(forwarded_bytes=MAX_REPLY_BYTES)
 
 
 class AdaptedMachine(ReplicatedMachine):
-    """Owned by the worker. checks_restore: snapshot() must return the state that restore() was given."""
+    """The ReplicatedMachine for a user's StateMachine. Owned by the worker thread.
+
+    If `checks_restore` is true, each restore() is verified: snapshot() must then return the same state."""
 
     def __init__(self, user_machine: StateMachine, *, checks_restore: bool = True) -> None:
         super().__init__()
         self.newest_rules = LIBRARY.newest_rules
         self.sessions = SessionTable(SESSION_LIMITS)
         self.entry_commands = 0  # how many commands the last entry has applied
-        self.entry_result_bytes = 0  # and the size of their results
+        self.entry_result_bytes = 0  # the total size of those commands' results
         self._user_machine = user_machine
         self._checks_restore = checks_restore
         self._at_ms = 0
-        self._state_bytes = 0  # at the last snapshot or digest
+        self._state_bytes = 0  # the size of the encoded state at the last snapshot or digest
         self._loaded: tuple[object, bytes] | None = None  # a snapshot's state, until restore_loaded()
 
     @property
@@ -106,13 +109,13 @@ class AdaptedMachine(ReplicatedMachine):
         """Return the encoded reply to an encoded question."""
         try:
             return plain.encode(self._user_machine.query(plain.decode(question)), "result")
-        except BaseException as error:  # noqa: BLE001 - the caller gets it
+        except BaseException as error:  # noqa: BLE001 - the caller of query() receives the error
             return encode_exception(error)
 
     # --- snapshots ------------------------------------------------------------------------------------
 
     def encode_state(self) -> bytes:
-        """Return the user's state. Raises what snapshot() raises, and TypeError."""
+        """Return the user's encoded state. Raises snapshot()'s exceptions, and TypeError."""
         state = plain.encode(self._user_machine.snapshot(), "snapshot()")
         self._state_bytes = len(state)
         return state
@@ -123,7 +126,8 @@ class AdaptedMachine(ReplicatedMachine):
         except BaseException as error:
             log.exception("the machine's snapshot() has failed at entry %d", self.applied_index)
             raise NoSnapshotError(f"snapshot() has failed with {type(error).__name__}") from error
-        if state == NONE:  # the log would be removed, although the state is probably not in this snapshot
+
+        if state == NONE:  # this is probably a mistake, and compacting the log would then lose the state
             raise NoSnapshotError(
                 "snapshot() returns None: add a return statement, or wrap the None in a list"
             )

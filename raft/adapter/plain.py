@@ -1,7 +1,8 @@
 """Plain data, and its encoding: msgpack, with an extension type for integers beyond 64 bits.
 
-Only the exact built-in types are accepted. Anything else would be decoded as another type, such as a tuple as
-a list, and a node that has restored a snapshot would then behave differently from the others.
+*Plain data* is None, bool, int, float, str, bytes, and lists and dicts of these. Only the exact built-in
+types are accepted. Any other type would change in decoding: a tuple would become a list, for example. A node
+that has restored a snapshot would then behave differently from the other nodes.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ _ADVICE: Final = "use None, bool, int, float, str, bytes, list or dict, and no s
 
 
 class _BigInteger:
-    """Takes the place of an integer that msgpack cannot encode, also as a dict's key."""
+    """A wrapper for an integer that msgpack cannot encode. It can also be a dict's key."""
 
     def __init__(self, number: int) -> None:
         self.data = number.to_bytes(number.bit_length() // 8 + 1, "little", signed=True)
@@ -38,7 +39,7 @@ decode: Final = msgspec.msgpack.Decoder(ext_hook=_from_extension).decode
 
 
 def encode(value: object, name: str) -> bytes:
-    """Return the bytes of plain data. Raises TypeError, in which `name` stands for the value."""
+    """Encode plain data. Raise TypeError for any other value; the message calls the value `name`."""
     flaw = _find_flaw(value, 0)
     if flaw is not None:
         raise TypeError(f"{name}{flaw}")
@@ -49,7 +50,7 @@ def encode(value: object, name: str) -> bytes:
 
 
 def _find_flaw(value: Any, depth: int) -> str | None:
-    """Return the path to the first part that is not plain data, and what is wrong with that part."""
+    """Return the path to the first part that is not plain data and the problem, or None if there is none."""
     kind = type(value)
     if kind in _SCALARS:
         return None

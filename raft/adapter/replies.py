@@ -1,4 +1,4 @@
-"""The replies to a user's calls, as they are kept in sessions and sent between nodes.
+"""The encoding of the replies to a user's calls, which sessions store and nodes send to each other.
 
 A reply is an encoded result (raft/adapter/plain.py), or FAILED and then a list of strings in msgpack:
 
@@ -21,7 +21,7 @@ NONE: Final = plain.encode(None, "result")
 
 
 def encode_reply(reply: Reply) -> bytes:
-    """Return the bytes of the machine's reply, of the Raft's error, or of OK for a change of the cluster."""
+    """Encode a reply: the machine's result, an error of the Raft, or the OK for a change of the cluster."""
     if isinstance(reply, bytes):
         return reply
     if isinstance(reply, Error):
@@ -36,6 +36,7 @@ def encode_exception(error: BaseException) -> bytes:
         text = str(error)
     except Exception:  # noqa: BLE001 - a faulty __str__ would stop every node at the same entry
         text = ""
+
     place = ""
     for frame, line in traceback.walk_tb(error.__traceback__):
         if not frame.f_globals.get("__name__", "").startswith("super_node."):
@@ -49,7 +50,7 @@ def _failure(fields: list[str]) -> bytes:
 
 
 def decode_failure(reply: bytes, *, is_command: bool) -> Exception:
-    """Return the exception for a reply that begins with FAILED. `is_command`: the call was propose()."""
+    """Return the exception for a reply that begins with FAILED. `is_command` is true for propose()."""
     fields: list[str] = plain.decode(reply[1:])
     code = fields[0]
     if code == "RAISED":

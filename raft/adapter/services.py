@@ -1,4 +1,4 @@
-"""What a node with a user's StateMachine does outside its loop. It opens no port and starts no thread."""
+"""Starts, monitors and stops a node with a user's StateMachine. This opens no port and starts no thread."""
 
 from __future__ import annotations
 
@@ -24,7 +24,9 @@ from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
 
-DIVERGED_FILE = "diverged.txt"  # in the data directory; it has the error, and prevents a start
+# This file in the data directory prevents a start after the node's state has diverged from the majority's
+# state (raft/worker/digests.py). It contains the error message.
+DIVERGED_FILE = "diverged.txt"
 DAY_S = 86_400
 EXPIRES_SOON_S = 30 * DAY_S
 
@@ -33,7 +35,7 @@ _used_machines: WeakValueDictionary[int, StateMachine] = WeakValueDictionary()
 
 
 class AdapterServices(Services):
-    """raft/application.py says when the node calls each method."""
+    """The Services for a user's StateMachine. raft/application.py documents the overridden methods."""
 
     def __init__(
         self, node_id: int, settings: Settings, clock: Clock, machine: StateMachine, calls: Calls
@@ -57,12 +59,13 @@ class AdapterServices(Services):
             )
         if self._diverged_file.exists():
             raise StorageError(f"{self._diverged_file}: {self._diverged_file.read_text(encoding='utf-8')}")
+
         settings = self._settings
         self._certificates = certificates_of(settings.security.tls, self._node_id, settings.cluster.name)
         return self._certificates
 
     def open(self, network: PeerNetwork, opened: ExitStack) -> None:  # noqa: ARG002
-        # If the port cannot be opened, no worker ever answers.
+        # These callbacks fail the calls even if the port cannot be opened and the worker never runs.
         opened.callback(self._calls.abandon, NEVER)
         opened.callback(self._calls.close, "has stopped")
 
@@ -99,7 +102,7 @@ class AdapterServices(Services):
             self._each_day.warning("expiry", str(certificates.files.cert), text)
 
     def on_fatal(self, error: BaseException) -> None:
-        """Fail all later calls. Keep a supervisor from starting a node again whose state has diverged."""
+        """Fail all later calls. If the state has diverged, prevent a supervisor from restarting the node."""
         self._calls.close(f"has stopped after a fatal error: {error}")
         if isinstance(error, DivergedError):
             try:

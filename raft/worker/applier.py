@@ -1,7 +1,7 @@
-"""Applies committed entries in order (paper figure 2, lastApplied), and answers their requests.
+"""Applies committed entries in order (paper figure 2, lastApplied), and replies to their requests.
 
-An iteration applies a bounded amount, because a restarted node may have a million entries to apply and must
-still respond to heartbeats.
+An iteration of the worker's loop applies a bounded amount, because a restarted node may have a million
+entries to apply and must still respond to heartbeats. The *cost* of an entry is measured in commands.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from super_node.raft.worker.digests import DigestComparison
 from super_node.raft.worker.writes import InFlight, Proposals
 
 COMMANDS_PER_ITERATION = 4096
-BYTES_PER_COMMAND = 16  # a stored entry's commands are estimated from its size
+BYTES_PER_COMMAND = 16  # to estimate the number of commands in a stored entry from its size
 BYTES_PER_READ = COMMANDS_PER_ITERATION * BYTES_PER_COMMAND
-LIVE_ENTRIES = 1000  # a node that is further behind the commit index is catching up
+LIVE_ENTRIES = 1000  # a node that lags the commit index by more entries is catching up, and skips digests
 
 
 class UnknownEntryError(Exception):
@@ -25,9 +25,9 @@ class UnknownEntryError(Exception):
 
 
 def apply_stored(machine: ReplicatedMachine, entry: Entry) -> None:
-    """Apply an entry from the log, for whose replies nobody waits.
+    """Apply an entry from the log, and discard its replies.
 
-    Raises UnknownEntryError, BatchFormatError and what the machine raises. All of them are fatal."""
+    Raises UnknownEntryError, BatchFormatError and the machine's own exceptions. All of them are fatal."""
     if entry.kind == EntryKind.COMMANDS:
         batch = decode_batch(entry.data)
         machine.apply_commands(entry.index, entry.term, batch.at_ms, batch.commands, want_replies=False)
@@ -38,7 +38,7 @@ def apply_stored(machine: ReplicatedMachine, entry: Entry) -> None:
 
 
 class Applier:
-    """Owned by the worker."""
+    """Applies committed entries to the state machine. Owned by the worker."""
 
     def __init__(
         self,
@@ -51,12 +51,12 @@ class Applier:
         configuration: bytes,
         replay_index: int,
     ) -> None:
-        self.configuration = configuration  # the applied one, encoded, for the next snapshot
-        self.replay_index = replay_index  # an earlier run may have applied the log up to here
-        # What this process has applied, as a measure of how long a replay would take.
+        self.configuration = configuration  # the last applied configuration, encoded for the next snapshot
+        self.replay_index = replay_index  # an earlier run may have applied the log up to this index
+        # The time and the bytes of all entries that this process has applied. They predict a replay's cost.
         self.spent_ms = 0.0
         self.applied_bytes = 0
-        self._extra_cost = 0  # that after_apply() has reported in this iteration, in commands
+        self._extra_cost = 0  # the cost that Application.after_apply has reported in this iteration
         self._state = core.state
         self._machine = machine
         self._application = application
@@ -65,15 +65,15 @@ class Applier:
         self._clock = clock
 
     def begin_iteration(self, *, may_apply: bool) -> None:
-        """Renew the bound on what advance() applies."""
+        """Reset the budget of advance() for a new iteration. If `may_apply` is false, the budget is 0."""
         self._extra_cost = 0 if may_apply else COMMANDS_PER_ITERATION
 
     def was_slow(self) -> bool:
-        """Return whether unusually slow entries have used at least half of this iteration's bound."""
+        """Return whether unusually slow entries have used at least half of this iteration's budget."""
         return self._extra_cost >= COMMANDS_PER_ITERATION // 2
 
     def advance(self) -> bool:
-        """Apply committed entries up to the bound. Return whether more are left."""
+        """Apply committed entries until the budget is used. Return whether more entries are left."""
         machine = self._machine
         inflight = self._proposals.inflight
         cost = self._extra_cost
@@ -88,13 +88,13 @@ class Applier:
         return machine.applied_index < self._state.commit_index
 
     def install(self, machine: ReplicatedMachine, configuration: bytes) -> None:
-        """Replace the state with that of a snapshot from the leader."""
+        """Replace the machine's state with a snapshot from the leader."""
         self._machine.become(machine)
         self.configuration = configuration
         self._application.after_apply()
 
     def _apply_and_answer(self, entry: InFlight) -> int:
-        """Apply an entry that this leader has proposed, so it needs no decoding. Return its cost."""
+        """Apply an entry that this leader has proposed, which needs no decoding. Return its cost."""
         began_ms = self._clock.monotonic_ms()
         replies = self._machine.apply_commands(entry.index, entry.term, entry.at_ms, entry.commands)
         extra_cost = self._finish_entry(began_ms, entry.size)
@@ -125,10 +125,10 @@ class Applier:
         return cost
 
     def _finish_entry(self, began_ms: float, size: int) -> int:
-        """Do what follows each entry before the next one. Return the cost that the application reports."""
+        """Do the bookkeeping after an entry. Return the extra cost that the application reports."""
         self.spent_ms += self._clock.monotonic_ms() - began_ms
         self.applied_bytes += size
-        extra_cost = self._application.after_apply()  # it can still see digest_due
+        extra_cost = self._application.after_apply()  # before digest_due is reset, because it may read that
         self._extra_cost += extra_cost
 
         machine = self._machine

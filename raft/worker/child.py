@@ -1,19 +1,20 @@
-"""Taking a snapshot without stopping the worker: a forked child writes the state as it was at the fork.
+"""Takes a snapshot without stopping the worker: a forked child writes the state as it was at the fork.
 
-Why fork: the child has the machine as it is at one index, whole, without a copy being made and without the
-worker waiting. The kernel shares the pages and copies one only when either side writes to it. CPython writes
-to every object that it looks at (the reference count), so a dump makes the child copy most pages that hold
-the state: for its few seconds a snapshot may take up to as much memory again as the state does. The parent is
-paused while the kernel copies the page tables, and a little for each page that it changes afterwards.
+A fork gives the child the whole state machine at one log index, and the worker does not wait for a copy. The
+kernel shares the memory pages, and copies a page only when either process writes to it. CPython writes to
+every object that it reads, because of the reference count. A dump therefore makes the child copy most pages
+of the state, and may double the state's memory for a few seconds. The parent pauses while the kernel copies
+the page tables. It also pauses briefly for each page that it changes afterwards.
 
-What makes it safe beside other threads: the child has only the thread that forked, so whatever lock another
-thread held at that moment stays locked in the child for ever. The child therefore runs nothing but the dump
-(or the digest: raft/worker/digests.py), the storage's system calls and C code without locks: no logging,
-no import, no print, no exit handlers. It closes every descriptor but its pipe first (a client's or peer's
-socket that stays open here would never look closed), dies with its parent and is killed after a time limit.
+The child has only the thread that forked. A lock that another thread held at that moment stays locked in the
+child forever. The child therefore runs only the dump or the digest (raft/worker/digests.py), the storage's
+system calls, and C code without locks. It must not log, import, print or run exit handlers.
 
-What keeps clients from noticing: the lowest priority, a rest after each chunk, and a file that is fsynced in
-small pieces (raft/storage/snapshots.py), so that the log's fsyncs never wait behind all of it.
+The child first closes every file descriptor except its pipe. Otherwise a client or peer would not notice when
+the parent closes its socket. The child dies with its parent, and is killed after a time limit.
+
+To keep the clients' latency low, the child runs at the lowest priority and sleeps after each chunk. Its file
+is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log never waits for the whole file.
 """
 
 from __future__ import annotations
@@ -34,47 +35,48 @@ from super_node.runtime.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
 NICE = 19
-# The child rests after each chunk (256 KiB) for as long as the chunk took, which is long when others want the
-# CPU or the disk, and a bit: so it never takes more than half a core, nor more than 40 MB/s of the disk.
+# After each chunk (256 KiB), the child sleeps for as long as the chunk took plus SLEEP_S, up to MAX_SLEEP_S.
+# A chunk takes longer when the CPU or the disk is busy. This limits the child to half a core and to 40 MB/s.
 REST_S = 0.006
 LONGEST_REST_S = 0.025
 
-_MESSAGE_BYTES = 2000  # a child writes one message, its result or its error; a pipe takes so many at once
+# A child writes one message, which is its result or its error. A pipe accepts this many bytes in one write.
+_MESSAGE_BYTES = 2000
 
 
 class ChildResult(Enum):
-    """How a child ended. The value is its exit code where it has one."""
+    """How a child ended. A value that is not negative is the child's exit code."""
 
     DONE = 0
-    FAILED = 1  # an error that the node must not outlive: the disk failed, or a bug
-    DISK_FULL = 2  # the error to outlive: try again later
-    KILLED = -1  # by a signal from elsewhere, for example the kernel's when memory ran out
+    FAILED = 1  # fatal for the node: a disk failure or a bug
+    DISK_FULL = 2  # not fatal: the node retries later
+    KILLED = -1  # a signal from outside the node, for example from the kernel when memory ran out
     TIMEOUT = -2
     CANCELLED = -3
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """message: what went wrong, for the log; empty when nothing did. seconds: how long it took."""
+    """The outcome of a finished job."""
 
     result: ChildResult
-    message: str
-    seconds: float
+    message: str  # the error, for the log; empty after a success
+    seconds: float  # the job's duration
 
 
 class Job:
-    """A snapshot or a digest in the making. Owned by the thread that has started it."""
+    """A snapshot or a digest that is computed in the background. Owned by the thread that started it."""
 
     def __init__(self, pause_s: float) -> None:
-        self.pause_s = pause_s  # how long its start has paused that thread
-        self.result: bytes | None = None  # what compute() has returned, once it is DONE
+        self.pause_s = pause_s  # how long the start of the job paused the owning thread
+        self.result: bytes | None = None  # the return value of the job's function, once the job is DONE
 
     def poll(self) -> Outcome | None:
-        """Return how the job has ended, or None while it runs. Never waits."""
+        """Return the job's outcome, or None while it runs. Never blocks."""
         raise NotImplementedError
 
     def cancel(self) -> Outcome:
-        """End the job if it still runs. The file that it has begun may remain."""
+        """End the job if it still runs. Its unfinished file may remain."""
         raise NotImplementedError
 
 
@@ -90,9 +92,10 @@ class ChildSnapshot(Job):
         self._outcome: Outcome | None = None
 
     def poll(self) -> Outcome | None:
-        """How the child ended; None while it runs. Never waits; kills a child that is over its time."""
+        """Return the outcome, or None while the child runs. Kill a child that has exceeded its time limit."""
         if self._outcome is not None:
             return self._outcome
+
         try:
             pid, status = os.waitpid(self.pid, os.WNOHANG)
         except ChildProcessError:
@@ -104,7 +107,7 @@ class ChildSnapshot(Job):
         return None
 
     def cancel(self) -> Outcome:
-        """Kill it if it still runs, and wait for its end (milliseconds). What it wrote is a leftover."""
+        """Kill the child if it still runs, and wait briefly for its exit. Its unfinished file remains."""
         return self.poll() or self._kill(ChildResult.CANCELLED, "cancelled")
 
     def _kill(self, result: ChildResult, message: str) -> Outcome:
@@ -112,6 +115,7 @@ class ChildSnapshot(Job):
             os.kill(self.pid, signal.SIGKILL)
         with contextlib.suppress(ChildProcessError):
             os.waitpid(self.pid, 0)
+
         return self._end(result, message)
 
     def _end(self, result: ChildResult, message: str) -> Outcome:
@@ -119,6 +123,7 @@ class ChildSnapshot(Job):
         with contextlib.suppress(BlockingIOError):
             said = os.read(self._pipe, _MESSAGE_BYTES)
         os.close(self._pipe)
+
         if result is ChildResult.DONE:
             self.result = said
         elif said and result in (ChildResult.FAILED, ChildResult.DISK_FULL):
@@ -128,14 +133,15 @@ class ChildSnapshot(Job):
 
 
 def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S) -> ChildSnapshot:
-    """Fork a child that calls compute(), hands back the few bytes that it returns, and ends.
+    """Fork a child that calls compute(), sends the short result to the parent, and exits.
 
-    Returns in the parent at once. compute must keep to what this module's docstring allows. Raises OSError if
-    there can be no child (memory, process limit).
+    The parent returns at once. `compute` must follow the rules in this module's docstring. Raise OSError if
+    the fork fails, for example for lack of memory or at the process limit.
     """
     reader, writer = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     parent = os.getpid()
     started = time.monotonic()
+
     try:
         pid = os.fork()
     except OSError:
@@ -144,22 +150,24 @@ def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S) -
         raise
     if pid == 0:
         _be_the_child(compute, writer, parent)
+
     pause_s = time.monotonic() - started
     os.close(writer)
     return ChildSnapshot(pid, reader, timeout_s, pause_s)
 
 
 def take_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
-    """Fork a child that writes the machine, as it is now, to the store. Once it is DONE call
-    store.adopt(index), otherwise store.discard_unfinished(). configuration: the one in force at the machine's
-    applied_index. Raises OSError."""
+    """Fork a child that writes the machine's current state to the store. Raise OSError if the fork fails.
+
+    `configuration` is the cluster's encoded configuration at the machine's applied_index. Once the job is
+    DONE, call store.adopt(index). After any other outcome, call store.discard_unfinished()."""
     return fork_result(lambda: write_snapshot(machine, store, configuration, lambda: False))
 
 
 def write_snapshot(
     machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes, is_cancelled: Callable[[], bool]
 ) -> bytes:
-    """Write the machine to the store, slowly enough to leave the disk to the log. The result is empty."""
+    """Write the machine to the store, slowly enough not to delay the log's writes. Return an empty result."""
     writer = store.writer(machine.applied_index, machine.applied_term, configuration)
     try:
         began = time.monotonic()
@@ -181,7 +189,7 @@ def write_snapshot(
 
 
 def _be_the_child(compute: Callable[[], bytes], pipe: int, parent: int) -> None:
-    """Never returns, and never runs what the parent has registered for its own end."""
+    """Run compute() and exit the process, without running the parent's exit handlers. Never returns."""
     code = ChildResult.FAILED.value
     try:
         gc.disable()
@@ -194,23 +202,26 @@ def _be_the_child(compute: Callable[[], bytes], pipe: int, parent: int) -> None:
     except DiskFullError as error:
         code = ChildResult.DISK_FULL.value
         _tell_error(pipe, str(error))
-    except BaseException as error:  # noqa: BLE001 - the parent hears of it, and this process ends
+    except BaseException as error:  # noqa: BLE001 - the parent receives the error, and this process exits
         _tell_error(pipe, f"{type(error).__name__}: {error}")
     finally:
         os._exit(code)
 
 
 def _detach(pipe: int, parent: int) -> None:
+    """Drop the parent's signal handlers and file descriptors, die with the parent, and lower the priority."""
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
         signal.signal(number, signal.SIG_DFL)
     signal.set_wakeup_fd(-1)
     end_with_parent(parent, signal.SIGKILL)
+
     os.closerange(3, pipe)
     os.closerange(pipe + 1, os.sysconf("SC_OPEN_MAX"))
     nothing = os.open(os.devnull, os.O_RDWR)
     for standard in (0, 1, 2):
         os.dup2(nothing, standard)
     os.close(nothing)
+
     give_way(NICE)
 
 
@@ -223,11 +234,13 @@ def _tell_error(pipe: int, text: str) -> None:
 
 
 def _result_of(status: int) -> tuple[ChildResult, str]:
+    """Return the result and the error message for a status from os.waitpid."""
     code = os.waitstatus_to_exitcode(status)
     if code == -signal.SIGBUS:  # how a memory map reports a read error
         return ChildResult.FAILED, "a temporary file in the data directory cannot be read: check the disk"
     if code < 0:
         return ChildResult.KILLED, f"killed by signal {-code}"
+
     try:
         result = ChildResult(code)
     except ValueError:

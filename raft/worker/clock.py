@@ -1,4 +1,4 @@
-"""Time, injected: tests hand in their own."""
+"""A node's clocks, which tests can replace, and *log time*: the timestamp in the leader's log entries."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from typing import Protocol
 from super_node.raft.meter import CLOCK, RaftMeter
 from super_node.raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
 
-TOLERANCE_MS = 2000  # a wall clock that differs by more from the others' is wrong
-JUMP_MS = 2 * TOLERANCE_MS  # smaller ones are no jumps: to begin to correct a clock moves it by TOLERANCE_MS
+TOLERANCE_MS = 2000  # a wall clock is wrong if it differs from the other members' clocks by more than this
+# Only a larger change of the clock counts as a jump. The limit exceeds TOLERANCE_MS because the start of a
+# correction moves the corrected time by that much.
+JUMP_MS = 2 * TOLERANCE_MS
 SLOWER = 0.1  # the share of its pace that the log's time loses while it is ahead
 _HELD = (
     "no majority of the clocks agree, so log time continues from the last entry: `status` shows the clocks. "
@@ -20,45 +22,48 @@ _HELD = (
 
 
 class Clock(Protocol):
-    """Two clocks, and a pause. Raft uses only the monotonic one; the wall clock is stamped into entries. Any
-    thread."""
+    """A monotonic clock, a wall clock and sleep(). Any thread may use it.
+
+    The Raft algorithm uses only the monotonic clock. The wall clock is the source of log time."""
 
     def monotonic_ms(self) -> float:
-        """Milliseconds that never go back."""
+        """Return a time in milliseconds that never decreases."""
         ...
 
     def wall_ms(self) -> int:
-        """Milliseconds since the epoch; may jump."""
+        """Return the milliseconds since the epoch. This time may jump."""
         ...
 
     def sleep(self, seconds: float) -> None:
-        """Let time pass."""
+        """Block for this many seconds."""
         ...
 
 
 class LogClock:
-    """The stamps of a leader's entries: the wall clock, made monotone. Owned by the worker.
+    """Computes log time, which follows the wall clock but never decreases. Owned by the worker.
 
-    A wall clock that is wrong is corrected by the other members' clocks. Where it jumps all the same, as when
-    all of them do, the log's time goes on at the pace of the monotonic clock: clocks that are wrong for a
-    moment leave nothing behind. The log's time follows once the jump has lasted for a tenth of its length, or
-    for as long as this process has known the time before it, which a machine may have started with wrongly.
+    Four rules protect log time from wrong clocks:
 
-    The log's time never goes back. Where it is ahead, it runs a tenth slower until the clocks have caught up.
+    - If this node's wall clock is wrong, the other members' clocks correct it: see compare().
+    - The corrected clock can still jump, for example when all clocks jump together. Log time then continues
+      at the pace of the monotonic clock, so a brief error has no lasting effect. Log time follows the jump
+      once the jump has persisted for a tenth of its size. That delay is never longer than this process had
+      used the earlier time, because the host may have booted with a wrong clock.
+    - If log time is ahead of the clocks, it runs a tenth slower until the clocks have caught up.
+    - Log time follows a clock that is more than AGREEMENT_MS away only if a majority of the voters' clocks
+      agree. Until then log time is *held*: it follows a member's clock that is within AGREEMENT_MS, or else
+      continues from the last entry at the pace of the monotonic clock. A single node is its own majority, and
+      so is a LogClock without `members`.
 
-    Log time follows a clock that is more than AGREEMENT_MS away from it only if a majority of the voters'
-    clocks agree. Until then it is *held*: it continues from the last entry at the pace of the monotonic
-    clock, or follows a member's clock that is within AGREEMENT_MS. A single node is its own majority, and so
-    is a LogClock without `members`.
-
-    error_ms: how far the wall clock was ahead of the others' when they were last compared; 0: it was right.
+    An *offset* is a wall clock minus this node's monotonic clock. It changes only if the wall clock drifts or
+    jumps.
     """
 
     def __init__(
         self, clock: Clock, meter: RaftMeter | None = None, members: MemberClocks | None = None
     ) -> None:
-        self.error_ms = 0.0
-        self.held = False
+        self.error_ms = 0.0  # how far the wall clock was ahead at the last compare(); 0 if it was correct
+        self.held = False  # log time is held, as described above
         self._members = members
         self._applied_ms, self._applied_since = 0, clock.monotonic_ms()
         self._told_held = False
@@ -75,10 +80,11 @@ class LogClock:
         self._told_ahead = False
 
     def compare(self, others: Mapping[int, float]) -> int | None:
-        """Correct this node's clock from now on by the others' (PingBoard.clocks()). None: it is right; else
-        the member whose clock is.
+        """Compare this node's clock with the peers' offsets (PingBoard.clocks), and correct it from now on.
 
-        Of two in the middle either counts: so there is always a node whose clock is right.
+        Return None if this node's clock is correct, and otherwise a peer whose clock is correct. The median
+        of all clocks counts as correct. With an even number of clocks, both middle clocks count, so some node
+        always has a correct clock.
         """
         in_order = sorted(others, key=others.__getitem__)
         below = len(in_order) // 2 - 1
@@ -93,17 +99,18 @@ class LogClock:
         return None
 
     def _error(self, wall_ms: int, now: float) -> float:
+        """Return how far the wall clock is ahead of the median clock, or 0 if it is within TOLERANCE_MS."""
         low, high = self._middle
         clock = wall_ms - now
         error_ms = clock - min(max(clock, low), high)
         return error_ms if abs(error_ms) > TOLERANCE_MS else 0.0
 
     def stamp(self, now: float, applied_ms: int, *, leads: bool) -> int:
-        """The stamp for entries proposed now, ms since the epoch. Every node asks in each turn,
-        to notice jumps.
+        """Return the log time for the entries that are proposed now, in ms since the epoch.
 
-        now: monotonic ms. applied_ms: the log's time as applied, which a former leader with another clock may
-        have set. leads: whether this node gave the log its last stamps."""
+        Every node calls this in each iteration, to detect jumps. `now` is monotonic ms. `applied_ms` is the
+        log time of the last applied entry, which a former leader with another clock may have set. `leads` is
+        whether this node is the leader, so that its previous result may be in the log."""
         time_ms = self._agreed(self._time(now), self._continued(now, applied_ms, leads), now, leads)
         stamp = max(time_ms, applied_ms)
         if leads:
@@ -127,6 +134,7 @@ class LogClock:
         """Return how many whole seconds each known clock is ahead of log time, by node id."""
         if self._members is None:
             return ()
+
         now = self._clock.monotonic_ms()
         clocks, stamp = self._members.read(now, self._clock.wall_ms()), self._stamp + now - self._seen_ms
         return tuple(sorted((node, int((ms - stamp) / 1000)) for node, ms in clocks.items()))
@@ -140,23 +148,25 @@ class LogClock:
         return applied_ms + now - self._applied_since
 
     def _agreed(self, time_ms: float, continued_ms: float, now: float, leads: bool) -> float:
-        """Return time_ms, unless log time would have to jump there without a majority of the clocks."""
+        """Return `time_ms`, unless log time would jump there without a majority. Then hold log time."""
         members, self.held = self._members, False
         if members is None or abs(time_ms - continued_ms) <= AGREEMENT_MS:
             return time_ms
         own_ms = self._clock.wall_ms()
         if members.majority_shows(time_ms, now, own_ms):
             return time_ms
+
         self.held = True
         self._known_since = now  # log time has not used this clock, so its correction need not last
         clocks = members.read(now, own_ms).values()
         if leads or self._applied_ms or members.log_has_time():
-            # A member whose clock is this near goes by it, and would take every interval for past.
+            # A member whose clock is this close uses its own clock. If log time lagged behind that clock, the
+            # member would consider each of the application's scoring intervals to be over already.
             return max((ms for ms in clocks if abs(ms - continued_ms) <= AGREEMENT_MS), default=continued_ms)
-        return min(clocks)  # a new cluster: log time can never be set back
+        return min(clocks)  # a new cluster begins at the earliest clock, because log time cannot decrease
 
     def _time(self, now: float) -> float:
-        """What the wall clock says, corrected and without a jump that has not lasted yet."""
+        """Return the corrected wall clock, ignoring a jump that has not persisted long enough."""
         wall_ms = self._clock.wall_ms()
         right_ms = wall_ms - self._error(wall_ms, now)
         clock = right_ms - now
@@ -164,14 +174,17 @@ class LogClock:
         if abs(jump_ms) <= JUMP_MS:
             self._known, self._jumped = clock, None
             return right_ms
+
         is_new = self._jumped is None or abs(clock - self._jumped) > JUMP_MS
         if is_new:
             self._jumped_since = now
         self._jumped = clock
+
         lasts_ms = min(abs(jump_ms) / 10, self._jumped_since - self._known_since)
         if now - self._jumped_since >= lasts_ms:
             self._known, self._known_since, self._jumped = clock, self._jumped_since, None
             return right_ms
+
         if is_new and lasts_ms > TOLERANCE_MS:
             where = "ahead" if jump_ms > 0 else "back"
             text = f"the clocks have jumped {_duration(abs(jump_ms))} {where}: the log's time follows only if"
@@ -181,22 +194,25 @@ class LogClock:
 
 
 def _duration(ms: float) -> str:
+    """Return a duration as text, in hours, minutes or seconds."""
     if ms > 5_400_000:
         return f"{ms / 3_600_000:.1f} h"
     return f"{ms / 60_000:.0f} min" if ms > 90_000 else f"{ms / 1000:.0f} s"
 
 
 class SystemClock:
-    """The machine's clocks."""
+    """The Clock of the operating system."""
 
     def monotonic_ms(self) -> float:
-        """See Clock. time.monotonic() stands while the machine is suspended: a lease would outlive that."""
+        """Return the time since boot, including suspensions.
+
+        time.monotonic() stops while the host is suspended, so a leader's lease would last too long."""
         return time.clock_gettime(time.CLOCK_BOOTTIME) * 1000.0
 
     def wall_ms(self) -> int:
-        """See Clock."""
+        """Return the milliseconds since the epoch."""
         return time.time_ns() // 1_000_000
 
     def sleep(self, seconds: float) -> None:
-        """See Clock."""
+        """Block for this many seconds."""
         time.sleep(seconds)

@@ -1,7 +1,7 @@
 """Detects that this node's wall clock disagrees with the other members' clocks.
 
-Log time comes from the leader's clock. A node with a wrong clock therefore raises an alert, and as
-leader it transfers leadership to a member whose clock is right.
+Log time (raft/worker/clock.py) comes from the leader's clock. A node with a wrong clock therefore raises an
+alert. If that node is the leader, it also transfers leadership to a member whose clock is correct.
 """
 
 from __future__ import annotations
@@ -16,8 +16,10 @@ from super_node.raft.worker.pings import PingBoard
 
 log = logging.getLogger(__name__)
 
-CONFIRM_MS = 500  # two rounds of pings this far apart must agree: all clocks may have been set at once
-TRANSFER_AGAIN_MS = 60_000  # otherwise leadership could circle for ever if the target cannot keep it
+# Two rounds of pings this far apart must both show the error, because all clocks may have been set at once.
+CONFIRM_MS = 500
+# The minimum time between transfers. Without it, leadership could circle forever if a target cannot keep it.
+TRANSFER_AGAIN_MS = 60_000
 
 
 class ClockCheck:
@@ -41,14 +43,17 @@ class ClockCheck:
                 log.info("this node's clock agrees with the others' again")
             self._is_wrong, self._wrong_since_ms = False, NEVER
             return None
+
         if not self._pings.all_answered(peers):
             return None
         self._wrong_since_ms = min(self._wrong_since_ms, now)
         if now - self._wrong_since_ms < CONFIRM_MS:
             return None
+
         if not self._is_wrong:
             self._is_wrong = True
             self._alert(self._log_clock.error_ms)
+
         if self._state.role is not Role.LEADER or now < self._next_transfer_ms:
             return None
         self._next_transfer_ms = now + TRANSFER_AGAIN_MS

@@ -1,17 +1,19 @@
-"""DigestComparison: the members compare digests of their replicated state at the same log index.
+"""The members compare *digests* (SHA-256 hashes) of their replicated state at the same log index.
 
-Replication makes the logs alike. That the same log makes the same state relies on a deterministic machine and
-on memory that keeps what it was given; this finds out when either fails. At intervals the leader proposes
-~DIGEST. Each member that applies it, and is not catching up, takes the digest of its state right after that
-entry. It tells all others, and again with some answers to pings. Each judges its own latest digest by those
-that the others have last told of the same entry:
+Replication makes the logs equal. Equal logs give equal states only if the state machine is deterministic and
+memory is not corrupted. The comparison detects a failure of either assumption.
 
-* a majority of the voters has one digest and this node another: this node has diverged;
-* no majority has one (two nodes, all differ, a voter is away or took no digest): there is no verdict. Each
-  says so and goes on, for a leader's data is as likely to be damaged as any other.
+The leader periodically proposes the command ~DIGEST. Each member computes the digest of its state directly
+after that entry, unless the member is catching up. The member sends its digest to all peers, and repeats it
+with some of its pongs. Each member compares its own latest digest with the peers' digests of the same entry:
 
-Whoever has diverged raises DivergedError, which ends the node: it must not serve, vote, lead or hand
-on its state. Learners report and judge themselves, but are not counted.
+* If a majority of the voters share a digest that differs from this node's digest, this node has *diverged*.
+  It raises DivergedError and exits, because it must not serve clients, vote, lead or send its state.
+* If no majority shares a digest, there is no verdict. This happens if two nodes disagree in a cluster of two,
+  if all digests differ, or if a voter is unreachable or has computed no digest. Each member logs the
+  difference and continues. The leader does not decide, because its data is as likely to be damaged as any.
+
+Learners send and check their digests too, but do not count towards a majority.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ log = logging.getLogger(__name__)
 
 SHARE = 100  # of the time between two comparisons, one part at most goes into a digest: 1 % of a core
 _DIGEST = re.compile(r"[0-9a-f]{64}")
-TIMEOUT_S = 120.0  # of a child
+TIMEOUT_S = 120.0  # the time limit of a child process
 _LOOK_EVERY_S = 0.005
 _GOOD, _BAD = b"+", b"-"
 
@@ -44,12 +46,14 @@ Fork = Callable[[Callable[[], bytes]], Job]
 
 
 class DivergedError(Exception):
-    """This node's state is not the cluster's. Fatal."""
+    """This node's state differs from the state of a majority. The node must stop."""
 
 
 class DigestComparison:
-    """Owned by the worker. interval_s: 0 for never (this node then proposes none; those that another leader
-    proposes it answers)."""
+    """Schedules, exchanges and compares the digests. Owned by the worker.
+
+    If `interval_s` is 0, this node never proposes ~DIGEST. It still takes part in the comparisons that
+    another leader proposes."""
 
     def __init__(
         self,
@@ -68,41 +72,49 @@ class DigestComparison:
         self._interval_ms = interval_s * 1000.0
         self._digesting = digesting or Digesting(machine)
         self._now = core.state.now
-        self._next_ms = self._now + self._interval_ms
-        self._last_index = 0  # of the last entry with ~DIGEST that was applied
-        self._own = DigestReport(0, "")  # the latest; index 0: none yet
+        self._next_ms = self._now + self._interval_ms  # the earliest time to propose ~DIGEST
+        self._last_index = 0  # the last applied entry that contains ~DIGEST
+        self._own = DigestReport(0, "")  # this node's latest digest; its index is 0 before the first digest
         self._heard: dict[int, DigestReport] = {}  # the latest of each peer
         self._named: set[int] = set()  # in the log, for _own: who differs; this node for "no verdict"
         self._undecided_since = 0  # the first index since the last verdict at which digests differed
         self._news = False
-        self.agreed_index = 0  # the last at which this node was found to agree with a majority of the voters
+        self.agreed_index = 0  # the last index at which a majority of the voters had this node's digest
 
     @property
     def child(self) -> Job | None:
         """The child process or thread that is computing a digest, if any."""
         return self._digesting.child
 
-    # --- the leader ---
+    # --- on the leader ---
 
     def due(self, now: float) -> bool:
-        """Whether to propose ~DIGEST now; True once. To be asked by an established leader with a quorum."""
+        """Return whether to propose ~DIGEST now. If so, schedule the next comparison.
+
+        Call this only on an established leader that has a quorum."""
         if not self._interval_ms or now < self._next_ms:
             return False
+
         alone = not self._state.configuration.peers(self._state.node_id)
         idle = self._machine.applied_index == self._last_index  # what was compared is still all there is
         if alone or idle or self._digesting.running is not None:
             return False
+
         self._next_ms = now + self._interval_ms
         return True
 
-    # --- everyone ---
+    # --- on every member ---
 
     def applied(self, live: bool) -> None:
-        """The entry just applied holds ~DIGEST. live: this node is not catching up. Raises InvariantError."""
+        """Start a digest, because the entry that was just applied contains ~DIGEST.
+
+        `live` is false if this node is catching up, and then no digest is computed. Raise InvariantError if
+        the state is inconsistent."""
         self._last_index = self._machine.applied_index
         if not live:
             return
-        # Everyone counts from here: a new leader does not hurry either.
+
+        # Every member restarts the interval, so that a new leader does not propose the next comparison early.
         self._next_ms = max(self._next_ms, self._now + self._interval_ms)
         taken = self._digesting.begin()
         if taken is not None:
@@ -114,44 +126,49 @@ class DigestComparison:
             self._network.send(peer, self._own)
 
     def on_report(self, sender: int, report: DigestReport) -> None:
-        """A peer tells its latest digest, to be judged in poll(). Its first word on an index stands."""
+        """Store a peer's latest digest for poll(). Only the peer's first report for an index counts."""
         if report.index < self._own.index or not _DIGEST.fullmatch(report.digest):
             return
+
         before = self._heard.get(sender)
         if self._state.configuration.has(sender) and (before is None or before.index != report.index):
             self._heard[sender], self._news = report, True
 
     def poll(self, now: float) -> None:
-        """Take up what a child has found and judge what has arrived. In housekeeping.
+        """Collect this node's finished digest, and compare the digests that have arrived.
 
-        Raises DivergedError and InvariantError: the node must stop.
+        Housekeeping calls this. It raises DivergedError or InvariantError if the node must stop.
         """
         self._now = now
         taken = self._digesting.poll()
         if taken is not None:
             self._take(taken)
+
         if self._news and self._own.index:
             self._news = False
             self._judge(self._own)
 
     def close(self) -> None:
-        """The node stops."""
+        """Cancel a running digest, because the node stops."""
         self._digesting.close()
 
-    # --- inside ---
+    # --- comparing ---
 
     def _take(self, taken: Taken) -> None:
-        """This node's own digest: tell everyone."""
+        """Store this node's new digest, and send it to all peers."""
         now = self._now
         self._next_ms = max(self._next_ms, now + taken.cost_s * 1000 * SHARE)
         log.debug("digest at %d: %s, in %.1f ms", taken.index, taken.digest, taken.cost_s * 1000)
+
         self._own, self._news = DigestReport(taken.index, taken.digest), True
         self._named.clear()
         self._heard = {peer: report for peer, report in self._heard.items() if report.index >= taken.index}
+
         for peer in self._state.configuration.peers(self._state.node_id):
             self.tell(peer)
 
     def _judge(self, own: DigestReport) -> None:
+        """Compare this node's digest with the peers' digests. Raise DivergedError if a majority differs."""
         me, configuration = self._state.node_id, self._state.configuration
         said = {
             peer: report.digest
@@ -174,6 +191,7 @@ class DigestComparison:
                 "is served from it. Do not start it again on this data: "
                 + self._mode.diverged.replace("{id}", str(me))
             )
+
         self.agreed_index, self._undecided_since = own.index, 0
         for peer, digest in said.items():
             if digest != majority and peer not in self._named:
@@ -184,10 +202,14 @@ class DigestComparison:
                 )  # fmt: skip
 
     def _tell_no_verdict(self, index: int, by_digest: dict[str, list[int]], silent: list[int]) -> None:
-        """Once an index. A silent voter may only be slow: it has time until the next comparison."""
+        """Log that the digests differ without a majority, once for each index.
+
+        A voter whose digest is missing may only be slow. In that case the error is not logged before the next
+        comparison."""
         self._undecided_since = self._undecided_since or index
         if self._state.node_id in self._named or (silent and index == self._undecided_since):
             return
+
         self._named.add(self._state.node_id)
         shown = ", ".join(f"nodes {who}: {digest[:12]}…" for digest, who in by_digest.items())
         fix = self._mode.no_verdict
@@ -198,25 +220,26 @@ class DigestComparison:
 
 
 def fork(compute: Callable[[], bytes]) -> Job:
-    """A child for a digest. Raises OSError."""
+    """Fork a child that computes a digest. Raise OSError if the fork fails."""
     return fork_result(compute, timeout_s=TIMEOUT_S)
 
 
 @dataclass(frozen=True, slots=True)
 class Taken:
-    """digest: of the state right after the entry at index. cost_s: CPU time and pause on this node."""
+    """A digest of this node's state."""
 
-    index: int
+    index: int  # the digest describes the state directly after this entry
     digest: str
-    cost_s: float
+    cost_s: float  # the CPU time, plus the time for which the worker was paused
 
 
 class Digesting:
-    """Takes the digest of the machine as it is right now, without stopping the worker. One at a time.
+    """Computes the digest of the machine's current state without stopping the worker. Owned by the worker.
 
-    A small state is hashed on the spot, which takes less than a fork would. Of a large one a forked child has
-    a copy that nobody changes (raft/worker/child.py says why that is safe): the worker is held up while the
-    kernel copies the page tables. A machine that can freeze itself gets a thread instead. Worker only."""
+    A small state is hashed directly, which is quicker than a fork. A large state is hashed by a forked child,
+    whose copy of the state does not change (raft/worker/child.py explains why that is safe). The worker then
+    pauses only while the kernel copies the page tables. If the machine implements freeze(), a thread hashes
+    the frozen copy instead. Only one digest is computed at a time."""
 
     def __init__(self, machine: ReplicatedMachine, fork: Fork = fork) -> None:
         self._machine = machine
@@ -227,12 +250,14 @@ class Digesting:
 
     @property
     def running(self) -> int | None:
-        """The index whose digest a child is taking, None if none is."""
+        """The log index whose digest is being computed, or None if no job is running."""
         return None if self.child is None else self._index
 
     def begin(self) -> Taken | None:
-        """The machine's digest if it is small; else a child begins, and poll() will have it. Nothing begins
-        while a child still runs or if there can be none. Raises InvariantError."""
+        """Return the digest of a small state. For a large state, start a job for poll() and return None.
+
+        Also return None if the previous job still runs, or if no job can be started. Raise InvariantError if
+        the state is inconsistent."""
         index = self._machine.applied_index
         if self.child is not None:
             log.warning("no digest of the state at %d: the one at %d still runs", index, self._index)
@@ -244,6 +269,7 @@ class Digesting:
         except NoSnapshotError as error:
             log.warning("no digest of the state at %d: %s", index, error)
             return None
+
         machine = self._machine if frozen is None else frozen
         if machine.is_small():
             digest = machine.digest()
@@ -261,32 +287,37 @@ class Digesting:
         return None
 
     def poll(self) -> Taken | None:
-        """What the child has found, once. Cheap. Raises InvariantError if what it has found
-        is that the state contradicts itself."""
+        """Return the job's digest once it is ready, and otherwise None. Each digest is returned only once.
+
+        This call is cheap. It raises InvariantError if the job has found the state to be inconsistent."""
         child = self.child
         if child is None or (now := time.monotonic()) < self._look_at_s:
             return None
+
         self._look_at_s = now + _LOOK_EVERY_S
         outcome = child.poll()
         if outcome is None:
             return None
+
         self.child = None
         if outcome.result is not ChildResult.DONE or child.result is None:
             log.warning("no digest of the state at %d: the child %s", self._index, outcome.message)
             return None
+
         said, cpu_us, text = child.result.split(b" ", 2)
         if said != _GOOD:
             raise InvariantError(text.decode("utf-8", "replace"))
         return Taken(self._index, text.decode(), int(cpu_us) / 1e6 + child.pause_s)
 
     def close(self) -> None:
-        """End a child that still runs."""
+        """Cancel a job that still runs."""
         child, self.child = self.child, None
         if child is not None:
             child.cancel()
 
 
 def _compute_digest(machine: ReplicatedMachine) -> bytes:
+    """Return a job's result: a status, the CPU time in microseconds, and the digest or the error's text."""
     try:
         digest = machine.digest()
     except InvariantError as error:

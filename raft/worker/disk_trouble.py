@@ -1,20 +1,22 @@
-"""A disk that hangs (DiskWatch), and one that is full (FullDisk).
+"""Handles a disk that hangs (DiskWatch) and a disk that is full (FullDisk).
 
-No thread can be called back from a system call that does not return. While the raft worker hangs in one it is
-silent, so another node is elected; but its own clients would wait as long as the disk does. So a thread looks
-at the calls under way, and once one has taken too long the node gives up: the thread takes the clients'
-requests from the worker (Disk.abandon), answers them all, closes the connections, and the process
-ends with exit 1. A supervisor starts it again.
+A thread cannot be interrupted in a system call that never returns. While the worker hangs in such a call it
+sends no messages, so the other nodes elect a new leader. But this node's own clients would wait as long as
+the disk hangs. The disk-watch thread therefore checks the running disk calls. If a call takes too long, that
+thread takes over the clients' requests from the worker (Disk.abandon), fails them and closes the connections.
+The process then exits with code 1, and a supervisor restarts it.
 
-What takes too long: LIMIT times the longest election timeout, at least LEAST_MS, in ONE system call. That is
-1 s by default, so that a node which hangs is gone within two election timeouts. By then a leader has been
-replaced in any case, and a restart costs no more than what the node has missed already. A disk that is slow
-(400 ms for each fsync) is no reason to end: then elections come often, until election_timeout_ms is raised,
-which raises this limit, too. A turn that needs several slow calls has LONGEST_WAIT_MS.
+The limit for a single system call is LIMIT_IN_TIMEOUTS times the longest election timeout, and at least
+MIN_LIMIT_MS. That is 1 s by default, so a hanging node exits within two election timeouts. By then a hanging
+leader has been replaced anyway, and a restart costs no more than the time that the node has already lost.
 
-Only time that this process was awake counts: after a pause (SIGSTOP, a suspended machine, no CPU) the call
-that was under way is not to blame. So each look adds what has passed since the last, but a look that
-comes late adds only twice the usual time between two looks.
+A disk that is merely slow, with 400 ms for each fsync for example, does not stop the node. It causes frequent
+elections until the operator raises election_timeout_ms, which also raises this limit. The limit for an
+iteration that makes several slow calls is MAX_ITERATION_WAIT_MS.
+
+Only the time in which this process was running counts. A pause of the process (SIGSTOP, a suspended host or
+no CPU time) must not be blamed on the disk. Each check therefore adds the time since the previous check, but
+a late check adds only twice the usual interval between checks.
 """
 
 from __future__ import annotations
@@ -42,16 +44,16 @@ log = logging.getLogger(__name__)
 
 
 def limit_ms(longest_election_timeout_ms: float) -> float:
-    """How long one system call may take."""
+    """Return how long one system call may take."""
     return max(LEAST_MS, LIMIT * longest_election_timeout_ms)
 
 
 class DiskWatch:
-    """Owned by the disk-watch thread. calls: Disk.under_way."""
+    """Detects a hanging disk call. Owned by the disk-watch thread. `calls` is Disk.under_way."""
 
     def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float) -> None:
         self.interval_ms = call_limit_ms / LOOKS
-        self.pause_ms = self.interval_ms  # until the next look
+        self.pause_ms = self.interval_ms  # the time until the next check
         self._calls = calls
         self._limit_ms = call_limit_ms
         self._looked_ms: float | None = None
@@ -59,9 +61,10 @@ class DiskWatch:
         self._turn = self._turn_waited_ms = 0.0
 
     def look(self, now: float, worker: int, turn: float) -> str | None:
-        """To be called after pause_ms. What hangs, for people; None: nothing does.
+        """Return an error message if the disk hangs, and otherwise None. Call it again after `pause_ms`.
 
-        now: monotonic ms. worker: its thread's identifier. turn: when the worker's last turn began."""
+        `now` is monotonic ms, `worker` is the identifier of the worker thread, and `iteration_ms` is the time
+        at which the worker's latest iteration began."""
         passed = 0.0 if self._looked_ms is None else now - self._looked_ms
         if passed > self.pause_ms + self.interval_ms:
             passed = 2 * self.interval_ms
@@ -86,7 +89,7 @@ class DiskWatch:
 
 
 def _name(where: Path | int) -> str:
-    """The file's name, for people."""
+    """Return the name of a path or a file descriptor, for an error message."""
     if isinstance(where, Path):
         return str(where)
     with suppress(OSError):
@@ -95,24 +98,26 @@ def _name(where: Path | int) -> str:
 
 
 class FullDisk:
-    """What a node does while its disk is full: it takes no entries, but goes on with all that needs none.
+    """Stops a node from accepting log entries while its disk is full. Owned by the worker.
 
-    The segment preparer learns first that there is no room for another log file (raft/storage/preparer.py);
-    the last file has some left then. So no entry is taken that cannot be written, and the core never runs
-    ahead of the disk:
+    The segment preparer (raft/storage/preparer.py) is the first to notice that there is no space for another
+    log file. At that point the last log file still has some room. The node can therefore reject an entry
+    before a write fails, and the core never gets ahead of the disk. Work that needs no entry continues:
 
-    a follower     takes entries as long as they fit, then only acknowledges heartbeats; tells the leader,
-                   which sends it heartbeats only (raft/core/replication.py). It votes: its next hard state
-                   has a file already. What its clients want it passes on, reads too, for its own machine
-                   falls behind.
-    a leader       hands over to a voter that has space. Until one has taken over, or if none has, it refuses
-                   writes, and goes on serving reads.
-    any leader     refuses writes while a majority of the voters has no space: nothing could be committed.
-                   What is in the log already is answered INDETERMINATE after two request deadlines.
+    - A follower accepts entries as long as they fit. It then only acknowledges heartbeats, and notifies the
+      leader, which stops sending it entries (raft/core/replication.py). The follower can still vote, because
+      the file for its next term and vote already exists. It forwards its clients' requests to the leader.
+      That includes reads, because its own state machine falls behind.
+    - A leader with a full disk transfers leadership to a voter that has space. As long as it remains the
+      leader, it rejects writes and continues to serve reads.
+    - Any leader rejects writes while no majority of the voters has space, because nothing could be committed.
+      Requests that are already in the log fail with INDETERMINATE after two request deadlines.
 
-    Once there is space again all go on by themselves, at most a second later. What gets past all this (one
-    command as large as a log file, a file system that needs room to overwrite a file) makes the worker wait
-    in mid-turn until the write succeeds (raft/worker/disk_writer.py). Owned by the worker."""
+    Every node resumes by itself within a second after space is freed.
+
+    A write can still fail, for example if one command is as large as a log file, or if the file system needs
+    free space to overwrite a file. The worker then waits inside its iteration until the write succeeds
+    (raft/worker/disk_writer.py)."""
 
     def __init__(self, core: RaftCore, stored: Log, router: RequestRouter, meter: RaftMeter) -> None:
         self._core = core
@@ -126,15 +131,16 @@ class FullDisk:
 
     @property
     def blocked(self) -> bool:
-        """Whether this node leads and takes no writes."""
+        """Whether this node is the leader and rejects writes for lack of disk space."""
         return self._blocked_since is not None
 
     def advance(self, now: float) -> None:
-        """Now and then, before the clients' batches are routed."""
+        """Block or unblock writes as the free space changes. Call it periodically, before routing."""
         state = self._state
         low = self._note_room()
         leads = state.role is Role.LEADER
         self._router.pass_reads_on = low and not leads
+
         if not leads or not (low or not state.quorum_has_room()):
             self._blocked_since, self._router.refusal = None, None
             return
@@ -143,6 +149,7 @@ class FullDisk:
             whose = "this leader" if low else "a voter that the majority needs"
             what = f"the disk of {whose} is full: writes are refused until there is space"
             self._meter.tell(FULL_DISK, what, logging.ERROR, log)
+
         if now - self._blocked_since >= 2 * state.options.request_deadline_ms:
             self._router.give_up_uncommitted()
         if low and now >= self._hand_over_at:
@@ -150,12 +157,13 @@ class FullDisk:
             self._core.transfer(None, now)
 
     def _note_room(self) -> bool:
-        """Tell the core what the disk has left, and people of a change. Returns whether it is full."""
+        """Pass the log's free space to the core, and log any change. Return whether the disk is full."""
         room, low = self._stored.room()
         if low and not self._state.log.low:
             what = "the disk is full: waiting for space, and nothing is lost; free some space on this disk"
             self._meter.tell(FULL_DISK, what, logging.ERROR, log)
         elif self._state.log.low and not low:
             log.warning("there is space on the disk again: resuming")
+
         self._state.log.note_room(room, low)
         return low

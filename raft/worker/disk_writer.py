@@ -1,4 +1,4 @@
-"""Writes what the core wants on disk. On return it is durable; while the disk is full, the writer waits."""
+"""Executes the core's disk writes. A write is durable when its method returns."""
 
 from __future__ import annotations
 
@@ -20,11 +20,14 @@ T = TypeVar("T")
 
 
 class DiskWriter:
-    """Owned by the worker.
+    """Writes the term, the vote and the log, and retries while the disk is full. Owned by the worker.
 
-    A full disk is the one error to outlive, since nothing was promised to anyone yet. While the writer waits,
-    this node is silent: a leader is replaced, a follower does not count. while_full(now, waited_ms) is called
-    at each try, so that clients need not wait as long. The wait ends with an error once `stopping` is set.
+    A full disk is the only write error that is not fatal, because the node has not acknowledged the data yet.
+    While the writer waits, this node sends no Raft messages. A leader is therefore replaced, and a follower
+    does not count towards a quorum.
+
+    `while_full(now, waited_ms)` is called before each retry, so that clients still get replies. Once
+    `stopping` is set, the wait ends with the DiskFullError.
     """
 
     def __init__(
@@ -43,14 +46,14 @@ class DiskWriter:
         self._meter = meter
 
     def save_hard_state(self, state: HardState) -> None:
-        """Replace term and vote."""
+        """Replace the term and the vote on disk."""
         try:
             self._storage.save_hard_state(state)
         except DiskFullError as error:
             self._outlast(error, self._storage.save_hard_state, state)
 
     def write_log(self, operations: list[LogOperation]) -> None:
-        """Carry out the operations in their order. Nearly always that is one append, with one fsync."""
+        """Execute the operations in order. They are nearly always a single append, with one fsync."""
         for operation in operations:
             if isinstance(operation, AppendLog):
                 try:
@@ -65,10 +68,11 @@ class DiskWriter:
                 self._log.reset(operation.index, operation.term)
 
     def _outlast(self, error: DiskFullError, write: Callable[[Any], T], what: object) -> T:
-        """write(what) has found the disk full: try again until it succeeds, or the worker is to end."""
+        """Retry write(data) after a DiskFullError. Raise `error` if the worker must stop first."""
         since_ms = self._clock.monotonic_ms()
         fix = "waiting for space: free some space on this disk; nothing is lost"
         self._meter.tell(FULL_DISK, f"{error}; {fix}", logging.ERROR, log)
+
         while not self._stopping.is_set():
             self._clock.sleep(RETRY_S)
             now = self._clock.monotonic_ms()

@@ -14,16 +14,16 @@ from super_node.raft.sessions import is_node_session
 from super_node.raft.worker.writes import WORD_BYTES
 from super_node.runtime.replies import Error, Reply
 
-MAX_COMMANDS = 4096  # in one Forward: nodes of older releases join so many
-MAX_FORWARD_BYTES = 14 << 20  # as an entry, which must fit into a frame behind other entries
-MAX_REPLY_BYTES = 8 << 20  # of one Forward; a frame carries twice as much
+MAX_COMMANDS = 4096  # in one Forward; nodes of older releases send up to this many
+MAX_FORWARD_BYTES = 14 << 20  # the commands become an entry, which must fit into a frame after other entries
+MAX_REPLY_BYTES = 8 << 20  # for all replies to one Forward; a frame can carry twice as much
 _LARGEST_NUMBER = 2**63 - 1
 
 SendReply = Callable[[ForwardReply], object]
 
 
 def request_in(message: Forward, application: Application, send_reply: SendReply) -> Request | None:
-    """Return a request whose replies go to the sender, or None if no correct node sends this message."""
+    """Return a request whose replies are sent to the forwarding node, or None if the message is invalid."""
     commands = message.commands
     if not 0 < len(commands) <= MAX_COMMANDS or not all(commands):
         return None
@@ -39,7 +39,9 @@ def request_in(message: Forward, application: Application, send_reply: SendReply
 
 
 def may_accept(message: Forward, request: Request, rules: int) -> bool:
-    """Return whether the leader may take the request. A command that a member cannot apply would stop it."""
+    """Return whether the leader may accept the request.
+
+    A command must be rejected if any member cannot apply it, because that member would have to stop."""
     if not message.session:
         return request.count == 1 and request.target in (Target.LEADER, Target.TRANSFER)
     if not is_node_session(message.session) or not 0 < message.number <= _LARGEST_NUMBER:
@@ -59,11 +61,11 @@ class OnceRequest(Request):
         self._send_reply = send_reply
 
     def weight(self) -> int:
-        """Return the weight of the commands inside."""
+        """Return the weight of the wrapped commands."""
         return self._inner.weight()
 
     def answer(self, replies: list[Reply]) -> None:
-        """Pass on the reply to ~ONCE: the list of its commands' replies, or why the session is unusable."""
+        """Send the reply to ~ONCE, which is a list of its commands' replies or the session's error."""
         reply = replies[0]
         if isinstance(reply, list):
             self.end(self._inner.encode(reply))
@@ -82,7 +84,7 @@ def _send_replies(send_reply: SendReply, request_id: int, too_large: bytes, repl
 
 
 def within_a_frame(replies: list[bytes], too_large: bytes) -> list[bytes]:
-    """Return the replies, with `too_large` in place of those that would not fit into a frame."""
+    """Return the replies, with `too_large` in place of each reply that would not fit into a frame."""
     room = MAX_REPLY_BYTES - len(replies) * len(too_large)
     if sum(map(len, replies)) <= room:
         return replies

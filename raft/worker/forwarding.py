@@ -1,16 +1,19 @@
 """A follower forwards its clients' writes to the leader, whose replies come back already encoded.
 
-A Forward can be sent again, also to the next leader, and still runs only once, because it carries the name
-and number of one of this node's sessions (raft/sessions.py). Each of the SESSIONS has one Forward in flight.
-Requests that arrive meanwhile share the next one. If the leader is lost, the same Forward goes to the next
-leader, which may be this node.
+A Forward can be sent again, even to the next leader, and is still executed only once. That is because it
+carries the name of one of this node's sessions and a sequence number (raft/sessions.py). The node has
+SESSIONS sessions, and each has at most one Forward in flight. Requests that arrive while all sessions are
+busy share the next Forward. If the leader is lost, the same Forward is sent to the next leader, which may be
+this node.
 
-Each time that a Forward is sent is a *copy*. A copy is open until it is answered. A refusal closes it,
-because then it has certainly executed nothing. INDETERMINATE, a broken connection and silence leave it open.
-While a copy is open, its commands may have run.
+Each transmission of a Forward is a *copy*. A copy is *open* while its commands may have been executed and the
+result is unknown. A refusal closes a copy, because the leader has then executed nothing. A copy stays open
+after INDETERMINATE, a broken connection or a missing reply.
 
-A *control* request, such as a change of members, is for the leader itself. It travels alone, without a
-session, and is not repeated unless it was refused. raft/worker/forwarded.py has the leader's side.
+A *control* request, such as a membership change, is addressed to the leader and not to the state machine. It
+is sent alone and without a session, and is retried only after a refusal.
+
+raft/worker/forwarded.py has the leader's side.
 """
 
 from __future__ import annotations
@@ -32,7 +35,7 @@ from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS, Proposals
 from super_node.runtime.replies import OK, Error
 
 SESSIONS = 8
-MAX_JOINED_BYTES = 256 * 1024  # of a Forward; the request that exceeds it is the last one
+MAX_JOINED_BYTES = 256 * 1024  # no further request joins a Forward that has reached this size
 
 
 class _Session:
@@ -42,7 +45,7 @@ class _Session:
 
     def __init__(self, name: bytes) -> None:
         self.name = name
-        self.number = 0
+        self.number = 0  # the sequence number of the current Forward
         self.requests: list[Request] = []
         self.commands: list[list[bytes]] = []  # of those requests
         self.copies: dict[int, int] = {}  # the open ones: by request id, the node that has it
@@ -52,7 +55,7 @@ class _Session:
         self.retry_at = 0.0  # for the same leader
 
     def begin(self, requests: list[Request]) -> None:
-        """Take these requests under the next number."""
+        """Begin a Forward with these requests and the next sequence number."""
         self.number += 1
         self.requests = requests
         self.commands = [command for request in requests for command in request.commands]
@@ -61,7 +64,10 @@ class _Session:
 
 
 class Forwarding:
-    """Owned by the worker. `origin` is a name that no other process ever has, of at most 100 characters."""
+    """Forwards requests to the leader, and retries them after a failover. Owned by the worker.
+
+    `origin` is a part of the sessions' names. It must be unique to this process, and have at most 100
+    characters."""
 
     def __init__(
         self,
@@ -78,14 +84,15 @@ class Forwarding:
         self._machine = machine
         self._application = application
         self._requests = requests
-        self._proposals = proposals  # take the Forwards in flight if this node becomes the leader
+        self._proposals = proposals  # receives the Forwards in flight if this node becomes the leader
         self._network = network
         self._ids = itertools.count(first_request_id)
-        self._controls: dict[int, tuple[int, Request]] = {}  # by request id, with the leader that has it
+        self._controls: dict[int, tuple[int, Request]] = {}  # by request id: the leader and the request
         self._origin = origin
         self._names = 0
-        self.queue: deque[Request] = deque()  # for the next flush()
-        self.alone: deque[Request] = deque()  # one of them may be why a Forward was refused: they share none
+        self.queue: deque[Request] = deque()  # the requests for the next flush()
+        # The requests of a refused Forward. Each is retried alone, because one may have caused the refusal.
+        self.alone: deque[Request] = deque()
         self.busy: dict[_Session, None] = {}  # the sessions in flight, in the order of their first copies
         self._free = [_Session(self._new_name()) for _ in range(SESSIONS)]
         self._copies: dict[int, _Session] = {}  # every open copy, by request id
@@ -95,7 +102,7 @@ class Forwarding:
     # --- sending --------------------------------------------------------------------------------------
 
     def send_control(self, leader: int, request: Request) -> None:
-        """Send a request for the leader itself."""
+        """Send a control request to the leader. Hold the request if it cannot be sent."""
         request_id = next(self._ids)
         message = Forward(request_id, request.protocol, request.commands)
         if self._network.send(leader, message):
@@ -113,7 +120,7 @@ class Forwarding:
         return (bool(self.queue) or bool(self.alone)) and bool(self._free) and self._has_leader()
 
     def flush(self, now: float) -> None:
-        """Send again the Forwards that have lost their leader, and then the queue while sessions are free."""
+        """Resend the Forwards that await no reply. Then send queued requests while sessions are free."""
         if not self._has_leader():
             return
 
@@ -130,7 +137,7 @@ class Forwarding:
             self._send_copy(session, now)
 
     def next_deadline(self) -> float:
-        """Return the monotonic time at which flush() has work, or NEVER if only a message can bring any."""
+        """Return the monotonic time at which flush() has work, or NEVER if only a message can cause work."""
         if not self.has_work() or not self._has_leader():
             return NEVER
         if self.can_send_more():
@@ -138,14 +145,14 @@ class Forwarding:
         return min([session.retry_at for session in self.busy if not session.asked], default=NEVER)
 
     def _has_leader(self) -> bool:
-        """Return whether a leader takes commands, as far as this node knows."""
+        """Return whether this node knows a leader that accepts commands."""
         state = self._state
         if state.leader_id == state.node_id:
             return state.transfer_target is None
         return state.leader_id is not None
 
     def _next_requests(self) -> list[Request]:
-        """Take the requests that share the next Forward."""
+        """Remove and return the requests that share the next Forward."""
         if self.alone:
             return [self.alone.popleft()]
 
@@ -165,7 +172,7 @@ class Forwarding:
         return taken
 
     def _send_copy(self, session: _Session, now: float) -> None:
-        """Send a copy to the leader. If that fails and no copy is open, the requests are held."""
+        """Send a copy to the leader. If that fails and no copy is open, hold the requests."""
         leader = self._state.leader_id
         assert leader is not None  # flush() has checked
         request_id = next(self._ids)
@@ -173,6 +180,7 @@ class Forwarding:
         message = Forward(request_id, protocol, session.commands, session.name, session.number)
         session.tried = (self._state.term, leader)
         session.retry_at = now + RETRY_MS
+
         leads = leader == self._state.node_id
         if not leads and not self._network.send(leader, message):
             if not session.copies:
@@ -200,7 +208,7 @@ class Forwarding:
     # --- replies --------------------------------------------------------------------------------------
 
     def on_reply(self, sender: int, reply: ForwardReply) -> None:
-        """Handle the leader's reply to a copy. It is ignored if its requests have been given up."""
+        """Handle the leader's reply to a copy. Ignore the reply if its requests have been given up."""
         session = self._copies.get(reply.request_id)
         if session is None:
             self._on_control_reply(sender, reply)
@@ -233,14 +241,16 @@ class Forwarding:
             request.fail(Error(reply.error))
 
     def answer_transfers(self) -> None:
-        """Answer each forwarded transfer whose leader has been replaced, because its reply may never come."""
+        """Reply OK to each forwarded leadership transfer whose leader has been replaced.
+
+        The old leader's own reply may never arrive."""
         for request_id, (leader, request) in list(self._controls.items()):
             if self._state.leader_id not in (None, leader) and request.target is Target.TRANSFER:
                 del self._controls[request_id]
                 request.answer([OK])
 
     def _on_refusal(self, session: _Session, request_id: int, error: str) -> None:
-        """Close a copy. If it was the last open one, the commands have certainly not run."""
+        """Handle an error reply to a copy. Once no copy is open, the commands have certainly not run."""
         if request_id == session.newest:
             session.asked = False
         if error.startswith("INDETERMINATE"):
@@ -250,7 +260,7 @@ class Forwarding:
         del self._copies[request_id]
         has_expired = error.startswith("SESSION")
         if session.copies:
-            if has_expired:  # no further copy can reveal what became of the open ones
+            if has_expired:  # without the session, a further copy cannot reveal the open copies' results
                 self._give_up(session)
                 self._rename(session)
             return
@@ -276,7 +286,8 @@ class Forwarding:
     def leader_lost(self, leader: int) -> None:
         """Prepare to send a lost leader's Forwards to the next leader.
 
-        No leader answers a node that was removed, so its requests fail at once."""
+        If this node has been removed from the cluster, its requests fail at once, because no leader would
+        reply to them."""
         is_removed = not self._requests.belongs()
         for request_id, (receiver, request) in list(self._controls.items()):
             if receiver == leader and (is_removed or request.target is not Target.TRANSFER):

@@ -15,7 +15,7 @@ from super_node.raft.storage.snapshots import SnapshotStore
 
 
 class Log(LogReader, Protocol):
-    """The log on disk: raft/storage/log_store.py says what each method promises."""
+    """The log on disk. raft/storage/log_store.py documents the methods."""
 
     def room(self) -> tuple[int | None, bool]: ...
 
@@ -35,7 +35,7 @@ class Log(LogReader, Protocol):
 
 
 class Storage(Protocol):
-    """A node's open data directory: raft/storage/node_storage.py says what each method promises."""
+    """A node's open data directory. raft/storage/node_storage.py documents the methods."""
 
     @property
     def identity(self) -> Identity: ...
@@ -55,7 +55,7 @@ class Storage(Protocol):
 
 
 class Members(Protocol):
-    """Who belongs, and what handshakes have shown: raft/peers/members.py says what each method promises."""
+    """The known peers and the results of their handshakes. raft/peers/members.py documents each name."""
 
     cluster_heard: bool
     other_data_wanted: bool
@@ -68,7 +68,7 @@ class Members(Protocol):
 
 
 class Poller(Protocol):
-    """Where the worker waits: runtime/sockets.py says what each method promises."""
+    """The poller on which the worker waits for its sockets. runtime/sockets.py documents the methods."""
 
     def wait(self, timeout_s: float) -> list[tuple[int, int]]: ...
 
@@ -76,7 +76,7 @@ class Poller(Protocol):
 
 
 class Network(Protocol):
-    """The connections to the other members: raft/peers/network.py says what each method promises."""
+    """The connections to the other members. raft/peers/network.py documents each name."""
 
     broken: list[int]
     refused: list[int]

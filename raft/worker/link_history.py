@@ -1,4 +1,4 @@
-"""Distinguishes a degraded link from a distant site, by comparing a round trip with the usual one."""
+"""Distinguishes a degraded link from a distant site, by comparing the current and the usual round trip."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from statistics import median_high
 from super_node.raft.worker.pings import PingBoard
 
 HOUR_MS = 3_600_000
-REMEMBERED_HOURS = 24  # a longer route that lasts for so long becomes the usual one
+REMEMBERED_HOURS = 24  # a longer round trip that persists for this long becomes the usual round trip
 CURRENT_SAMPLES = 5
 DEGRADED_FACTOR = 1.5
 DEGRADED_MARGIN_MS = 100
@@ -20,7 +20,9 @@ def is_degraded(current_ms: float, usual_ms: float) -> bool:
 
 
 class LinkHistory:
-    """Owned by the worker. Both round trips are infinite for a peer that does not answer."""
+    """The usual and the current round trip to each peer. Owned by the worker.
+
+    Both round trips are infinite for a peer that does not reply to pings."""
 
     def __init__(self, pings: PingBoard) -> None:
         self._pings = pings
@@ -32,6 +34,7 @@ class LinkHistory:
         if self._hosts.get(peer) != host:
             self._hosts[peer] = host
             self._shortest_ms[peer] = {}
+
         by_hour = self._shortest_ms[peer]
         hour = int(now // HOUR_MS)
         by_hour[hour] = min(by_hour.get(hour, inf), self._pings.distance_ms(peer, 1))
@@ -39,11 +42,11 @@ class LinkHistory:
             del by_hour[min(by_hour)]
 
     def usual_ms(self, peer: int) -> float:
-        """Return the shortest round trip in the last REMEMBERED_HOURS in which the peer answered."""
+        """Return the shortest round trip within the last REMEMBERED_HOURS hours that had any pong."""
         if not self._pings.responded(peer):
             return inf
         return min(self._shortest_ms.get(peer, {}).values(), default=inf)
 
     def current_ms(self, peer: int) -> float:
-        """Return the median of the latest round trips. Unlike the shortest, it shows heavy packet loss."""
+        """Return the median of the latest round trips. Unlike the minimum, it reveals heavy packet loss."""
         return median_high(self._pings.latest_ms(peer, CURRENT_SAMPLES))

@@ -6,29 +6,31 @@ from super_node.raft.core.messages import EntryKind
 from super_node.raft.core.state import CoreState
 from super_node.raft.worker.pings import PingBoard
 
-AGREEMENT_MS = 60_000  # clocks this close agree, and log time may move this far without a majority
+# Two clocks agree if they are this close. Log time (raft/worker/clock.py) may jump this far without the
+# agreement of a majority.
+AGREEMENT_MS = 60_000
 
 
 class MemberClocks:
-    """Owned by the worker. `now` is monotonic time and `own_ms` is this node's wall clock."""
+    """Reads the members' wall clocks. Owned by the worker. `own_ms` is this node's wall clock."""
 
     def __init__(self, state: CoreState, pings: PingBoard) -> None:
         self._state = state
         self._pings = pings
 
     def read(self, now: float, own_ms: float) -> dict[int, float]:
-        """Return the clocks of this node and of the members that answer its pings, by node id."""
+        """Return the clocks of this node and of the members that reply to its pings, by node id."""
         node_id = self._state.node_id
         offsets = self._pings.clocks(self._state.configuration.peers(node_id))
         return {node_id: own_ms} | {peer: now + offset for peer, offset in offsets.items()}
 
     def majority_shows(self, time_ms: float, now: float, own_ms: float) -> bool:
-        """Return whether the clocks of a majority of the voters agree with a time."""
+        """Return whether the clocks of a majority of the voters agree with `time_ms`."""
         agreeing = [node for node, ms in self.read(now, own_ms).items() if abs(ms - time_ms) <= AGREEMENT_MS]
         return self._state.configuration.has_quorum(agreeing)
 
     def log_has_time(self) -> bool:
-        """Return whether a leader has stamped an entry of the log, applied or not."""
+        """Return whether any entry, applied or not, has a log time. A compacted log always counts."""
         log = self._state.log
         entries = (
             log.entries(index, index + 1, 0)[0] for index in range(log.first_index, log.last_index + 1)

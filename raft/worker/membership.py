@@ -1,8 +1,8 @@
 """The leader adds, promotes and removes members, one change at a time (thesis chapter 4).
 
-It also records each member's *identity*, which is the random name of its data directory. A server that later
-appears under the same id with another directory is then known to have lost its votes and entries. And it
-records the new addresses of a member that has moved.
+The leader also records each member's *identity*, which is the random name of the member's data directory. A
+server that later appears with the same id and another directory is then known to have lost its votes and
+entries. If a member has moved, the leader records the new addresses too.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ MAX_WAITING = 16
 
 
 class _NotYetError(RefusedError):
-    """A member's next response may allow the change: it has just started, or the leader is new."""
+    """A refusal that a member's next response may lift, because that member or the leader is new."""
 
 
 class _Change(NamedTuple):
-    """A change that waits for those before it."""
+    """A requested change that waits for the earlier changes."""
 
     request: Request
     # Returns the configuration to append, or None if the change is in force already. Raises RefusedError.
@@ -45,11 +45,12 @@ class _Change(NamedTuple):
 
 
 class Membership:
-    """Owned by the worker. Call add(), promote() and remove() on the leader, which answers the request with
-    OK once the change is committed.
+    """Queues and appends the leader's membership changes. Owned by the worker.
 
-    new_cluster_id: the id of a new cluster if this node is its first leader. is_managed: the leader promotes
-    learners by itself, as is_promotion_due allows.
+    Call add(), promote() and remove() on the leader. Their request gets OK once the change is committed.
+
+    `new_cluster_id` becomes the cluster's id if this node is the cluster's first leader. If `is_managed` is
+    true, the leader promotes learners automatically when is_promotion_due allows it.
     """
 
     def __init__(
@@ -70,15 +71,15 @@ class Membership:
         self._new_cluster_id = new_cluster_id
         self._is_managed = is_managed
         self._waiting: deque[_Change] = deque()
-        self._moved: dict[int, Server] = {}  # not recorded yet
-        self._under_way: tuple[int, Request] | None = None  # the entry's index, and the request for it
+        self._moved: dict[int, Server] = {}  # by node id: new addresses that are not in the log yet
+        self._under_way: tuple[int, Request] | None = None  # the uncommitted change's index and request
 
     def add(self, server: Server, request: Request, now: float, *, promote: bool) -> None:
-        """Add a learner. `promote`: it becomes a voter once it has caught up."""
+        """Add a learner. If `promote` is true, the learner becomes a voter once it has caught up."""
         self._queue(_Change(request, partial(_with_learner, self._state, server, promote)), now)
 
     def promote(self, node_id: int, request: Request, now: float) -> None:
-        """Make a learner that has caught up a voter."""
+        """Promote a learner that has caught up to a voter."""
         self._queue(_Change(request, partial(_with_voter, self._state, node_id, self._mode)), now)
 
     def remove(self, node_id: int, request: Request, now: float) -> None:
@@ -92,7 +93,7 @@ class Membership:
             self._moved[server.id] = server
 
     def answer_committed(self) -> None:
-        """Answer the change that is under way if it is committed."""
+        """Reply to the request for the current change if that change is committed."""
         if self._under_way is None:
             return
         index, request = self._under_way
@@ -101,10 +102,11 @@ class Membership:
             request.answer([OK])
 
     def advance(self, now: float) -> None:
-        """Begin the next change if the previous one is committed. Cheap when none waits."""
+        """Begin the next change if the previous change is committed. This is cheap if no change waits."""
         state = self._state
         if state.role is not Role.LEADER:
             return
+
         self.answer_committed()
         is_changing = state.configuration_index > state.commit_index or state.departing
         if is_changing or state.commit_index < state.term_first_index or state.transfer_target is not None:
@@ -115,11 +117,11 @@ class Membership:
         while self._waiting and self._under_way is None:
             change = self._waiting[0]
             try:
-                if not change.request.done:  # else it was given up
+                if not change.request.done:  # a request that is done has been given up
                     self._begin(change, now)
             except _NotYetError as refused:
-                # A change has two request deadlines. It waits during the first, so that the reason for a
-                # refusal still reaches a client of another node.
+                # A change has two request deadlines to finish. It is retried only during the first, so that
+                # the reason for a refusal still reaches a client of another node in time.
                 if now < change.request.deadline - self._requests.hold_ms:
                     return
                 change.request.fail(refused.error)
@@ -135,7 +137,7 @@ class Membership:
             self._under_way = None
 
     def leadership_lost(self) -> None:
-        """Give up the change that is in the log, and hold the others for the next leader."""
+        """Give up the change that is in the log, and hold the queued changes for the next leader."""
         self.give_up()
         self._moved.clear()
         waiting = self._waiting
@@ -171,15 +173,16 @@ class Membership:
         self._under_way = (index_or_refusal, request)
 
     def _has_room(self, configuration: Configuration) -> bool:
-        """Return whether this leader, and a majority of those voters, have space on their disks."""
+        """Return whether this leader and a majority of the configuration's voters have disk space."""
         return not self._state.log.low and self._state.quorum_has_room(configuration)
 
-    # --- the leader's own changes: each returns whether it has appended one ---------------------------
+    # --- the leader's own changes: each method returns whether it has appended an entry ---------------
 
     def _record_identities(self, now: float) -> bool:
         configuration = self._state.configuration
         if configuration.cluster_id and all(server.identity for server in configuration.servers):
             return False
+
         identities = {**self._peers.heard_identities(), self._state.node_id: self._state.identity}
         changed = configuration.with_identities(identities, self._new_cluster_id)
         return changed != configuration and isinstance(self._core.change_configuration(changed, now), int)
@@ -187,6 +190,7 @@ class Membership:
     def _record_addresses(self, now: float) -> bool:
         if not self._moved:
             return False
+
         before = self._state.configuration
         changed = before.with_addresses(self._moved.values())
         self._moved.clear()
@@ -203,6 +207,7 @@ class Membership:
     def _promote_when_due(self, now: float) -> bool:
         if not self._is_managed:
             return False
+
         state = self._state
         learners = state.configuration.learners
         ready = [learner for learner in learners if caught_up(state, learner) and may_vote(state, learner)]
@@ -219,6 +224,7 @@ def _with_learner(state: CoreState, server: Server, promote: bool) -> Configurat
         if replace(known, identity="") == server:
             return None
         raise RefusedError(f"ERR node {server.id} is a member already, at {_address(known)}")
+
     for other in configuration.servers:
         if _address(other) == _address(server):
             raise RefusedError(f"ERR {_address(other)} is the address of node {other.id}")

@@ -18,7 +18,7 @@ log = logging.getLogger(__name__)
 
 
 class OwnMembership:
-    """Owned by the worker. configured: this node as its config.yaml describes it."""
+    """This node's own membership. Owned by the worker. `configured` is the node's entry in config.yaml."""
 
     def __init__(self, state: CoreState, peers: Members, configured: Member, mode: Mode) -> None:
         self._mode = mode
@@ -28,13 +28,14 @@ class OwnMembership:
         self._was_member = self._is_member()
 
     def connect_members(self) -> None:
-        """Give the network the current members."""
+        """Pass the current members to the network."""
         self._peers.set_members(peer_addresses(self._state), self._state.committed_configuration.cluster_id)
 
     def configuration_changed(self) -> None:
         """Connect to the current members, and log a warning if this node has been removed."""
         state = self._state
         self.connect_members()
+
         if self._was_member and not state.committed_configuration.has(state.node_id):
             log.warning(
                 "node %d does not belong to the cluster any more (entry %d): stop it, or add it again "
@@ -46,15 +47,19 @@ class OwnMembership:
         self._was_member = self._is_member()
 
     def moved_to(self) -> Server | None:
-        """Return this node's configured address if the log records a different one.
+        """Return this node's configured address if the log records a different address, and otherwise None.
 
-        A member must have reached this node first, because only this machine may know the address."""
+        A member must first have reached this node at the new address, because the address may be valid only
+        on this host. A node without peers needs no such proof."""
         node_id, configuration = self._state.node_id, self._state.configuration
         if configuration.server(node_id) == self._server:
             return None
         return self._server if self._peers.reached or not configuration.peers(node_id) else None
 
     def _is_member(self) -> bool:
-        """Whether this data directory is a member's. A new node replays configurations that lack it."""
+        """Return whether the committed configuration has this node with its current data directory.
+
+        The directory's identity is compared because a new node replays configurations from before it joined.
+        """
         server = self._state.committed_configuration.server(self._state.node_id)
         return server is not None and server.identity == self._state.identity

@@ -35,7 +35,7 @@ from super_node.settings import Settings
 
 
 class OwningNode(Protocol):
-    """What the parts need from their RaftNode."""
+    """The attributes of RaftNode that the parts use."""
 
     node_id: int
     run_id: str
@@ -51,8 +51,8 @@ class OwningNode(Protocol):
 class Parts:
     """The core, the state machine, and the parts that connect them to clients, peers and the disk.
 
-    founding: the configuration before the first log entry. while_full: see DiskWriter. Raises what `restore`
-    raises.
+    `founding` is the configuration before the first log entry. DiskWriter describes `while_full`. The
+    constructor loads the newest snapshot, and raises the errors of `restore` in raft/worker/startup.py.
     """
 
     def __init__(
@@ -97,7 +97,7 @@ class Parts:
         self.board = self._new_board(node)
 
     def _new_router(self, node: OwningNode) -> RequestRouter:
-        first_request_id = node.rng.getrandbits(48) << 14  # never one of an earlier run
+        first_request_id = node.rng.getrandbits(48) << 14  # random, so that no earlier run has used the ids
         new_cluster_id = f"{node.rng.getrandbits(128):032x}"
         limit = node.settings.limits.max_pending_requests
         requests = Requests(self.core.state, self.machine, self.versions, self.network.poller, limit)
@@ -109,6 +109,7 @@ class Parts:
             is_managed=node.settings.cluster.managed,
             mode=self.application.mode,
         )
+
         return RequestRouter(
             self.core,
             self.machine,
@@ -122,7 +123,7 @@ class Parts:
         )
 
     def _build_applying(self, node: OwningNode, applied: Configuration) -> None:
-        """Build the parts that work on the machine: entries, digests and snapshots."""
+        """Build the parts that apply entries, compute digests, and take and transfer snapshots."""
         storage = self.storage
         self.digests = DigestComparison(
             self.core,

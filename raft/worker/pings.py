@@ -1,4 +1,4 @@
-"""Which members answer pings, and how far away they are."""
+"""Tracks which members reply to pings, their round-trip times and their wall clocks."""
 
 from __future__ import annotations
 
@@ -12,42 +12,47 @@ from super_node.raft.meter import Histogram, RaftMeter
 from super_node.raft.status import Heard
 from super_node.runtime.figures import Figures
 
-REMEMBERED_PINGS = 32  # per peer; an answer to an older ping comes too late to count
-MISSED_PINGS = 2  # unanswered in a row before a member counts as silent
-# The shortest of several round trips is the distance: the others include queues, pauses and retransmissions.
-TIMEOUT_SAMPLES = 3  # timeouts must follow a longer route quickly
-DISTANCE_SAMPLES = 30  # the leadership must not move because a node is busy
-STEP_MS = 10  # timeouts follow round trips in such steps, so that a local network leaves them as configured
+REMEMBERED_PINGS = 32  # per peer; a pong for an older ping is ignored
+MISSED_PINGS = 2  # a peer is *silent* after more than this many consecutive pings without a pong
+
+# A peer's *distance* is the shortest of several round trips, because the longer round trips include queueing,
+# pauses and retransmissions. These are the numbers of round trips that are compared.
+TIMEOUT_SAMPLES = 3  # few, because the timeouts must adapt quickly to a longer route
+DISTANCE_SAMPLES = 30  # many, because the leadership must not move only because a node is busy
+
+# The timeouts adapt to a round trip that is rounded down to this step, so a local network leaves them as
+# configured.
+STEP_MS = 10
 LONGEST_ROUND_TRIP_MS = 1000  # that timeouts follow
 _UNKNOWN = Figures()
 
 
 @dataclass(slots=True)
 class PeerPings:
-    """One peer's. Times are monotonic ms."""
+    """The pings sent to one peer. Times are monotonic ms."""
 
-    nonce: int = 0
-    unanswered: int = 0
-    sent_ms: dict[int, float] = field(default_factory=dict)  # by nonce, the latest few
+    nonce: int = 0  # the number of the latest ping
+    unanswered: int = 0  # consecutive pings without a pong
+    sent_ms: dict[int, float] = field(default_factory=dict)  # the send times of recent pings, by nonce
     answered_ping_sent_ms: float = float("-inf")  # when the latest answered ping had been sent
-    round_trip_ms: float | None = None
-    clock_ms: float | None = None  # the peer's wall clock, less our monotonic one
+    round_trip_ms: float | None = None  # the latest round trip
+    clock_ms: float | None = None  # the peer's wall clock minus this node's monotonic clock
     samples_ms: deque[float] = field(default_factory=deque)  # round trips that do not overlap, newest last
-    sampled_ms: float = float("-inf")  # when the newest of them ended
+    sampled_ms: float = float("-inf")  # the time at which the newest sample ended
 
 
 class PingBoard:
-    """Owned by the worker; silent() and responded() read single values and may be called by any thread.
+    """The pings and pongs of all peers.
 
-    heard: what each peer's last answer has told."""
+    Owned by the worker. Any thread may call silent() and responded(), which only read single values."""
 
     def __init__(self, meter: RaftMeter | None = None) -> None:
         self._round_trips = (meter or RaftMeter()).round_trips
-        self.heard: tuple[Heard, ...] = ()
+        self.heard: tuple[Heard, ...] = ()  # the metrics from each peer's latest pong
         self._peers: dict[int, PeerPings] = {}
 
     def sent(self, peer: int, now: float) -> int:
-        """A ping leaves now. Returns its nonce."""
+        """Record that a ping is sent now, and return its nonce."""
         pings = self._peers.setdefault(peer, PeerPings())
         pings.nonce += 1
         pings.unanswered += 1
@@ -63,78 +68,85 @@ class PingBoard:
         figures: Figures = _UNKNOWN,
         wall_ms: int = 0,
     ) -> None:
-        """A pong came. One that answers no remembered ping changes nothing. wall_ms: what the peer's wall
-        clock said; 0: unknown."""
+        """Record a pong. `wall_ms` is the peer's wall clock, or 0 if unknown.
+
+        A pong whose nonce matches no remembered ping is ignored."""
         pings = self._peers.get(peer)
         sent_ms = pings.sent_ms.pop(nonce, None) if pings is not None else None
         if pings is None or sent_ms is None:
             return
+
         pings.unanswered = min(pings.unanswered, pings.nonce - nonce)
         pings.answered_ping_sent_ms = max(pings.answered_ping_sent_ms, sent_ms)
         pings.round_trip_ms = now - sent_ms
         pings.clock_ms = wall_ms + pings.round_trip_ms / 2 - now if wall_ms else None
+
         if sent_ms >= pings.sampled_ms:  # one pause delays many pongs, but must count as one sample
             pings.sampled_ms = now
             pings.samples_ms.append(now - sent_ms)
             if len(pings.samples_ms) > DISTANCE_SAMPLES:
                 pings.samples_ms.popleft()
+
         if peer not in self._round_trips:
             self._round_trips[peer] = Histogram(0.0001, 16)
         self._round_trips[peer].add(pings.round_trip_ms / 1000)
+
         others = [heard for heard in self.heard if heard.peer != peer]
         self.heard = (*others, Heard(peer, pings.round_trip_ms, time.monotonic(), figures))
 
     def refused(self, peer: int) -> None:
-        """Nobody listens at the peer's address: it is dead, and silent without waiting for more pings."""
+        """Mark the peer as silent at once, because nothing listens at its address."""
         pings = self._peers.get(peer)
         if pings is not None:
             pings.unanswered = max(pings.unanswered, MISSED_PINGS + 1)
 
     def forgive(self, peer: int) -> None:
-        """The peer has just been heard of as the leader: what it missed before counts no longer."""
+        """Forget the pings that the peer has missed, because it has just been active as the leader."""
         pings = self._peers.get(peer)
         if pings is not None:
             pings.unanswered = 0
 
     def silent(self, peer: int) -> bool:
-        """Whether the last pings to this peer stayed unanswered."""
+        """Return whether the peer has missed more than MISSED_PINGS consecutive pings."""
         pings = self._peers.get(peer)
         return pings is not None and pings.unanswered > MISSED_PINGS
 
     def responded(self, peer: int) -> bool:
-        """Whether this peer answered one of the latest pings."""
+        """Return whether the peer has replied to one of the latest pings."""
         pings = self._peers.get(peer)
         return pings is not None and pings.round_trip_ms is not None and pings.unanswered <= MISSED_PINGS
 
     def distance_ms(self, peer: int, samples: int = DISTANCE_SAMPLES) -> float:
-        """Return the shortest of the latest round trips to a peer, or infinity if it does not answer."""
+        """Return the shortest of the latest round trips to a peer, or infinity if it does not reply."""
         return min(self.latest_ms(peer, samples))
 
     def latest_ms(self, peer: int, samples: int) -> list[float]:
-        """Return the latest round trips to a peer, or only infinity if it does not answer."""
+        """Return the latest round trips to a peer, or `[inf]` if it does not reply."""
         return list(self._peers[peer].samples_ms)[-samples:] if self.responded(peer) else [inf]
 
     def farthest_ms(self, peers: Iterable[int]) -> float | None:
-        """Return the round trip that the timeouts must allow for, or None if no peer answers."""
+        """Return the round trip that the timeouts must allow for, or None if no peer replies."""
         distances = [self.distance_ms(peer, TIMEOUT_SAMPLES) for peer in peers if self.responded(peer)]
         return min(max(distances) // STEP_MS * STEP_MS, LONGEST_ROUND_TRIP_MS) if distances else None
 
     def answered_since(self, since_ms: float) -> set[int]:
-        """Peers that answered a ping which was sent at or after since_ms."""
+        """Return the peers that have replied to a ping which was sent at or after `since_ms`."""
         return {peer for peer, pings in self._peers.items() if pings.answered_ping_sent_ms >= since_ms}
 
     def last_answered(self, peer: int) -> tuple[float, float]:
-        """When the latest ping that this peer answered had been sent, and the latest round trip."""
+        """Return the send time of the latest ping that got a pong, and the latest round trip."""
         pings = self._peers.get(peer) or PeerPings()
         return pings.answered_ping_sent_ms, pings.round_trip_ms or 0.0
 
     @property
     def peers(self) -> list[int]:
-        """All that were ever pinged."""
+        """All peers that this node has ever pinged."""
         return list(self._peers)
 
     def clocks(self, peers: Container[int]) -> dict[int, float]:
-        """The wall clocks of those peers that answer, less this node's monotonic one."""
+        """Return the clock offset of each of `peers` that replies to pings.
+
+        An offset is the peer's wall clock minus this node's monotonic clock."""
         return {
             peer: pings.clock_ms
             for peer, pings in self._peers.items()
@@ -142,5 +154,5 @@ class PingBoard:
         }
 
     def all_answered(self, peers: Iterable[int]) -> bool:
-        """Whether those peers that answer have answered the last ping, too."""
+        """Return whether every responsive peer has replied to the most recent ping."""
         return not any(self._peers[peer].unanswered for peer in peers if self.responded(peer))

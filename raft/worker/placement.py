@@ -1,17 +1,20 @@
-"""Moves the leadership to the best healthy node: the highest `priority`, then the shortest round trip to a
-majority.
+"""Moves the leadership to the best healthy node.
 
-Each node reports its own Standing in its pongs. All leaders therefore rank the nodes alike, even if their
-config.yaml files differ. These rules prevent flapping:
+The best node has the highest `priority`. Among equal priorities, the best node is the *nearest*: it has the
+shortest round trip to a majority. A leader with a slow disk also yields to a node with a clearly faster disk.
+
+Each node reports its own priority and round trip in its pongs, as a Standing. All leaders therefore rank the
+nodes alike, even if their config.yaml files differ. These rules prevent flapping:
 
 - A nearer node must be nearer by a margin.
-- A node with a degraded link does not take over from a node without one. A leader with a degraded link hands
-  over to a nearer node, whatever the priorities are.
+- A link is *degraded* if its round trip is much longer than usual (raft/worker/link_history.py). A node with
+  a degraded link does not take over from a leader with a normal link. A leader with a degraded link transfers
+  leadership to a nearer node, regardless of priorities.
 - A node must have been better, and healthy, for SETTLE_MS without interruption.
-- After a transfer, or an attempt, the leadership stays for HOLD_MS. After RAFT TRANSFER it stays for the
-  whole term, unless a node has a priority.
-- A node that has failed as the leader is passed over for BACKOFF_MS, and for three times as long after each
-  further failure. Every node counts the failures, because any node may be the next leader.
+- After a transfer or an attempted transfer, the leadership stays for HOLD_MS. After RAFT TRANSFER it stays
+  for the whole term, unless a node has a priority.
+- A node that has failed as the leader is skipped for BACKOFF_MS. The backoff triples with each further
+  failure. Every node counts the failures, because any node may be the next leader.
 """
 
 from __future__ import annotations
@@ -32,7 +35,7 @@ log = logging.getLogger(__name__)
 SETTLE_MS = 20_000.0
 HOLD_MS = 90_000.0
 BACKOFF_MS, MAX_BACKOFF_MS = 60_000.0, 3_600_000.0
-FORGET_MS = 86_400_000.0  # a failure after so long without one counts as the first
+FORGET_MS = 86_400_000.0  # the backoff is reset after this long without a failure
 MARGIN_MS, MARGIN_SHARE = 20, 0.2  # both are required
 
 
@@ -51,7 +54,9 @@ def is_slower(fsync_ms: float, other_ms: float) -> bool:
 
 
 class Placement:
-    """Owned by the worker. priority: this node's, from its config.yaml."""
+    """Decides when the leader should transfer leadership to a better node. Owned by the worker.
+
+    `priority` is this node's priority in its config.yaml."""
 
     def __init__(self, state: CoreState, pings: PingBoard, meter: RaftMeter, priority: int) -> None:
         self._state = state
@@ -59,15 +64,16 @@ class Placement:
         self._links = LinkHistory(pings)
         self._meter = meter
         self._priority = priority
-        self._standings: dict[int, Standing | None] = {}
-        self._fsync_ms: dict[int, float] = {}  # the last known, also of this node: an idle node reports none
-        self._better_since_ms: dict[int, float] = {}
+        self._standings: dict[int, Standing | None] = {}  # from each peer's latest pong
+        # The last known fsync time of each node, including this node. An idle node reports no fsync time.
+        self._fsync_ms: dict[int, float] = {}
+        self._better_since_ms: dict[int, float] = {}  # since when each peer has been a better leader
         self._held_until_ms = -inf
-        self._manual_term = 0  # a term that RAFT TRANSFER gave to this node
-        self._transferred_term = 0  # a term that began with a transfer
-        self._leader: int | None = None  # the last one known
-        self._target: int | None = None  # of this node's transfer, until the outcome is known
-        self._failures: dict[int, tuple[float, float]] = {}  # by node: the last one's time, and the backoff
+        self._manual_term = 0  # the last term that RAFT TRANSFER gave to this node
+        self._transferred_term = 0  # the last term that began with a transfer
+        self._leader: int | None = None  # the last known leader
+        self._target: int | None = None  # the target of this node's transfer, until the outcome is known
+        self._failures: dict[int, tuple[float, float]] = {}  # by node: the last failure's time, the backoff
 
     def standing(self) -> Standing | None:
         """Return this node's standing, or None if it does not reach a majority of the voters."""
@@ -76,6 +82,7 @@ class Placement:
         majority_ms = self._to_majority(self._pings.distance_ms)
         if majority_ms == inf:
             return None
+
         current_ms = self._to_majority(self._links.current_ms)
         usual_ms = self._to_majority(self._links.usual_ms)
         return Standing(self._priority, round(majority_ms), is_degraded(current_ms, usual_ms))
@@ -100,14 +107,18 @@ class Placement:
             self._manual_term = term
 
     def note_transfer(self, term: int) -> None:
-        """Note that the election for `term` is a transfer, so the leader before it has not failed."""
+        """Note that the election for `term` is a transfer, so the previous leader has not failed."""
         self._transferred_term = term
 
     def note_leader(self, now: float) -> None:
-        """Count a failure if another node has not taken over, was voted out, or has left with a slow disk."""
+        """Note the current leader, and count the failures that the change of leader reveals.
+
+        The target of this node's transfer has failed if a different node leads. The former leader has failed
+        if it was replaced without a transfer, or if its disk is slow."""
         state, former = self._state, self._leader
         if state.leader_id is None:
             return
+
         if self._target is not None and self._target != state.leader_id:
             self._count_failure(self._target, now)
         self._leader, self._target = state.leader_id, None
@@ -117,7 +128,7 @@ class Placement:
             self._count_failure(former, now)
 
     def note(self, peer: int, standing: Standing | None, fsync_ms: float | None, now: float) -> None:
-        """Record a peer's pong. standing is None if the peer is unfit to lead, or runs an older release."""
+        """Record a peer's pong. `standing` is None if the peer is unfit to lead or runs an older release."""
         server = self._state.configuration.server(peer)
         if standing is not None and server is not None:
             self._links.note(peer, server.host, now)
@@ -125,6 +136,7 @@ class Placement:
             if is_degraded(self._links.current_ms(peer), self._links.usual_ms(peer)):
                 standing = Standing(standing.priority, standing.majority_ms, degraded=True)
         self._standings[peer] = standing
+
         for node, ms in ((peer, fsync_ms), (self._state.node_id, self._meter.figures.fsync_p99_ms)):
             if ms is not None:
                 self._fsync_ms[node] = ms
@@ -133,17 +145,20 @@ class Placement:
         """Return the voter to which this node should transfer the leadership now, if any."""
         state = self._state
         if self._target is not None and state.role is Role.LEADER and state.transfer_target is None:
-            self._count_failure(self._target, now)
+            self._count_failure(self._target, now)  # the transfer has timed out
             self._target = None
+
         better = self._better_voters()
         self._better_since_ms = {peer: self._better_since_ms.get(peer, now) for peer in better}
         if not better or now < self._held_until_ms or state.transfer_target is not None:
             return None
+
         ranked = sorted(better, key=lambda peer: (-better[peer].priority, better[peer].majority_ms, peer))
         ready = (peer for peer in ranked if self._has_the_log(peer) and not self._is_passed_over(peer, now))
         best = next(ready, None)
         if best is None or now - self._better_since_ms[best] < SETTLE_MS:
             return None
+
         if self._has_faster_disk(best):
             log.info("node %d has a faster disk", best)
         elif better[best].priority > self._priority:
@@ -155,10 +170,12 @@ class Placement:
         return best
 
     def _better_voters(self) -> dict[int, Standing]:
+        """Return the healthy voters that would be better leaders. Only a leader finds any."""
         state = self._state
         own = self.standing() if state.role is Role.LEADER else None
         if own is None:
             return {}
+
         voters = {
             peer: standing
             for peer, standing in self._standings.items()
@@ -173,15 +190,18 @@ class Placement:
         }
 
     def _is_healthy(self, peer: int) -> bool:
-        """Return whether a peer syncs its log and answers pings quickly enough to lead."""
+        """Return whether a peer syncs its log and replies to pings quickly enough to lead."""
         if not self._pings.responded(peer) or self._has_slow_disk(peer):
             return False
+
         late_ms = self._pings.last_answered(peer)[1] - self._pings.distance_ms(peer)
         own_delay_ms = 2 * self._fsync_ms.get(self._state.node_id, 0.0)  # this node reads no pong meanwhile
         return late_ms <= self._state.options.election_timeout_min_ms + own_delay_ms
 
     def _has_slow_disk(self, peer: int) -> bool:
-        """Compare with every node that could lead, because the peer would hand over to any faster one."""
+        """Return whether the peer's disk is clearly slower than the fastest disk of a possible leader.
+
+        All possible leaders count, because the peer would transfer leadership to any faster node."""
         fit = (
             node
             for node in self._state.configuration.voters
@@ -192,11 +212,15 @@ class Placement:
         return is_slower(self._fsync_ms.get(peer, 0.0), fastest_ms)
 
     def _has_faster_disk(self, peer: int) -> bool:
-        """Only this node's current fsyncs count, so one slow fsync of an idle leader moves nothing."""
+        """Return whether this node's disk is slow, and the peer's disk is clearly faster.
+
+        Only this node's current fsyncs count, so one slow fsync on an idle leader causes no transfer."""
         return is_slower(self._meter.figures.fsync_p99_ms or 0.0, self._fsync_ms.get(peer, inf))
 
     def _has_the_log(self, peer: int) -> bool:
-        """Writes pause until the target of a transfer has the whole log."""
+        """Return whether the peer has nearly the whole log.
+
+        A transfer pauses all writes until its target has the whole log."""
         state, progress = self._state, self._state.progress[peer]
         missing = state.log.last_index - progress.match_index
         return not progress.probing and missing <= entries_under_way(state.options.round_trip_ms)

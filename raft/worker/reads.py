@@ -1,7 +1,8 @@
-"""Linearizable reads on any node: a request waits for a read index, and then for the machine to reach it.
+"""Serves linearizable reads on any node (ReadIndex, thesis 6.4).
 
-A follower that was restarted or unreachable may need seconds for that. So a read that has waited for half of
-its time is forwarded to the leader instead, as are all reads that arrive until the machine has caught up.
+A request waits for a read index, and then waits until the state machine has applied that index. A follower
+that was restarted or unreachable may need seconds to catch up. A read that has used half of its deadline is
+therefore forwarded to the leader instead. So are all later reads, until the state machine has caught up.
 """
 
 from __future__ import annotations
@@ -16,11 +17,11 @@ from super_node.raft.request import Request
 from super_node.raft.worker.clock import Clock
 from super_node.raft.worker.requests import Requests
 
-READS_PER_ITERATION = 512  # about; a slow read fills an iteration
+READS_PER_ITERATION = 512  # an approximate limit; a slow read ends the iteration's reads at once
 
 
 class Reads:
-    """Owned by the worker."""
+    """The reads that wait for a read index or for the state machine. Owned by the worker."""
 
     def __init__(
         self,
@@ -31,7 +32,7 @@ class Reads:
         clock: Clock,
         first_request_id: int,
     ) -> None:
-        self.gathered: deque[Request] = deque()  # for the next read index
+        self.gathered: deque[Request] = deque()  # the requests for the next read index
         self.confirmed: deque[tuple[int, deque[Request]]] = deque()  # each read index with its requests
         self._asked: dict[int, deque[Request]] = {}  # by the id under which the core was asked
         self._core = core
@@ -42,13 +43,13 @@ class Reads:
         self._ids = itertools.count(first_request_id)
 
     def gather(self, request: Request) -> None:
-        """Add a request to those for the next read index."""
+        """Queue a request for the next read index."""
         if request.is_brief:
             request.deadline = self._requests.now + self._requests.hold_ms / 4
         self.gathered.append(request)
 
     def repeat(self, request: Request) -> None:
-        """Give a request that Application.read has not answered a new read index. Its deadline stays."""
+        """Queue a request that Application.read has left open for a new read index, with its old deadline."""
         self.gathered.append(request)
 
     def flush(self, now: float) -> None:
@@ -57,15 +58,16 @@ class Reads:
             # The lease must hold at a moment after all these reads arrived (thesis 6.4.1). `now` is no such
             # moment: the process may have been paused since, and another thread may have submitted a read.
             self._core.check_lease(self._clock.monotonic_ms())
+
         request_id = next(self._ids)
         self._asked[request_id] = self.gathered
         self.gathered = deque()
         self._core.read(request_id, now)
 
     def take_indexes(self, ready: list[tuple[int, int]], failed: list[int]) -> None:
-        """Take the core's results of flush(). `ready` has request ids with their read indexes.
+        """Record the core's results of flush(). `ready` has pairs of a request id and its read index.
 
-        The reads in `failed` are routed again: their leader was replaced, or did not respond."""
+        The reads in `failed` are routed again, because their leader was replaced or did not respond."""
         for request_id, read_index in ready:
             requests = self._asked.pop(request_id, None)
             if requests is not None:
@@ -75,7 +77,7 @@ class Reads:
                 self._requests.hold(request)
 
     def serve(self, at_ms: int) -> bool:
-        """Answer the reads whose index is applied. Return whether some are left for the next iteration."""
+        """Serve the reads whose index is applied. Return whether some are left for the next iteration."""
         room = READS_PER_ITERATION
         for _ in range(len(self.confirmed)):
             read_index, requests = self.confirmed.popleft()
@@ -95,7 +97,7 @@ class Reads:
         return False
 
     def advance(self) -> None:
-        """Drop the reads that were given up, and release those that this node cannot answer in time."""
+        """Drop the reads that were given up, and forward the reads that this node cannot serve in time."""
         for _ in range(len(self.confirmed)):
             read_index, requests = self.confirmed.popleft()
             waiting = deque([request for request in requests if not request.done])
@@ -111,7 +113,7 @@ class Reads:
         return has_used_half and read_index > self._machine.applied_index
 
     def _leave_to_leader(self, requests: deque[Request]) -> deque[Request]:
-        """Have the reads routed again that may be forwarded. Return the others."""
+        """Hold the reads that may be forwarded, so that they are routed again. Return the other reads."""
         staying: deque[Request] = deque()
         for request in requests:
             if request.may_forward_reads():

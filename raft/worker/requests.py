@@ -1,9 +1,9 @@
-"""Ensures that every request which this node has accepted gets a reply, and limits their number.
+"""Ensures that every request which this node has accepted gets a reply, and limits the pending requests.
 
-A request's deadline is `hold_ms` after its arrival, unless the part that works on it extends the deadline, or
-the request brings its own. Without a leader the request is *held*, so that an election is a pause and not an
-error. A request is given up when its deadline passes or the node stops. The part that still has it then drops
-it.
+By default, a request's deadline is `hold_ms` after its arrival. The part that works on the request may extend
+that deadline, and a request may have its own deadline. Without a leader the request is *held*, so that
+clients see an election as a pause and not as an error. A request is *given up*, which means that it gets an
+error reply, when its deadline passes or the node stops. The part that still has the request drops it later.
 """
 
 from __future__ import annotations
@@ -30,17 +30,19 @@ from super_node.runtime.replies import Error
 from super_node.runtime.rules import FIRST
 
 STARTING_MS = 30_000.0  # how long the other nodes of a new cluster may take to start
-RETRY_MS = 20.0  # before anything is offered to the same leader again
+RETRY_MS = 20.0  # the pause before a request is sent to the same leader again
 
 
 class Requests:
-    """Owned by the worker, except for submit(). `limit` bounds the commands that are not answered yet."""
+    """The pending requests of this node. Owned by the worker, but any thread may call submit().
+
+    `limit` is the maximum number of commands without a reply."""
 
     def __init__(
         self, state: CoreState, machine: ReplicatedMachine, versions: Versions, poller: Poller, limit: int
     ) -> None:
-        self.now = state.now  # of this iteration, monotonic ms
-        self.submitted: list[Request] = []  # by other threads, and not taken yet
+        self.now = state.now  # the monotonic time of this iteration, in ms
+        self.submitted: list[Request] = []  # requests from other threads that the worker has not accepted yet
         self.late_index = 0  # the latest read index that the machine did not reach in time
         self._state = state
         self._machine = machine
@@ -63,7 +65,9 @@ class Requests:
         return self._state.options.request_deadline_ms
 
     def submit(self, request: Request) -> bool:
-        """Queue a request for the next iteration, on any thread. False: too many wait, or the node stops."""
+        """Queue a request for the next iteration. Any thread may call this.
+
+        Return False if too many requests are queued, or if the node is stopping."""
         with self._lock:
             if self._closed or len(self.submitted) >= self._limit:
                 return False
@@ -79,7 +83,7 @@ class Requests:
         return submitted
 
     def take(self, request: Request) -> bool:
-        """Accept a request of this node's client, and set its deadline. False: it has failed with BUSY."""
+        """Accept a local client's request and set its deadline. Return False if it has failed with BUSY."""
         if not self.admit(request):
             request.fail(BUSY)
             return False
@@ -88,16 +92,19 @@ class Requests:
         return True
 
     def extend(self, request: Request) -> None:
-        """Give a request time for the leader's work on it."""
+        """Extend a request's deadline to allow for the leader's work on it."""
         request.deadline = request.own_deadline or self.now + 2 * self.hold_ms
 
     def admit(self, request: Request) -> bool:
-        """Count a request as pending if there is room. One that exceeds the limit is admitted alone."""
+        """Count a request as pending. Return False if there is no room for it.
+
+        A request that exceeds the limit by itself is admitted if no other request is pending."""
         taken = self._taken
         while taken and taken[0].done:
             self._commands -= taken.popleft().count
+
         if self._commands + request.count > self._limit:
-            if self._counted_ms != self.now:  # once in an iteration, or the time would be quadratic
+            if self._counted_ms != self.now:  # only once per iteration, to avoid quadratic time
                 self._counted_ms = self.now
                 self.pending()
             if self._commands and self._commands + request.count > self._limit:
@@ -108,7 +115,7 @@ class Requests:
         return True
 
     def pending(self) -> int:
-        """Count the commands that are accepted and not answered."""
+        """Return the number of accepted commands without a reply, and forget the finished requests."""
         self._taken = deque([request for request in self._taken if not request.done])
         self._commands = 0
         for request in self._taken:
@@ -118,7 +125,7 @@ class Requests:
     # --- waiting for a leader ---
 
     def hold(self, request: Request) -> None:
-        """Let the request wait for a leader that takes it, if it has time left."""
+        """Let the request wait for a leader that accepts it. Give it up if it cannot wait."""
         if request.done:
             return
         if request.held_until <= self.now or not self.belongs() or request.is_brief:
@@ -126,39 +133,45 @@ class Requests:
             return
 
         request.deadline = request.held_until
-        if not self._held:  # or else each new request would delay those that already wait
+        if not self._held:  # otherwise each new request would delay the retry of the waiting requests
             self._retry_at = self.now + RETRY_MS
         self._held.append(request)
         self._held_under = (self._state.term, self._state.leader_id)
 
     def hold_for_rules(self, request: Request) -> None:
-        """Let a request wait for the rules version of its commands, which a new leader raises soon."""
+        """Let a request wait for the rules version that its commands need (raft/worker/versions.py).
+
+        A new leader raises the version soon after its election."""
         if not request.lacking_rules:
             request.lacking_rules = self._machine.rules
-            request.held_until = max(request.held_until, self.now + self.hold_ms / 2)  # after a long election
+            # A long election may have used up the request's time.
+            request.held_until = max(request.held_until, self.now + self.hold_ms / 2)
         self.hold(request)
 
     def take_held(self) -> list[Request]:
-        """Return the requests to route again: at once for a new leader, or after RETRY_MS for the same."""
+        """Return the held requests that should be routed again.
+
+        They are due at once if there is a new leader, and after RETRY_MS if the leader is the same."""
         leader_id = self._state.leader_id
         is_same_leader = (self._state.term, leader_id) == self._held_under
         if leader_id is None or (is_same_leader and self.now < self._retry_at):
             return []
+
         held = self._held
         self._held = []
         return held
 
     def retry_at_once(self) -> None:
-        """Note that the held requests have not been offered to the current leader."""
+        """Make the held requests due at once, because they have not been sent to the current leader."""
         self._retry_at = 0.0
 
     def belongs(self) -> bool:
-        """Return whether this node is a member. No leader takes the requests of a removed node."""
+        """Return whether this node is a member. No leader accepts the requests of a removed node."""
         return self._state.committed_configuration.has(self._state.node_id)
 
     @property
     def behind(self) -> bool:
-        """Whether the machine still has to reach a read index that it did not reach in time."""
+        """Whether the machine lags: a read has waited too long for an index that is still not applied."""
         return self._machine.applied_index < self.late_index
 
     # --- giving up ---
@@ -195,7 +208,7 @@ class Requests:
         return NOT_APPLIED if self.behind and not request.writes else NOT_TAKEN
 
     def _rules_will_rise(self) -> bool:
-        """Return whether the rules version will rise without an upgrade or a start by the operator."""
+        """Return whether the rules version will rise without the operator upgrading or starting a node."""
         rules = self._machine.rules
         if rules == FIRST and self.now - self._started_ms < STARTING_MS:
             return self._versions.of_connected_members() > rules

@@ -1,8 +1,10 @@
-"""Decides where a request goes: into the log, to a read index, to the leader, or into a wait for a leader.
+"""Routes each request: to the log, to a read index, to the leader, or to a queue that waits for a leader.
 
 If the leader is lost, a forwarded write is sent again to the next leader (raft/worker/forwarding.py). If this
-node was the leader, the writes in its log fail as INDETERMINATE, unless the application has the leader
-forward its writes to itself. raft/worker/requests.py ensures that every request gets a reply.
+node was the leader, the writes in its log fail with INDETERMINATE. The exception is an application that sets
+`uses_sessions_on_leader`: its leader forwards writes to itself, so they are sent again too.
+
+raft/worker/requests.py ensures that every request gets a reply.
 """
 
 from __future__ import annotations
@@ -29,7 +31,9 @@ from super_node.runtime.rules import NEWEST
 
 
 class RequestRouter:
-    """Owned by the worker. `origin` and `first_request_id` must differ from those of every earlier run."""
+    """Passes each request to the part that handles it. Owned by the worker.
+
+    `origin` and `first_request_id` must differ from their values in every earlier run."""
 
     def __init__(
         self,
@@ -61,7 +65,7 @@ class RequestRouter:
         self.pass_reads_on = False  # this node's disk is full, so its machine falls behind
 
     def route(self, request: Request) -> None:
-        """Pass an accepted request to the part that can answer it."""
+        """Pass an accepted request to the part that can handle it."""
         leader_id = self._state.leader_id
         if request.target is Target.NODE:
             request.deadline = NEVER
@@ -95,7 +99,7 @@ class RequestRouter:
             self.requests.extend(request)
             self.forwarding.queue.append(request)
         else:
-            request.deadline = NEVER  # it is answered when its entry is applied, or when the leadership ends
+            request.deadline = NEVER  # the reply follows when its entry is applied or the leadership ends
             self.proposals.gathered.append(request)
 
     def _execute_on_leader(self, request: Request) -> None:
@@ -103,19 +107,21 @@ class RequestRouter:
         self._application.execute(request, self.requests.now)
 
     def _forwards_reads(self, request: Request) -> bool:
-        """Return whether the leader should answer these reads, because this node's machine lags behind."""
+        """Return whether the leader should serve these reads, because this node's machine lags behind."""
         return (self.pass_reads_on or self.requests.behind) and request.may_forward_reads()
 
     # --- other nodes' requests ------------------------------------------------------------------------
 
     def on_forward(self, sender: int, message: Forward) -> None:
-        """Accept or refuse the commands that a peer has forwarded. Its clients wait there, not here."""
+        """Accept or refuse the commands that a peer has forwarded.
+
+        The leader does not hold them, because the peer holds its own clients' requests."""
         refusal = self._accept(sender, message)
         if refusal is not None:
             self._network.send(sender, ForwardReply(message.request_id, [], str(refusal)))
 
     def _accept(self, sender: int, message: Forward) -> Error | None:
-        """Route the commands of a Forward, or return why nothing of it is executed."""
+        """Route the commands of a Forward. Return None, or an error if none of them will be executed."""
         if self._state.role is not Role.LEADER or self._state.transfer_target is not None:
             return NOT_LEADER
 
@@ -146,32 +152,33 @@ class RequestRouter:
     # --- failures -------------------------------------------------------------------------------------
 
     def leadership_lost(self) -> None:
-        """Give up the requests that are in this node's log, and hold the others for the next leader."""
+        """Give up the requests in this node's log, and hold the other requests for the next leader."""
         self.proposals.give_up()
         self.membership.leadership_lost()
         self.requests.retry_at_once()
 
     def expire(self) -> None:
-        """Answer the requests that have waited long enough. Cheap when none waits."""
+        """Handle the requests that have waited too long. This is cheap if no request waits."""
         self.reads.advance()
         self.forwarding.answer_transfers()
         if self.requests.give_up_late():
             self.forwarding.forget_given_up()
 
     def wait_out(self, arrived: list[Request], waited_ms: float) -> None:
-        """Keep the clients' deadlines while the worker waits for disk space inside an iteration.
+        """Enforce the clients' deadlines while the worker waits for disk space inside an iteration.
 
-        New requests are held until their deadline. Those in the log fail as INDETERMINATE after as long as a
-        forwarded request may wait."""
+        New requests are held until their deadline. Requests that are in the log fail with INDETERMINATE after
+        two request deadlines, which is also the limit for a forwarded request."""
         self.proposals.hold_gathered()
         for request in arrived + self.requests.take_submitted():
             if self.requests.take(request):
                 self.requests.hold(request)
+
         self.expire()
         if waited_ms >= 2 * self.requests.hold_ms:
             self.give_up_uncommitted()
 
     def give_up_uncommitted(self) -> None:
-        """Fail the requests in the log as INDETERMINATE, because full disks prevent their commit."""
+        """Fail the requests in the log with INDETERMINATE, because full disks prevent their commit."""
         self.proposals.give_up()
         self.membership.give_up()

@@ -1,4 +1,7 @@
-"""Pulls a leader's snapshot and installs it (paper figure 13): raft/worker/snapshot_sender.py shows how."""
+"""Pulls a leader's snapshot and installs it (paper figure 13).
+
+raft/worker/snapshot_sender.py describes the protocol.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,9 @@ from super_node.raft.worker.interfaces import Network, Storage
 log = logging.getLogger(__name__)
 
 DISK_FULL_PAUSE_MS = 5000.0
-REFUSED_PAUSE_MS = 1000.0  # doubled with each refusal: a leader whose file is damaged would send it for ever
+# The pause after a damaged snapshot. It doubles each time, because a leader whose file is damaged would send
+# that file forever.
+REFUSED_PAUSE_MS = 1000.0
 LONGEST_PAUSE_MS = 60_000.0
 JOIN_S = 5.0
 
@@ -33,36 +38,40 @@ _Loaded = tuple[SnapshotHeader, Configuration, ReplicatedMachine]
 
 
 class _Source(NamedTuple):
-    """Which file bytes are of. Two nodes' snapshots of one entry are equal in content, but not byte by byte:
-    only the same leader with the same total goes on where it was, in whichever term."""
+    """Identifies the file that a chunk belongs to.
+
+    Two nodes' snapshots of the same entry have equal content, but not equal bytes. A transfer therefore
+    resumes only with the same leader and the same size. The leader's term may differ."""
 
     leader: int
     last_index: int
     last_term: int
-    total: int
+    total: int  # the file's size in bytes
 
 
 @dataclass(slots=True)
 class Incoming:
-    """A snapshot that is not in place yet. outcome: what the thread has loaded of it, or what ended that."""
+    """A snapshot that is being received or loaded, and is not installed yet."""
 
     source: _Source
     file: NewSnapshotFile
-    outcome: _Loaded | BaseException | None = None
+    outcome: _Loaded | BaseException | None = None  # the loader thread's result or error, once it has ended
 
 
 class SnapshotReceiver:
-    """One snapshot at a time. Owned by the worker, but for the thread that loads.
+    """Receives one snapshot at a time. Owned by the worker, except that _load runs on its own thread.
 
-    The machine is loaded BEFORE the file gets its name: a snapshot that is sound as a file but no machine to
-    this version stops the node, yet its disk still holds what it held, and the node starts again. The file
-    was fsynced as it came, so putting it in place costs about 1 ms, whatever its size.
+    The state machine is loaded before the file is renamed into place. A snapshot may have valid checksums but
+    a content that this release cannot load. Such a snapshot stops the node, but the node's previous data is
+    intact, so the node can restart. The file is fsynced as it arrives, so the final rename is quick for any
+    size.
 
-    The leader decides what is sent: the first chunk of another file replaces the unfinished one, even one of
-    a later entry, for a leader that restarted may have an older one only and would otherwise wait for ever.
-    Other chunks that do not fit are dropped and answered with what is wanted.
+    The leader decides which snapshot is sent. The first chunk of another file replaces the unfinished file,
+    even if the unfinished file covers a later entry. A restarted leader may have only an older snapshot, and
+    would otherwise wait forever. Any other unexpected chunk is dropped, and the reply names the offset that
+    this node needs.
 
-    Memory: never the file. While a machine is loaded there are two, the one in use and the new one.
+    The file is never held in memory. During the load, memory holds both the current and the new machine.
     """
 
     def __init__(
@@ -82,29 +91,32 @@ class SnapshotReceiver:
 
     @property
     def loading(self) -> bool:
-        """Whether a machine is being loaded: no time to fork for a snapshot of the old one."""
+        """Whether a received snapshot is being loaded. The node should not snapshot its old state then."""
         return self.incoming is not None and self.incoming.file.size == self.incoming.source.total
 
     def on_chunk(self, leader: int, chunk: InstallSnapshot, now: float) -> None:
-        """Write it down and pull the next; the core has seen the message. now: monotonic ms.
+        """Write a chunk to disk and request the next chunk. Call it after the core has handled the message.
 
-        Raises StorageError if the disk fails."""
-        # Neither an answer nor a snapshot may be ahead of the term on disk. The leader repeats the chunk.
+        Raise StorageError if the disk fails."""
+        # Neither a reply nor a snapshot may have a later term than the term on disk. The leader sends an
+        # ignored chunk again.
         if not takes_chunk(self._core.state, chunk) or chunk.term > self._storage.hard_state.term:
             return
+
         source, wanted = _Source(leader, chunk.last_index, chunk.last_term, chunk.total), 0
         with self._pausing_after_trouble(source, now):
             wanted = self._take(source, chunk.offset, chunk.data, now)
         self._network.send(leader, InstallSnapshotResponse(chunk.term, chunk.last_index, wanted))
 
     def advance(self, now: float) -> None:
-        """Install what is loaded (paper figure 13, steps 5 to 8). Call before the core's effects are taken.
+        """Install a loaded snapshot (paper figure 13, steps 5 to 8). Call it before taking the effects.
 
-        Raises StorageError, and whatever ended the thread (SnapshotFormatError and its kin: a snapshot that
-        this version cannot load); all of them are fatal."""
+        Raise StorageError, or the loader thread's error, such as a SnapshotFormatError for a snapshot that
+        this release cannot load. All of these errors are fatal."""
         incoming, state = self.incoming, self._core.state
         if incoming is None:
             return
+
         if state.role is Role.LEADER or incoming.source.last_index <= state.commit_index:
             self.drop()
         elif incoming.outcome is not None:
@@ -115,25 +127,27 @@ class SnapshotReceiver:
                 self._install(incoming.file, incoming.outcome, now)
 
     def drop(self) -> None:
-        """Give up what is being received or loaded. The thread ends with its next piece."""
+        """Discard the snapshot that is being received or loaded. The loader stops at its next chunk."""
         incoming, self.incoming = self.incoming, None
         if incoming is not None:
             incoming.file.discard()
 
     def close(self) -> None:
-        """The node stops. Waits for the thread as far as that does not take long."""
+        """Discard an unfinished snapshot because the node stops. Wait up to JOIN_S for the loader thread."""
         self.drop()
         if self._thread is not None:
             self._thread.join(JOIN_S)
 
-    # --- inside ---------------------------------------------------------------------------------------
+    # --- writing and loading --------------------------------------------------------------------------
 
     def _take(self, source: _Source, offset: int, data: bytes, now: float) -> int:
-        """Returns the offset that is wanted next."""
+        """Append the chunk's new bytes to the file. Return the offset that this node needs next."""
         incoming = self.incoming
         if incoming is not None and self.loading:
-            # What is loaded covers an older snapshot too. A newer one has to wait for the thread.
+            # The snapshot that is being loaded makes an older snapshot unnecessary. A newer snapshot must
+            # wait until the loader thread has finished.
             return source.total if source.last_index <= incoming.source.last_index else 0
+
         if incoming is None or incoming.source != source:
             if offset != 0 or source.total < 1 or now < self._paused_until_ms:
                 return 0
@@ -143,6 +157,7 @@ class SnapshotReceiver:
             )
             sent = source.last_index, source.leader, source.total
             log.info("receiving the snapshot of entry %d from node %d, %d bytes", *sent)
+
         file = incoming.file
         if 0 <= offset <= file.size < offset + len(data):
             file.write(data[file.size - offset : source.total - offset])
@@ -158,7 +173,7 @@ class SnapshotReceiver:
         self._thread.start()
 
     def _load(self, incoming: Incoming) -> None:
-        """The thread."""
+        """Run the loader thread: verify the file, load a machine from it, and set `incoming.outcome`."""
         leader, index, term, _ = incoming.source
         try:
             file = self._store.verify_incoming(incoming.file, index, term)
@@ -174,6 +189,7 @@ class SnapshotReceiver:
             incoming.outcome = file.header, configuration, machine
         except BaseException as error:  # noqa: BLE001 - advance() raises it on the worker
             incoming.outcome = error
+
         if self.incoming is incoming:
             self._network.poller.wake()
 
@@ -181,14 +197,15 @@ class SnapshotReceiver:
         header, configuration, machine = loaded
         self.incoming = None
         self._store.put_in_place(file, header)
-        self._store.prune()  # a node that is often behind receives many before it takes one itself
+        self._store.prune()  # a node that often lags may receive many snapshots before it takes its own
+
         self._told_full, self._refused_pause_ms = False, REFUSED_PAUSE_MS
         if self._core.snapshot_installed(header.index, header.term, configuration, now):
             self._applier.install(machine, header.configuration)
 
     @contextmanager
     def _pausing_after_trouble(self, source: _Source, now: float) -> Iterator[None]:
-        """A snapshot that is not sound, or finds no space, goes, and is begun afresh after a while."""
+        """Handle a damaged snapshot or a full disk. The transfer restarts from offset 0 after a pause."""
         try:
             yield
         except SnapshotRefusedError as error:

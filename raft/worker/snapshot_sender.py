@@ -1,21 +1,23 @@
-"""Sends a snapshot's file to a peer whose next entry the leader's log no longer has (paper section 7, figure
-13; thesis chapter 5). The peer pulls it:
+"""Sends a snapshot file to a follower that needs entries which the leader's log no longer has.
+
+See paper section 7 and figure 13, and thesis chapter 5. The follower pulls the file in chunks:
 
     leader: SnapshotSender                        follower: SnapshotReceiver
-    InstallSnapshot(offset, data)       ->        appended to a temporary file
-                                        <-        InstallSnapshotResponse(wanted: the next byte)
+    InstallSnapshot(offset, data)       ->        appends the data to a temporary file
+                                        <-        InstallSnapshotResponse(wanted: the next offset)
     InstallSnapshot(wanted, data)       ->        ...
-                                                  whole: a thread verifies it and loads a Machine from it
-                                                  loaded: fsync, rename
-                                        <-        AppendEntriesResponse(match_index >= the snapshot's)
+                                                  verifies the complete file and loads it, on a thread
+                                                  fsyncs and renames the file
+                                        <-        AppendEntriesResponse(match_index >= the snapshot's index)
 
-The follower's `wanted` is the only truth about what has arrived: the sender believes it whichever way it
-moves, so a lost chunk, a broken connection, a follower that restarts (0) and one that still has half of the
-file all need no message of their own.
+Only the follower's `wanted` determines which bytes have arrived. The sender continues from that offset,
+whether the offset has moved forwards or backwards. No special message is therefore needed for a lost chunk, a
+broken connection, a restarted follower (which requests offset 0), or a follower that has half of the file.
 
-Several chunks are in flight, so that distance does not limit the rate. Heartbeats share the connection and
-wait behind these chunks. The window is therefore what the peer has acknowledged in the last few round trips:
-it grows as long as the link has room, and it never queues more than those round trips on a slow link.
+Several chunks are in flight, so that the round-trip time does not limit the rate. Heartbeats share the
+connection and wait behind these chunks. The *window*, which limits the bytes in flight, is therefore the
+number of bytes that the follower has acknowledged in the last few round trips. The window grows as long as
+the link has spare capacity. On a slow link, it queues no more data than those round trips can carry.
 """
 
 from __future__ import annotations
@@ -40,22 +42,24 @@ MIN_CHUNK = 32 << 10
 MAX_WINDOW = 8 << 20
 CHUNKS_A_WINDOW = 4
 QUEUED_ROUND_TRIPS, QUEUED_MS = 3, 20.0  # together, how far the window looks back
-REPEAT_MS = 1000.0  # at the earliest, for a chunk that has brought the peer no further
-FORGET_MS = 60_000.0  # a peer silent for so long keeps no file open and no log from being compacted
+REPEAT_MS = 1000.0  # the minimum time before an unacknowledged chunk is sent again
+# A transfer ends if the peer is silent for this long. It then no longer keeps a file open or prevents the
+# log's compaction.
+FORGET_MS = 60_000.0
 
 
 @dataclass(slots=True)
 class _Stream:
-    """One peer's snapshot. The peer has the bytes before `wanted`. sent_ms, round: of the last chunk sent."""
+    """The transfer of a snapshot to one peer."""
 
     info: SnapshotInfo
     reader: RawReader
-    wanted: int = 0
-    sent_ms: float = 0.0
-    round: int = 0
-    in_flight: deque[tuple[int, float]] = field(default_factory=deque)  # each chunk's end, and when it left
-    arrived: deque[tuple[float, int]] = field(default_factory=deque)  # when acknowledged, and how many bytes
-    round_trip_ms: float = math.inf  # the shortest
+    wanted: int = 0  # the peer has the bytes before this offset
+    sent_ms: float = 0.0  # when the last chunk was sent
+    round: int = 0  # the leader's heartbeat round at that time
+    in_flight: deque[tuple[int, float]] = field(default_factory=deque)  # each chunk's end and send time
+    arrived: deque[tuple[float, int]] = field(default_factory=deque)  # each acknowledgement's time and bytes
+    round_trip_ms: float = math.inf  # the shortest round trip of a chunk
 
     @property
     def sent(self) -> int:
@@ -63,7 +67,7 @@ class _Stream:
         return self.in_flight[-1][0] if self.in_flight else self.wanted
 
     def acknowledge(self, wanted: int, now: float) -> None:
-        """Note that the peer has the bytes before `wanted`, which is among those in flight."""
+        """Record that the peer has the bytes before `wanted`, which is an offset within the bytes sent."""
         while self.in_flight and self.in_flight[0][0] <= wanted:
             self.round_trip_ms = min(self.round_trip_ms, now - self.in_flight.popleft()[1])
         self.arrived.append((now, wanted - self.wanted))
@@ -72,15 +76,15 @@ class _Stream:
             self.arrived.popleft()
 
     def window(self, smallest: int) -> int:
-        """Return how many bytes may be in flight. smallest: the size of the smallest chunk."""
+        """Return how many bytes may be in flight."""
         return min(smallest + sum(size for _, size in self.arrived), MAX_WINDOW)
 
 
 class SnapshotSender:
-    """Owned by the worker. A transfer begins, and resumes, with a single chunk.
+    """Sends snapshots to the peers that need them. Owned by the worker.
 
-    A peer goes on with the snapshot that it was begun with, whatever newer one is taken meanwhile; it gets
-    the newest when it has to begin at 0 again.
+    A transfer begins, and resumes, with a single chunk. It continues with the same snapshot even if the
+    leader takes a newer snapshot meanwhile. A peer that restarts at offset 0 gets the newest snapshot.
     """
 
     def __init__(self, state: CoreState, store: SnapshotStore, network: Network) -> None:
@@ -91,12 +95,13 @@ class SnapshotSender:
         self._streams: dict[int, _Stream] = {}
 
     def advance(self, now: float) -> None:
-        """Begin for who needs a snapshot, end for who does not, repeat what was lost. now: monotonic ms.
+        """Start the transfers that are needed, end all others, and send lost chunks again.
 
-        Raises StorageError if the file cannot be read."""
+        Raise StorageError if the file cannot be read."""
         state = self._state
         if not state.progress and not self._streams:
             return
+
         needy = [
             peer
             for peer, progress in state.progress.items()
@@ -104,18 +109,19 @@ class SnapshotSender:
         ]
         for peer in self._streams.keys() - needy:
             self._streams.pop(peer).reader.close()
+
         for peer in needy:
             stream = self._streams.get(peer)
             if stream is None:
                 self._resume(peer, 0, now)
             elif now >= stream.sent_ms + self.repeat_ms and state.progress[peer].acked_round > stream.round:
-                # It has answered a heartbeat that left after the chunk: that is not just slow on its way.
+                # The peer has acknowledged a later heartbeat, so the chunk is not merely delayed.
                 self._resume(peer, stream.wanted, now)
 
     def on_response(self, peer: int, message: InstallSnapshotResponse, now: float) -> None:
-        """A peer pulls the next chunks; the core has seen the message.
+        """Send the chunks that a peer requests. Call it after the core has handled the message.
 
-        Raises ProtocolViolation for an offset that the file does not have, and as advance()."""
+        Raise ProtocolViolation for an offset outside the file, and StorageError if the file is unreadable."""
         stream = self._streams.get(peer)
         if stream is None or not needs_snapshot(self._state, peer):
             return
@@ -123,39 +129,47 @@ class SnapshotSender:
             return
         if not 0 <= message.wanted <= stream.info.bytes:
             raise ProtocolViolation(f"node {peer} requests byte {message.wanted} of {stream.info.bytes}")
-        # The same offset again answers a duplicate, or the peer takes nothing just now (its disk is full, it
-        # loads). To answer that would double every later chunk, or go round in a circle at full speed.
+
+        # An unchanged offset is the response to a duplicate chunk, or the peer currently accepts no data
+        # because its disk is full or it is loading. Sending a chunk now would duplicate every later chunk in
+        # the first case, and cause a busy loop in the second.
         if message.wanted == stream.wanted:
             return
         if not stream.wanted < message.wanted <= stream.sent or message.wanted == stream.info.bytes:
             self._resume(peer, message.wanted, now)
             return
+
         stream.acknowledge(message.wanted, now)
         window = stream.window(min(MIN_CHUNK, self.chunk_bytes))
         while stream.sent < min(stream.wanted + window, stream.info.bytes):
             self._send_chunk(peer, stream, max(MIN_CHUNK, window // CHUNKS_A_WINDOW), now)
 
     def pinned_index(self) -> int | None:
-        """The oldest snapshot that is being sent: who loads it will need the log behind it. None: none is."""
+        """Return the index of the oldest snapshot that is being sent, or None if there is no transfer.
+
+        The log must keep the entries after that index, because the peer needs them next."""
         return min((stream.info.index for stream in self._streams.values()), default=None)
 
     def close(self) -> None:
-        """The node stops."""
+        """Close all snapshot files, because the node stops."""
         while self._streams:
             self._streams.popitem()[1].reader.close()
 
     def _resume(self, peer: int, offset: int, now: float) -> None:
-        """Forget what is in flight, and send one chunk from this offset.
+        """Forget the chunks in flight, and send one chunk from this offset.
 
-        At the file's end the chunk is empty: it asks whether the peer, which loads, still has it all."""
+        At the end of the file the chunk is empty. It checks that the loading peer still has the whole file.
+        """
         stream, newest = self._streams.get(peer), self._store.latest()
         if newest is None:
             return
+
         if stream is None or (offset == 0 and newest != stream.info):
             if stream is not None:
                 self._streams.pop(peer).reader.close()
             stream = self._streams[peer] = _Stream(newest, self._store.reader(newest))
             log.info("sending node %d the snapshot of entry %d, %d bytes", peer, newest.index, newest.bytes)
+
         stream.wanted = offset
         stream.in_flight.clear()
         self._send_chunk(peer, stream, MIN_CHUNK, now)
@@ -166,6 +180,7 @@ class SnapshotSender:
         data = stream.reader.read_at(offset, size)
         if len(data) != size:
             raise CorruptSnapshotError(info.path, offset + len(data), f"it has had {info.bytes} bytes")
+
         stream.in_flight.append((offset + size, now))
         stream.sent_ms, stream.round = now, state.round
         chunk = InstallSnapshot(state.term, state.node_id, info.index, info.term, offset, info.bytes, data)

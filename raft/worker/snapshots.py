@@ -1,13 +1,15 @@
-"""When this node takes a snapshot, and what follows from it: the log behind it goes (thesis chapter 5).
+"""Decides when this node takes a snapshot, and compacts the log afterwards (thesis chapter 5).
 
-A forked child (raft/worker/child.py) or a thread (raft/worker/thread_job.py) writes it while the worker
-continues. A snapshot begins on request, or when the entries since the last one are too many, too large, or
-would take too long to replay. The last two limits grow with the state, because the cost of a snapshot does.
+A forked child (raft/worker/child.py) or a thread (raft/worker/thread_job.py) writes the snapshot while the
+worker continues. A snapshot begins on request, or when the entries since the last snapshot are too many, too
+large, or too slow to replay. The last two limits grow with the state, because a larger state makes a snapshot
+more expensive.
 
-Once a snapshot is durable, the log is removed up to the snapshot BEFORE it, one file at a time. That earlier
+Once a snapshot is durable, the log is removed up to the *previous* snapshot, one file at a time. The previous
 snapshot can then replace a damaged one, and a follower that was briefly unreachable still finds its entries.
 
-If the application has erased data, two snapshots in a row replace all files that contain it.
+If the application has erased data, a *purge* removes that data from the disk: two consecutive snapshots
+replace all snapshot files and log files that contain it.
 """
 
 from __future__ import annotations
@@ -30,14 +32,17 @@ from super_node.runtime.replies import OK, Error, Reply
 
 log = logging.getLogger(__name__)
 
-REPLAY_MS = 1000.0  # the time that the entries since the last snapshot may have taken to apply
-REPLAY_MS_PER_ROW = 0.005  # more for each row of the state: about what it costs a snapshot
+# A snapshot is due when applying the entries since the last snapshot has taken REPLAY_MS, plus
+# REPLAY_MS_PER_ROW for each row of the state. The latter is about what a row adds to the cost of a snapshot.
+REPLAY_MS = 1000.0
+REPLAY_MS_PER_ROW = 0.005
 REST = 10  # after a snapshot, the time limit is higher for this multiple of the snapshot's duration
 RESTING_FACTOR = 3  # by which it is higher: a slow snapshot must not make a restart slow
-LOG_BYTES = 64 << 20  # the size that those entries may have, unless the last snapshot is larger
-POLL_MS = 20.0  # how often a running child is looked at
-COMPACT_EVERY_MS = 20.0  # one log file at a time: each takes an fsync of the directory
-RETRY_MS = 60_000.0  # after a failure that the node outlives; a client that asks need not wait for it
+# A snapshot is also due when the entries since the last snapshot exceed both this size and that snapshot's.
+LOG_BYTES = 64 << 20
+POLL_MS = 20.0  # how often a running job is polled
+COMPACT_EVERY_MS = 20.0  # the pause between removing two log files; each removal fsyncs the directory
+RETRY_MS = 60_000.0  # the pause after a failure that is not fatal; a client's request ignores it
 
 Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], Job]
 
@@ -53,9 +58,10 @@ _ADVICE = {
 
 
 class Snapshots:
-    """Owned by the worker: advance() at the end of a turn, when all effects are carried out.
+    """Takes snapshots and compacts the log. Owned by the worker.
 
-    applier: knows the applied configuration. sender: the log behind a snapshot that it sends must stay.
+    Call advance() at the end of an iteration, when all effects have been executed. `applier` supplies the
+    applied configuration. `sender` names the entries that must stay in the log for a snapshot transfer.
     """
 
     def __init__(
@@ -69,7 +75,7 @@ class Snapshots:
         sender: SnapshotSender,
     ) -> None:
         self.fork: Fork = take_snapshot
-        self.child: Job | None = None  # that is writing a snapshot
+        self.child: Job | None = None  # the process or thread that is writing a snapshot
         self.erased_index = 0  # set by the application: the latest entry that erased data from the state
         self._machine = machine
         self._store = store
@@ -83,10 +89,10 @@ class Snapshots:
         self._answers: list[tuple[Request, Reply]] = []
         self._poll_at = 0.0
         self._retry_at = self._rested_at = 0.0
-        self._compact_to = 0  # entries up to here may go; 0: there is nothing left to do
+        self._compact_to = 0  # the entries up to this index may be removed; 0 if no compaction is pending
         self._compact_at = 0.0
-        self._noted_erasure = 0  # the latest erasure that _note_erasure has seen
-        self._purge_to = 0  # snapshots are due until the log may go up to here; 0: they are not
+        self._noted_erasure = 0  # the latest `erased_index` that _note_erasure has handled
+        self._purge_to = 0  # snapshots are due until the log can be removed up to here; 0 without a purge
 
     @property
     def index(self) -> int:
@@ -96,7 +102,7 @@ class Snapshots:
 
     @property
     def running(self) -> bool:
-        """Whether a child is writing one."""
+        """Whether a snapshot is being written."""
         return self.child is not None
 
     @property
@@ -107,13 +113,13 @@ class Snapshots:
         return is_working or has_erasure or bool(self._waiters) or self._is_log_long(rested=True)
 
     def take(self, request: Request) -> None:
-        """Take a snapshot. The request gets OK once one on disk covers all that is applied by now."""
+        """Request a snapshot. The request gets OK once a snapshot on disk covers all entries applied now."""
         self._waiters.append((self._machine.applied_index, request))
 
     def advance(self, now: float) -> None:
-        """Look after the child, begin a snapshot that is due, remove at most one log file. now: monotonic ms.
+        """Poll the running job, begin a snapshot that is due, and remove at most one log file.
 
-        Raises StorageError if one failed in a way that the node must not outlive.
+        Raise StorageError if a snapshot has failed with a fatal error.
         """
         if self._waiters:
             self._answer(self.index, OK)
@@ -127,26 +133,27 @@ class Snapshots:
             self._compact(now)
 
     def deliver(self) -> None:
-        """Give the answers that advance() has found. Call it once the new status is published: a client that
-        hears OK may look there."""
+        """Send the replies that advance() has queued.
+
+        Call it after the new status is published, because a client that gets OK may read the status next."""
         if self._answers:
             answers, self._answers = self._answers, []
             for request, reply in answers:
                 request.answer([reply])
 
     def next_deadline(self) -> float:
-        """Monotonic ms: when advance() has something to do; infinity if only entries can bring that."""
+        """Return the monotonic time at which advance() has work, or NEVER if only new entries cause work."""
         poll_at = NEVER if self.child is None else self._poll_at
         return min(poll_at, self._compact_at) if self._compact_to else poll_at
 
     def close(self) -> None:
-        """End a running child. Idempotent. Raises StorageError."""
+        """Cancel a running snapshot and remove its file. Idempotent. Raises StorageError."""
         child, self.child = self.child, None
         if child is not None:
             child.cancel()
             self._store.discard_unfinished()
 
-    # --- inside
+    # --- deciding, writing and compacting ---
 
     def _is_due(self, now: float) -> bool:
         if self._waiters:
@@ -156,13 +163,16 @@ class Snapshots:
         )
 
     def _note_erasure(self, index: int) -> None:
-        """The files show whether work is left, so a restart continues it."""
+        """Begin a purge if a file may still contain the data that the entry at `index` has erased.
+
+        The decision depends only on the files, so a restarted node resumes an unfinished purge."""
         self._noted_erasure = index
         if self._log.first_index <= index or self._store.has_before(index):
             self._log.seal()
             self._purge_to = self._log.last_index
 
     def _is_purge_due(self) -> bool:
+        """Return whether a purge needs another snapshot, and enough entries are applied to take it."""
         return self._purge_to > 0 and self._machine.applied_index >= max(self._purge_to, self.index + 1)
 
     def _is_log_long(self, *, rested: bool) -> bool:
@@ -188,18 +198,20 @@ class Snapshots:
         except NoSnapshotError as error:
             self._put_off(index, str(error), "correct it: until then the log keeps growing", now)
             return
+
         self._taking = (index, machine.summary())
         self._work_taking = (self._applier.spent_ms, self._applier.applied_bytes)
         self._poll_at = now + POLL_MS
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
     def _start_job(self) -> Job:
-        """Raises OSError and NoSnapshotError."""
+        """Start a child process or a thread that writes the snapshot. Raises OSError and NoSnapshotError."""
         configuration = self._applier.configuration
         began = time.monotonic()
         frozen = self._machine.freeze()
         if frozen is None:
             return self.fork(self._machine, self._store, configuration)
+
         write = partial(write_snapshot, frozen, self._store.copy_for_writing(), configuration)
         return ThreadJob(write, time.monotonic() - began)
 
@@ -208,17 +220,20 @@ class Snapshots:
         if outcome is None:
             self._poll_at = now + POLL_MS
             return
+
         self.child = None
         index, summary = self._taking
         if outcome.result is ChildResult.DONE:
             self._adopt(index, summary, child.pause_s, outcome, now)
             return
+
         self._store.discard_unfinished()
         if outcome.result is ChildResult.FAILED:
             raise StorageError(f"the snapshot of entry {index} failed: {outcome.message}")
         self._put_off(index, outcome.message, _ADVICE[outcome.result], now)
 
     def _adopt(self, index: int, summary: str, pause_s: float, outcome: Outcome, now: float) -> None:
+        """Register a finished snapshot, schedule the log's compaction, and queue the waiters' replies."""
         before = self.index
         info = self._store.adopt(index)
         self._store.prune()
@@ -230,6 +245,7 @@ class Snapshots:
             outcome.seconds,
             pause_s * 1000,
         )
+
         self._retry_at, self._work_covered = 0.0, self._work_taking
         self._rested_at = now + REST * 1000 * outcome.seconds
         if info.index == index and before < index:  # else a leader's newer one came meanwhile
@@ -239,6 +255,7 @@ class Snapshots:
         self._answer(info.index, OK)
 
     def _put_off(self, index: int, problem: str, advice: str, now: float) -> None:
+        """Log a failure that is not fatal, schedule a retry, and fail the requests for this snapshot."""
         self._retry_at = now + RETRY_MS
         log.warning(
             "no snapshot of entry %d: %s; %s. Next try in %.0f s", index, problem, advice, RETRY_MS / 1000
@@ -246,7 +263,7 @@ class Snapshots:
         self._answer(index, Error(f"ERR no snapshot of entry {index}: {problem}"))
 
     def _answer(self, index: int, reply: Reply) -> None:
-        """Answer those whose snapshot need not cover more than index."""
+        """Queue the reply for each waiting request that a snapshot at `index` covers."""
         waiting, self._waiters = self._waiters, []
         for needed, request in waiting:
             if needed > index:
@@ -255,10 +272,12 @@ class Snapshots:
                 self._answers.append((request, reply))
 
     def _compact(self, now: float) -> None:
+        """Remove one log file, unless a snapshot transfer still needs its entries."""
         pinned = self._sender.pinned_index()
         upto = self._compact_to if pinned is None else min(self._compact_to, pinned)
         more = self._log.truncate_prefix(min(upto, self._machine.applied_index), max_files=1)
         self._compact_at = now + COMPACT_EVERY_MS
+
         if not more and upto == self._compact_to:
             self._compact_to = 0
             log.info("the log begins at entry %d now", self._log.first_index)

@@ -25,11 +25,13 @@ log = logging.getLogger(__name__)
 
 TELL_EVERY_S = 2.0  # of the progress of a long load
 
-LEAVE_OUT_MS = 10.0  # raft/core/replication.py
+# How long a leader may delay entries for the peers that the quickest majority does not include. See
+# raft/core/replication.py.
+LEAVE_OUT_MS = 10.0
 
 
 def core_options(raft: RaftSettings, cache_bytes: int) -> CoreOptions:
-    """The `raft` section as the core wants it."""
+    """Return the core's options for the `raft` section of config.yaml."""
     low, high = raft.election_timeout_ms
     return CoreOptions(
         election_timeout_min_ms=low,
@@ -42,7 +44,7 @@ def core_options(raft: RaftSettings, cache_bytes: int) -> CoreOptions:
 
 
 def servers_of(members: Iterable[Member]) -> tuple[Server, ...]:
-    """config.yaml's members as the core knows them, ascending ids."""
+    """Return the members from config.yaml as the core's Server objects, sorted by id."""
     servers = (
         Server(each.id, each.host, each.raft_port, each.client_port, each.http_port) for each in members
     )
@@ -50,13 +52,14 @@ def servers_of(members: Iterable[Member]) -> tuple[Server, ...]:
 
 
 def founding_configuration(identity: Identity) -> Configuration:
-    """The configuration before the log's first entry: all founding members vote.
+    """Return the configuration before the log's first entry, in which all founding members vote.
 
-    config.yaml names them once, for a new directory; from then on the log decides who is a member (thesis
-    4.1). If every node took its configuration from its config.yaml at each start, an edit on one of them
-    would be a change of membership that the others do not know of: two majorities that do not overlap.
+    The founding members are copied from config.yaml once, when the data directory is created. From then on
+    the log determines the membership (thesis 4.1). If a node read the members from config.yaml at each start,
+    an edit on one node would change the membership without the other nodes' knowledge. That could create two
+    majorities that do not overlap.
 
-    Raises IdentityError if the directory was made without founding members.
+    Raise IdentityError if the directory was created without founding members.
     """
     servers = identity.founding_servers()
     if not servers:
@@ -69,7 +72,7 @@ def founding_configuration(identity: Identity) -> Configuration:
 def warn_of_differences(
     listed: Iterable[Member], configuration: Configuration, node_id: int, mode: Mode = PRODUCT
 ) -> None:
-    """config.yaml's members are used once: say so where they are not those of the log (any more)."""
+    """Log a warning if the members in config.yaml differ from the log's, or if this node is not a member."""
     differs = difference(servers_of(listed), configuration, mode)
     if differs is not None:
         log.warning("%s", differs)
@@ -78,8 +81,10 @@ def warn_of_differences(
 
 
 def difference(listed: Iterable[Server], configuration: Configuration, mode: Mode = PRODUCT) -> str | None:
-    """How config.yaml's members (listed) differ from the configuration in force, in one line that says what
-    counts; None if they do not. Identities and who votes are the log's alone and are not compared."""
+    """Describe how the members in config.yaml (`listed`) differ from the configuration in force.
+
+    Return one line that also says which source takes precedence, or None if there is no difference. Only the
+    log records identities and voting rights, so they are not compared."""
     ours = {server.id: _address(server) for server in listed}
     theirs: dict[int, str | None] = dict.fromkeys((*configuration.voters, *configuration.learners))
     theirs |= {server.id: _address(server) for server in configuration.servers if server.id in theirs}
@@ -111,8 +116,10 @@ def _ids(nodes: Iterable[int]) -> str:
 def restore(
     snapshots: SnapshotStore, application: Application, founding: Configuration
 ) -> tuple[ReplicatedMachine, Configuration, int]:
-    """(machine, configuration, snapshot_index) of the newest snapshot; before the first one an empty
-    machine, the founding configuration and 0. The log holds what comes after. Raises as load_snapshot."""
+    """Return the machine, the configuration and the log index of the newest snapshot.
+
+    Without a snapshot, return an empty machine, the founding configuration and 0. The log has the entries
+    after that index. This raises the same errors as load_snapshot."""
     info = snapshots.latest()
     if info is None:
         return application.new_machine(), founding, 0
@@ -123,8 +130,9 @@ def restore(
 def load_snapshot(
     store: SnapshotStore, info: SnapshotInfo, application: Application
 ) -> tuple[ReplicatedMachine, Configuration]:
-    """The machine and the configuration in this snapshot. Tells of its progress in the log when it takes
-    long. Raises StorageError or OtherReleaseError, naming the file."""
+    """Return the machine and the configuration in this snapshot, and log the progress of a long load.
+
+    Raise StorageError or OtherReleaseError with the file's name if the snapshot cannot be loaded."""
     started = time.monotonic()
     log.info("loading the snapshot of entry %d: %.1f MB", info.index, info.bytes / 1e6)
     try:
@@ -133,17 +141,20 @@ def load_snapshot(
     except (SnapshotFormatError, ConfigurationFormatError) as error:
         kind = OtherReleaseError if isinstance(error, OtherReleaseError) else StorageError
         raise kind(f"{info.path}: {error}") from error
+
     if (machine.applied_index, machine.applied_term) != (info.index, info.term):
         raise StorageError(
             f"{info.path}: its header says entry {info.index}, term {info.term}, its content "
             f"entry {machine.applied_index}, term {machine.applied_term}"
         )
+
     took_s = time.monotonic() - started
     log.info("loaded the snapshot of entry %d: %s in %.1f s", info.index, machine.summary(), took_s)
     return machine, configuration
 
 
 def _teller(index: int) -> Callable[[int, int], None]:
+    """Return a callback that logs the progress of a load, at most once in PROGRESS_INTERVAL_S."""
     told = time.monotonic()
 
     def tell(done: int, total: int) -> None:

@@ -1,4 +1,4 @@
-"""What a node publishes of itself: its worker builds a new NodeStatus whenever something in it changed."""
+"""Publishes a node's status. The worker builds a new NodeStatus whenever one of its values has changed."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ _logger = logging.getLogger(__name__)
 
 
 class StatusBoard:
-    """Owned by the worker, except for `current`, which any thread may read.
+    """Holds the latest NodeStatus. Owned by the worker, but any thread may read `current`.
 
-    has_responded(peer): whether it answers pings."""
+    `has_responded(peer)` returns whether the peer replies to pings."""
 
     def __init__(
         self,
@@ -67,14 +67,16 @@ class StatusBoard:
         self._confirmations = confirmations
         self._has_responded = has_responded
         self._key: object = None
-        self._leader: int | None = None  # the last one known
-        self._members: tuple[Configuration, tuple[Member, ...]] | None = None
+        self._leader: int | None = None  # the last known leader
+        self._members: tuple[Configuration, tuple[Member, ...]] | None = None  # the cache of _members_of
         self.current: NodeStatus  # set by publish()
 
     def publish(self) -> None:
-        """Replace `current` if anything in it has changed."""
+        """Replace `current` if any of its values has changed."""
         state = self._state
         configuration = state.configuration
+
+        # Compute the values that are not plain attributes.
         silent = tuple(peer for peer in configuration.peers(state.node_id) if not self._has_responded(peer))
         has_quorum = state.role is not Role.LEADER or state.leader_is_alive()
         pending = self._requests.pending()
@@ -82,6 +84,8 @@ class StatusBoard:
         refusal = self._refusal()
         clocks = self._log_clock.ahead_s()
         application_fields = self._application.status_fields()
+
+        # Stop if nothing has changed since the last call.
         key = (
             *(state.role, state.term, state.leader_id, state.voted_for, state.commit_index),
             *(state.log.first_index, state.log.last_index, state.options.round_trip_ms, configuration),
@@ -138,7 +142,9 @@ class StatusBoard:
         self.current = replace(status, **application_fields)
 
     def _refusal(self) -> str:
-        """See NodeStatus.refusal. That of a new data directory is over once the log has it as the node's."""
+        """Return why the other nodes permanently reject this node, and the fix. Normally return "".
+
+        The rejection of a new data directory ends once the log records that directory for this node."""
         state = self._state
         mode = self._application.mode
         if self._confirmations.set_back:
@@ -153,9 +159,10 @@ class StatusBoard:
         return f"refused by the others, its data directory is new: {how_to_replace(mode, state.node_id)}"
 
     def _members_of(self, configuration: Configuration) -> tuple[Member, ...]:
-        """Everybody's addresses: those of the configuration, before it has any those of config.yaml."""
+        """Return the members with their addresses. Use config.yaml until the configuration has addresses."""
         if not configuration.servers:
             return self._settings.cluster.nodes
+
         if self._members is None or self._members[0] is not configuration:
             members = tuple(
                 Member(
@@ -172,7 +179,7 @@ class StatusBoard:
 
 
 def _is_recorded(state: CoreState) -> bool:
-    """Whether this node's own log has its data directory as a member's."""
+    """Return whether this node's log records the node as a member with its current data directory."""
     return state.configuration.identity_of(state.node_id) == state.identity
 
 
@@ -192,7 +199,7 @@ def _timing_of(options: CoreOptions) -> Timing:
 
 
 def _role_of(state: CoreState) -> str:
-    """The role as people call it: who has no vote is a learner, or does not belong (any more)."""
+    """Return the role for NodeStatus. A follower without a vote is either "learner" or "removed"."""
     configuration = state.configuration
     if state.role is not Role.FOLLOWER or state.node_id in configuration.voters:
         return state.role.value

@@ -1,6 +1,7 @@
 """Writes a snapshot or computes a digest on a thread, for a machine that must not be forked.
 
-It takes the place of the child process of raft/worker/child.py, and works on ReplicatedMachine.freeze().
+The thread replaces the child process of raft/worker/child.py. It works on the copy of the state that
+ReplicatedMachine.freeze() returns.
 """
 
 from __future__ import annotations
@@ -17,7 +18,10 @@ Compute = Callable[[Callable[[], bool]], bytes]
 
 
 class ThreadJob(Job):
-    """Runs compute(is_cancelled), which should return soon after a cancellation. Raises OSError."""
+    """A job that runs compute(is_cancelled) on a thread.
+
+    `compute` should return soon after a cancellation. The constructor raises OSError if no thread can start.
+    """
 
     def __init__(self, compute: Compute, pause_s: float) -> None:
         super().__init__(pause_s)
@@ -41,7 +45,7 @@ class ThreadJob(Job):
         began = time.monotonic()
         try:
             self.result = compute(self._cancelled.is_set)
-        except BaseException as error:  # noqa: BLE001 - the worker gets it from poll()
+        except BaseException as error:  # noqa: BLE001 - poll() reports the error to the worker
             result = ChildResult.DISK_FULL if isinstance(error, DiskFullError) else ChildResult.FAILED
             self._outcome = Outcome(result, f"{type(error).__name__}: {error}", time.monotonic() - began)
         else:

@@ -1,4 +1,4 @@
-"""Transfers the leadership on request (thesis 3.10), and answers the request once the outcome is known."""
+"""Transfers the leadership on request (thesis 3.10), and replies once the outcome is known."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ _NOT_TAKEN_OVER = Error("ERR the other node did not take over in time; the leade
 
 
 class Transfers:
-    """Owned by the worker."""
+    """The leadership transfer that a client has requested, if any. Owned by the worker."""
 
     def __init__(self, core: RaftCore) -> None:
         self._core = core
-        self._request: Request | None = None  # for the transfer that is under way
+        self._request: Request | None = None  # the request for the running transfer
 
     @property
     def requested(self) -> bool:
-        """Whether a client asked for the transfer that is under way."""
+        """Whether a client has requested the running transfer."""
         return self._request is not None
 
     def begin(self, target: int | None, request: Request, now: float) -> None:
-        """Transfer this node's leadership to the target, or else to the most up-to-date voter."""
+        """Transfer this node's leadership to `target`, or by default to the most up-to-date voter."""
         refusal = self._core.transfer(target, now)
         if refusal is not None:
             request.fail(Error(f"ERR {refusal}"))
@@ -32,11 +32,12 @@ class Transfers:
         self._request = request
 
     def advance(self) -> None:
-        """Answer the request if another node leads, or if the transfer has timed out."""
+        """Reply to the request if another node leads, or if the transfer has timed out."""
         state = self._core.state
         request = self._request
         if request is None or state.leader_id is None or state.transfer_target is not None:
             return
+
         self._request = None
-        # Another node than the target may have won an election, which is as good.
+        # The transfer also counts as a success if a node other than the target has won the election.
         request.answer([_NOT_TAKEN_OVER if state.role is Role.LEADER else OK])

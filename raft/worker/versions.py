@@ -1,8 +1,9 @@
-"""How the members agree on the version of the rules by which they apply the log.
+"""Finds the newest *rules version* that the members support. That version defines how entries are applied.
 
-Each node names the newest version that it supports in its handshakes. Once all members support a version, the
-leader's application logs a command that raises ReplicatedMachine.rules. From then on, a node that does not
-support that version is refused (raft/peers/members.py). What a version means is up to the application.
+In its handshakes, each node announces the newest version that it supports. Once all members support a
+version, the leader's application logs a command that raises ReplicatedMachine.rules. From then on, a node
+that does not support that version is rejected (raft/peers/members.py). The application defines what each
+version means.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from super_node.raft.worker.interfaces import Network
 
 
 class Versions:
-    """Owned by the worker."""
+    """The rules versions that this node and its peers support. Owned by the worker."""
 
     def __init__(self, state: CoreState, machine: ReplicatedMachine, network: Network) -> None:
         self._state = state

@@ -1,8 +1,8 @@
 """The leader gathers writes into log entries.
 
-An entry costs many times as much as one command in it, so one entry for many commands makes group commit
-cheap. Writes therefore wait while an entry of this leadership is in flight. They then wait until most of the
-clients that this entry answered have sent their next commands. Each wait lasts at most GATHER_MS.
+An entry costs many times as much as one command in it, so many commands share an entry (group commit). New
+writes therefore wait while an earlier entry of this leader is in flight. Once that entry is applied, the
+writes wait until most of its clients have sent their next commands. Each wait lasts at most GATHER_MS.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ WORD_BYTES: Final = 5  # the most that encoding adds to each byte string of a co
 
 
 class InFlight:
-    """An entry of this leadership that is not applied yet, and the requests whose commands it holds."""
+    """An entry that this leader has proposed and not applied yet, with the requests that it contains."""
 
-    # Not a dataclass: its generated constructor would not be compiled.
+    # This is not a dataclass, because mypyc would not compile a generated constructor.
     def __init__(
         self,
         index: int,
@@ -50,7 +50,7 @@ class InFlight:
 
 
 class _OwnCommand(Request):
-    """A command of the leader itself. Nobody waits for it, and the next leader does not get it."""
+    """A command of the leader itself. No client waits for it, and it is not forwarded to the next leader."""
 
     def answer(self, replies: list[Reply]) -> None:
         if isinstance(replies[0], Error):
@@ -61,30 +61,33 @@ class _OwnCommand(Request):
 
 
 class Proposals:
-    """Owned by the worker. Everything in it belongs to one leadership, and give_up() empties it."""
+    """The leader's gathered writes and its entries in flight. Owned by the worker.
+
+    All of them belong to one term as leader. give_up() removes them when that leadership ends."""
 
     def __init__(self, core: RaftCore, requests: Requests) -> None:
-        self.gathered: list[Request] = []  # for the next entry; their reads are logged too, to keep the order
+        # The requests for the next entry. A request's reads are logged with its writes, to keep their order.
+        self.gathered: list[Request] = []
         self.inflight: deque[InFlight] = deque()
         self._core = core
         self._requests = requests
         self._gather_until = NEVER  # monotonic ms
         self._expected = 0.0  # how many requests the next entry waits for
-        self._urgent = False
+        self._urgent = False  # the next flush() must not wait for more requests
 
     def add_system(self, command: list[bytes]) -> None:
-        """Add a command of the leader itself, which does not wait for more to gather."""
+        """Add a command of the leader itself. The command is proposed without waiting for more requests."""
         self.gathered.append(_OwnCommand([command], True, 0))
         self._urgent = True
 
     def answered(self, requests: list[Request]) -> None:
-        """Note that the last entry in flight has answered these requests, whose clients may send more."""
+        """Note that the last entry in flight is applied, so the clients of its requests may send more."""
         clients = [request for request in requests if not isinstance(request, _OwnCommand)]
         self._expected = COME_BACK * (len(clients) + len(self.gathered))
         self._gather_until = self._core.state.now + GATHER_MS
 
     def flush(self, now: float, at_ms: int) -> None:
-        """Propose the gathered requests, unless more may join them. Several entries share one sync."""
+        """Propose the gathered requests, unless more may join them. Several entries share one fsync."""
         if not self._urgent and (self.inflight or len(self.gathered) < self._expected):
             self._gather_until = min(self._gather_until, now + GATHER_MS)
             if now < self._gather_until:
@@ -102,6 +105,7 @@ class Proposals:
         count = 0
         weight = 0
         size = 0
+
         for request in self.gathered:
             weight += request.weight()
             for command in request.commands:
@@ -126,7 +130,7 @@ class Proposals:
         self.inflight.append(InFlight(index, self._core.state.term, at_ms, len(data), commands, requests))
 
     def give_up(self) -> None:
-        """Give up the requests in the log, which may yet be committed. Hold the others."""
+        """Give up the requests in the log, which may yet be committed. Hold the gathered requests."""
         self.hold_gathered()
         while self.inflight:
             for request in self.inflight.popleft().requests:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-_LARGEST_MS = 2**53  # far beyond any clock; keeps arithmetic on times within 64 bits
+_MAX_TIME_MS = 2**53  # far beyond any clock; keeps arithmetic on times within 64 bits
 
 
 class BatchFormatError(ValueError):
@@ -35,7 +35,7 @@ def decode_batch(data: bytes) -> CommandBatch:
     except (msgspec.DecodeError, RecursionError) as error:
         raise BatchFormatError(f"not a command batch: {error}") from error
 
-    if not 0 <= batch.at_ms <= _LARGEST_MS:
+    if not 0 <= batch.at_ms <= _MAX_TIME_MS:
         raise BatchFormatError(f"time {batch.at_ms} of a command batch is out of range")
     require_names(batch.commands)
     return batch

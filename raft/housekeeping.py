@@ -30,9 +30,10 @@ class Housekeeping:
         self._state = parts.core.state
         self._router = parts.router
         self._publish_status = publish_status
+        # The longest wait of a resting leader without peers.
         self._lone_wait_ms = min(parts.application.stall_tolerance_ms, MAX_WAIT_MS)
-        self._kept_ms = 0.0  # the time of the last housekeeping
-        self._kept_index = 0  # the applied index at that time
+        self._last_run_ms = 0.0  # the time of the last housekeeping
+        self._last_run_index = 0  # the applied index at that time
         self.due_ms = 0.0
         self.is_done = False  # the last iteration ran housekeeping and left no work
         self.rests = False
@@ -81,8 +82,8 @@ class Housekeeping:
 
         self.rests = self.is_done and self._is_settled()
         self.skips_heartbeats = self.rests and self._needs_no_heartbeats()
-        self._kept_ms = now
-        self._kept_index = parts.machine.applied_index
+        self._last_run_ms = now
+        self._last_run_index = parts.machine.applied_index
         if self.rests:
             self.due_ms = self.next_work_ms(now, now, at_ms)
 
@@ -95,10 +96,10 @@ class Housekeeping:
             self._parts.snapshots.next_deadline(),
             self._application.next_deadline(now, at_ms),
         )
-        return max(self._kept_ms + HOUSEKEEPING_MS, due_ms)
+        return max(self._last_run_ms + HOUSEKEEPING_MS, due_ms)
 
     def longest_gap_ms(self) -> float:
-        """Return the longest normal gap between two iterations. After a longer gap, the process has stalled."""
+        """Return the longest normal gap between two iterations. A longer gap counts as a stall."""
         gap_ms = self._state.options.election_timeout_min_ms
         return gap_ms + self._lone_wait_ms if self.skips_heartbeats else gap_ms
 
@@ -110,7 +111,7 @@ class Housekeeping:
     def end_rest(self) -> None:
         """Resume the schedule of a busy node."""
         self.rests = False
-        self.due_ms = min(self.due_ms, self._kept_ms + HOUSEKEEPING_MS)
+        self.due_ms = min(self.due_ms, self._last_run_ms + HOUSEKEEPING_MS)
 
     def changes_nothing(self, sender: int, message: PeerMessage) -> bool:
         """Return whether the message only shows that its sender is alive.
@@ -120,8 +121,8 @@ class Housekeeping:
         if type(message) is AppendEntries:
             return not message.entries and message.leader_commit == state.commit_index
         if type(message) is AppendEntriesResponse and message.success and sender in state.progress:
-            known = state.progress[sender]
-            return message.match_index == known.match_index and message.full == known.full
+            progress = state.progress[sender]
+            return message.match_index == progress.match_index and message.full == progress.full
         return isinstance(message, Ping)
 
     def _is_settled(self) -> bool:
@@ -129,7 +130,7 @@ class Housekeeping:
         parts = self._parts
         state = self._state
         return (
-            state.log.last_index == self._kept_index
+            state.log.last_index == self._last_run_index
             and state.leader_is_alive()
             and not (parts.board.current.pending_requests or state.log.low or parts.snapshots.busy)
             and parts.snapshot_receiver.incoming is None

@@ -39,9 +39,9 @@ class Inbox:
         if isinstance(message, ForwardReply):
             self._router.forwarding.on_reply(sender, message)
         elif isinstance(message, Ping):
-            self._answer_ping(sender, message)
+            self._reply_to_ping(sender, message)
         elif isinstance(message, Pong):
-            self._take_pong(sender, message, now)
+            self._handle_pong(sender, message, now)
         elif isinstance(message, DigestReport):
             self._parts.digests.on_report(sender, message)
         elif isinstance(message, ApplicationMessage):
@@ -54,7 +54,7 @@ class Inbox:
         network = self._parts.network
         while network.receiving:
             if (peer := network.receiving.pop()) == self._core.state.leader_id:
-                self._parts.pings.forgive(peer)  # its pongs queue behind the long message
+                self._parts.pings.reset_missed(peer)  # the leader's pongs are queued behind its long message
                 self._core.receiving(peer, now)
         if not (network.broken or network.refused):
             return False
@@ -70,7 +70,7 @@ class Inbox:
             if peer == self._core.state.leader_id:
                 self._router.forwarding.leader_lost(peer)
         for peer in refused:
-            self._parts.pings.refused(peer)
+            self._parts.pings.record_refusal(peer)
             self._core.suspect(peer, now)
         return True
 
@@ -89,10 +89,12 @@ class Inbox:
         elif isinstance(message, TimeoutNow):
             self._parts.placement.asked_to_lead(message.term + 1, now, manual=message.manual)
 
-    def _answer_ping(self, sender: int, ping: Ping) -> None:
+    def _reply_to_ping(self, sender: int, ping: Ping) -> None:
         parts = self._parts
         state = self._core.state
-        is_unfit = state.log.low or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
+        is_unfit_to_lead = (
+            state.log.low or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
+        )
         pong = Pong(
             ping.nonce,
             ping.sent_ms,
@@ -101,31 +103,31 @@ class Inbox:
             identity=state.identity,
             confirmed=(parts.storage.hard_state.term, min(state.commit_index, state.durable_index)),
             moved_to=parts.own_membership.moved_to(),
-            standing=None if is_unfit else parts.placement.standing(),
+            standing=None if is_unfit_to_lead else parts.placement.standing(),
         )
         parts.network.send(sender, pong)
 
         if ping.nonce % DIGEST_EVERY_PINGS == 0:
-            parts.digests.tell(sender)
+            parts.digests.send_latest(sender)
 
-    def _take_pong(self, sender: int, pong: Pong, now: float) -> None:
-        self._parts.pings.answered(sender, pong.nonce, now, pong.figures, pong.wall_ms)
+    def _handle_pong(self, sender: int, pong: Pong, now: float) -> None:
+        self._parts.pings.record_pong(sender, pong.nonce, now, pong.figures, pong.wall_ms)
         self._node.confirmations.note(pong.identity, pong.confirmed)
         self._router.membership.moved(pong.moved_to)
-        self._follow_round_trips()
+        self._adapt_to_round_trips()
         self._application.on_peer_message(sender, pong, now)
 
         # A node needs two peers to detect that its own clock is wrong. A peer may therefore report a standing
         # (raft/worker/placement.py) although its clock is wrong, so the clocks are compared here too.
-        has_other_time = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
+        clocks_disagree = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
         self._parts.placement.note(
-            sender, None if has_other_time else pong.standing, pong.figures.fsync_p99_ms, now
+            sender, None if clocks_disagree else pong.standing, pong.figures.fsync_p99_ms, now
         )
         better_leader = self._parts.clock_check.check(now) or self._parts.placement.check(now)
         if better_leader is not None:
             self.transfer_leadership(now, better_leader)
 
-    def _follow_round_trips(self) -> None:
+    def _adapt_to_round_trips(self) -> None:
         """Adapt timeouts and batching to the farthest member."""
         round_trip_ms = self._parts.pings.farthest_ms(
             self._core.state.configuration.peers(self._node.node_id)

@@ -27,7 +27,7 @@ CLOCK = "clock"
 log = logging.getLogger(__name__)
 
 
-class Trouble(NamedTuple):
+class Alert(NamedTuple):
     """An alert for the node's operator."""
 
     at_ms: int  # the wall clock when the alert was raised
@@ -62,11 +62,12 @@ class RaftMeter:
         self.log_bytes = 0
         self.round_trips: dict[int, Histogram] = {}  # by peer
         self.leader_changes = 0
-        self.figures = Figures()  # the latest sample, which each pong carries
-        self.troubles: deque[Trouble] = deque(maxlen=KEPT_TROUBLES)  # the newest last
-        self.told: dict[str, int] = dict.fromkeys((SLOW_FSYNC, FULL_DISK, CLOCK), 0)  # alerts by kind
+        self.figures = Figures()  # the latest sample of the node's metrics, which each pong carries
+        self.troubles: deque[Alert] = deque(maxlen=KEPT_TROUBLES)  # the recent alerts, newest last
+        self.told: dict[str, int] = dict.fromkeys((SLOW_FSYNC, FULL_DISK, CLOCK), 0)  # alert counts by kind
         self._clock = clock
-        self._quiet: dict[str, tuple[float, int]] = {}  # by kind: when one was logged, and `told` then
+        # By kind: when tell_seldom last logged an alert, and the alert count at that time.
+        self._last_logged: dict[str, tuple[float, int]] = {}
 
     def fsync(self, took_s: float) -> None:
         """Count an fsync of the log."""
@@ -74,20 +75,20 @@ class RaftMeter:
         if took_s >= SLOW_S:
             self.tell_seldom(SLOW_FSYNC, f"slow fsync: the disk took {took_s:.2f} s to keep the log")
 
-    def tell(self, kind: str, what: str, level: int = logging.WARNING, logger: logging.Logger = log) -> None:
+    def tell(self, kind: str, text: str, level: int = logging.WARNING, logger: logging.Logger = log) -> None:
         """Raise an alert: log it, count it and keep its text."""
         self.told[kind] += 1
-        self.troubles.append(Trouble(time.time_ns() // 1_000_000, what))
-        logger.log(level, "%s", what)
+        self.troubles.append(Alert(time.time_ns() // 1_000_000, text))
+        logger.log(level, "%s", text)
 
-    def tell_seldom(self, kind: str, what: str) -> None:
+    def tell_seldom(self, kind: str, text: str) -> None:
         """Raise a rate-limited alert. If an alert of this kind was logged within QUIET_S, only count it."""
-        logged_s, told = self._quiet.get(kind, (-QUIET_S, 0))
+        logged_s, logged_count = self._last_logged.get(kind, (-QUIET_S, 0))
         now_s = self._clock()
         if now_s - logged_s < QUIET_S:
             self.told[kind] += 1
             return
 
-        hidden = self.told[kind] - told
-        self.tell(kind, f"{what} ({hidden} more before it)" if hidden else what)
-        self._quiet[kind] = (now_s, self.told[kind])
+        suppressed = self.told[kind] - logged_count
+        self.tell(kind, f"{text} ({suppressed} more before it)" if suppressed else text)
+        self._last_logged[kind] = (now_s, self.told[kind])

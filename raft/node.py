@@ -102,10 +102,12 @@ from super_node.settings import Member, Settings, load_settings
 
 log = logging.getLogger(__name__)
 
-MAX_POSTED = 1024
-CLIENTS_S = 2.0  # how long a stopping node continues to answer the requests that it has accepted
-CLIENTS_AFTER_ERROR_S = 0.5  # the same after a fatal error
-HURRY_S = 0.2  # the same when its disk hangs
+MAX_POSTED = 1024  # the limit of the queue for post()
+
+# How long a stopping node continues to reply to the requests that it has accepted.
+DRAIN_S = 2.0
+DRAIN_AFTER_ERROR_S = 0.5  # after a fatal error
+QUICK_DRAIN_S = 0.2  # when the disk hangs, and for the last requests after the worker's loop has ended
 
 Event = Callable[[float], None]
 
@@ -441,10 +443,10 @@ class RaftNode:
     def _announce(self, effects: Effects) -> None:
         """Log and publish a change of term, vote, role or members."""
         state = self.core.state
-        for news in effects.news:
-            log.info("%s", news)
+        for message in effects.news:
+            log.info("%s", message)
         if effects.configuration_changed:
-            self.router.membership.answer_committed()  # before a removed node is disconnected
+            self.router.membership.reply_if_committed()  # before a removed node is disconnected
             self.parts.own_membership.configuration_changed()
             if state.role is Role.LEADER and state.configuration is state.committed_configuration:
                 self._application.members_changed()
@@ -472,7 +474,7 @@ class RaftNode:
     def handle_append_entries(
         self,
         leader_id: int,
-        entries: Sequence[Entry],  # noqa: ARG002 - the request has them
+        entries: Sequence[Entry],  # noqa: ARG002 - also in `request`
         leader_commit: int,  # noqa: ARG002
         request: AppendEntries,
     ) -> None:
@@ -499,7 +501,8 @@ class RaftNode:
         """Ping a member. Its worker thread replies, so a reply proves that the member works. Any thread."""
 
         def ping(now: float) -> None:
-            self.parts.network.send(raft_member, Ping(self.parts.pings.sent(raft_member, now), int(now)))
+            nonce = self.parts.pings.record_ping(raft_member, now)
+            self.parts.network.send(raft_member, Ping(nonce, int(now)))
 
         self._on_worker(ping)
 
@@ -602,7 +605,7 @@ class RaftNode:
         """Publish the end of a campaign or a leadership, or a change of leader. Worker thread only."""
         leader_id = self.core.state.leader_id
         if leader_id is not None:
-            self.parts.pings.forgive(leader_id)
+            self.parts.pings.reset_missed(leader_id)
         self.publish_status()
 
     def reset_election_timeout(self) -> None:
@@ -674,23 +677,23 @@ class RaftNode:
         """Run the meter thread: sample the node's metrics until the node stops."""
         while True:
             self._services.measure()
-            stops = self._stopping.wait(LOOK_S)
+            is_stopping = self._stopping.wait(LOOK_S)
             self._confirmed.save(self.confirmations.marks, self.parts.board.current.cluster_id)
-            if stops:
+            if is_stopping:
                 return
 
     def watch_disk(self) -> None:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
         watch = DiskWatch(self._disk.under_way, limit_ms(self.settings.raft.election_timeout_ms[1]))
         while not self._stopping.wait(watch.pause_ms / 1000):
-            hangs = watch.look(time.monotonic() * 1000, self._owner, self.now)
-            if hangs is not None:
+            hang_error = watch.check(time.monotonic() * 1000, self._owner, self.now)
+            if hang_error is not None:
                 self._disk_hangs = True
                 if self._disk.abandon(self._owner):
                     self.answer_all()
                 else:
                     self.end_worker()  # another thread hangs, so the worker fails the requests as it ends
-                raise HungDiskError(hangs)
+                raise HungDiskError(hang_error)
 
     def handle_client(self, client_socket: Stream, addr: object) -> None:
         """Serve a connected client until it disconnects. Returns at once; call it from any thread.
@@ -750,7 +753,7 @@ class RaftNode:
 
     def build(self, storage: Storage, network: Network, founding: Configuration) -> None:
         """Build the worker's parts. The calling thread may call iterate() until raft_node_worker runs."""
-        self.parts = Parts(self, self._application, storage, network, founding, self._answer_while_full)
+        self.parts = Parts(self, self._application, storage, network, founding, self._reply_while_disk_full)
         self.core = self.parts.core
         self.machine = self.parts.machine
         self.router = self.parts.router
@@ -803,12 +806,12 @@ class RaftNode:
             # Disconnect clients and peers, which would otherwise wait as long as the disk hangs. The exit of
             # the process releases everything else, and a snapshot's child process dies with its parent.
             self.end_worker()
-            self._services.stop(HURRY_S, disk_hangs=True)
+            self._services.stop(QUICK_DRAIN_S, disk_hangs=True)
             self._network.close()
             return
 
         # Stop the client services first, while the worker can still reply to their requests.
-        timeout_s = CLIENTS_S if self.exit_code == 0 else CLIENTS_AFTER_ERROR_S
+        timeout_s = DRAIN_S if self.exit_code == 0 else DRAIN_AFTER_ERROR_S
         self._services.stop(timeout_s, disk_hangs=False)
         self.end_worker()
         self._threads.join()
@@ -848,7 +851,7 @@ class RaftNode:
         Called by the worker, or by the disk-watch thread if the worker hangs."""
         try:
             self.router.requests.close()
-            until = time.monotonic() + HURRY_S
+            until = time.monotonic() + QUICK_DRAIN_S
             with suppress(OSError):  # the poller may be what has failed
                 while time.monotonic() < until and (unread := self._read_clients()):
                     for request in unread:
@@ -857,10 +860,10 @@ class RaftNode:
         except Exception:
             log.exception("not every client could be answered")
 
-    def _answer_while_full(self, now: float, waited_ms: float) -> None:
+    def _reply_while_disk_full(self, now: float, waited_ms: float) -> None:
         """Keep replying to clients while the worker waits for disk space."""
         self.router.requests.now = now
-        self.router.wait_out(self._read_clients(), waited_ms)
+        self.router.serve_while_disk_full(self._read_clients(), waited_ms)
         self._application.flush(now)
         self.parts.network.flush()
 

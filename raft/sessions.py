@@ -54,7 +54,7 @@ SESSION_COST = 500
 ANSWER_COST = 160
 PRINT_BYTES = 8  # the length of a command's fingerprint
 _HOUR_MS = 60 * 60 * 1000
-_TIDIED_AT_ONCE = 16  # so that many sessions that expire together do not stall the worker
+_EXPIRY_BATCH = 16  # the limit for one cleanup, so that a mass expiry does not stall the worker
 
 _EXPIRED = Error(
     "ERR session expired: the command is not carried out (again); begin a session of another name"
@@ -108,15 +108,15 @@ def batch_fingerprint(encoded_commands: bytes) -> bytes:
 class SessionTable:
     """All sessions, and the tombstones of those that have expired."""
 
-    __slots__ = ("_dead", "_limits", "by_name", "hours", "taken_bytes", "tombstones")
+    __slots__ = ("_limits", "_tombstone_set", "by_name", "hours", "taken_bytes", "tombstones")
 
     def __init__(self, limits: Limits | None = None) -> None:
         self._limits = limits or Limits()
         self.by_name: OrderedDict[bytes, Session] = OrderedDict()  # the least recently used first
         self.taken_bytes = 0  # the sum of the sessions' sizes
         self.tombstones: deque[int] = deque()  # hashes of names, the oldest first
-        self._dead: set[int] = set()  # the same hashes
-        self.hours: deque[list[int]] = deque()  # [hour since the epoch, how many tombstones are from it]
+        self._tombstone_set: set[int] = set()  # the same hashes, for lookups
+        self.hours: deque[list[int]] = deque()  # [hour since the epoch, the tombstones added in that hour]
 
     def __len__(self) -> int:
         return len(self.by_name)
@@ -129,9 +129,9 @@ class SessionTable:
         Raises RefusedError, without executing anything, if the session cannot be used."""
         _, name, number, encoded_commands = command
         fingerprint = batch_fingerprint(encoded_commands)
-        first = self.recall(name, int(number), fingerprint, at_ms)
-        if first is not None:
-            return first[0]
+        stored = self.recall(name, int(number), fingerprint, at_ms)
+        if stored is not None:
+            return stored[0]
 
         replies = execute(decode_commands(encoded_commands))
         self.keep(name, int(number), fingerprint, replies, at_ms)
@@ -142,14 +142,14 @@ class SessionTable:
 
         Return None if the number is new. The caller must then execute the command and call keep(). Raise
         RefusedError if the command must not be executed."""
-        self._tidy(at_ms)
+        self._remove_expired(at_ms)
 
         session = self.by_name.get(name)
         if session is not None and at_ms - session.last_ms >= self._limits.idle_ms:
             self._expire(name, at_ms)
             session = None
         if session is None:
-            if _hash(name) in self._dead:
+            if _hash(name) in self._tombstone_set:
                 raise RefusedError(_EXPIRED)
             return None
 
@@ -157,7 +157,7 @@ class SessionTable:
         self.by_name.move_to_end(name)
         kept = session.answers.get(number)
         if kept is None:
-            if len(session.answers) >= _most_kept(name) and number < min(session.answers):
+            if len(session.answers) >= _max_replies(name) and number < min(session.answers):
                 raise RefusedError(_TOO_OLD)
             return None
         if kept[:PRINT_BYTES] != fingerprint:
@@ -181,11 +181,12 @@ class SessionTable:
             self.by_name[name] = session
             self.taken_bytes += session.size
 
-        answers = session.answers
-        answers[number] = fingerprint + packed
+        replies = session.answers
+        replies[number] = fingerprint + packed
         growth = ANSWER_COST + len(packed)
-        if len(answers) > _most_kept(name):
-            growth -= ANSWER_COST + len(answers.pop(min(answers))) - PRINT_BYTES
+        if len(replies) > _max_replies(name):
+            evicted = replies.pop(min(replies))
+            growth -= ANSWER_COST + len(evicted) - PRINT_BYTES
         session.size += growth
         self.taken_bytes += growth
 
@@ -209,45 +210,51 @@ class SessionTable:
 
     def rebuild_derived(self) -> None:
         """Complete a table whose public attributes have been read from a snapshot."""
-        self._dead = set(self.tombstones)
+        self._tombstone_set = set(self.tombstones)
 
-    def _tidy(self, at_ms: int) -> None:
+    def _remove_expired(self, at_ms: int) -> None:
         """Remove a limited number of expired sessions and tombstones."""
-        for _ in range(_TIDIED_AT_ONCE):
+        for _ in range(_EXPIRY_BATCH):
             oldest = next(iter(self.by_name.items()), None)
-            if oldest is None or at_ms - oldest[1].last_ms < self._limits.idle_ms:
+            if oldest is None:
                 break
-            self._expire(oldest[0], at_ms)
+            name, session = oldest
+            if at_ms - session.last_ms < self._limits.idle_ms:
+                break
+            self._expire(name, at_ms)
 
-        for _ in range(_TIDIED_AT_ONCE):
-            if not self.hours or at_ms - (self.hours[0][0] + 1) * _HOUR_MS < self._limits.tombstone_ms:
+        for _ in range(_EXPIRY_BATCH):
+            if not self.hours:
+                break
+            oldest_hour_ends_ms = (self.hours[0][0] + 1) * _HOUR_MS
+            if at_ms - oldest_hour_ends_ms < self._limits.tombstone_ms:
                 break
             self._forget_oldest_tombstone()
 
     def _expire(self, name: bytes, at_ms: int) -> None:
         """Replace a session with a tombstone."""
         self.taken_bytes -= self.by_name.pop(name).size
-        mark = _hash(name)
-        if mark not in self._dead:
-            self._add_tombstones(at_ms // _HOUR_MS, [mark])
+        tombstone = _hash(name)
+        if tombstone not in self._tombstone_set:
+            self._add_tombstones(at_ms // _HOUR_MS, [tombstone])
             if len(self.tombstones) > self._limits.tombstones:
                 self._forget_oldest_tombstone()
 
-    def _add_tombstones(self, hour: int, marks: list[int]) -> None:
-        self.tombstones.extend(marks)
-        self._dead.update(marks)
+    def _add_tombstones(self, hour: int, tombstones: list[int]) -> None:
+        self.tombstones.extend(tombstones)
+        self._tombstone_set.update(tombstones)
         if not self.hours or self.hours[-1][0] != hour:
             self.hours.append([hour, 0])
-        self.hours[-1][1] += len(marks)
+        self.hours[-1][1] += len(tombstones)
 
     def _forget_oldest_tombstone(self) -> None:
-        self._dead.discard(self.tombstones.popleft())
+        self._tombstone_set.discard(self.tombstones.popleft())
         self.hours[0][1] -= 1
         if not self.hours[0][1]:
             self.hours.popleft()
 
 
-def _most_kept(name: bytes) -> int:
+def _max_replies(name: bytes) -> int:
     return 1 if is_node_session(name) else KEPT
 
 
@@ -266,7 +273,7 @@ _LOST_BYTES = 3  # the encoded size of a _LOST value
 
 def pack(reply: Reply) -> bytes:
     """Return a reply in msgpack, in a form that distinguishes errors and statuses from strings."""
-    return _PACKED_OK if reply is OK else _encode(_plain(reply))
+    return _PACKED_OK if reply is OK else _encode(_to_msgpack_value(reply))
 
 
 def unpack(data: bytes) -> Reply:
@@ -289,29 +296,30 @@ def _fitting(replies: list[Reply], max_bytes: int) -> list[Any]:
     return fitting
 
 
-def _plain(reply: Reply) -> Any:
+def _to_msgpack_value(reply: Reply) -> Any:
     if reply is OK:
         return _RAW_OK
-    if type(reply) in _AS_THEY_ARE:
+    if type(reply) in _NATIVE_TYPES:
         return reply
     if isinstance(reply, (Error, Simple)):
         text = reply.encode("utf-8", "backslashreplace")
         return msgspec.msgpack.Ext(_ERROR if isinstance(reply, Error) else _SIMPLE, text)
     if isinstance(reply, list):
-        return [_plain(item) for item in reply]
+        return [_to_msgpack_value(item) for item in reply]
     if isinstance(reply, dict):
-        return {field: _plain(value) for field, value in reply.items()}
+        return {field: _to_msgpack_value(value) for field, value in reply.items()}
     return reply
 
 
-def _extension(code: int, data: memoryview) -> Any:
+def _from_extension(code: int, data: memoryview) -> Any:
     if code == _LOST:
         return _NOT_KEPT
-    return (Error if code == _ERROR else Simple)(bytes(data).decode())
+    reply_type = Error if code == _ERROR else Simple
+    return reply_type(bytes(data).decode())
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(ext_hook=_extension).decode
-_AS_THEY_ARE = frozenset((bytes, int, str, type(None)))
+_decode = msgspec.msgpack.Decoder(ext_hook=_from_extension).decode
+_NATIVE_TYPES = frozenset((bytes, int, str, type(None)))
 _PACKED_OK = _encode(msgspec.msgpack.Ext(_SIMPLE, OK.encode()))
 _RAW_OK = msgspec.Raw(_PACKED_OK)

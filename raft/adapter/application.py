@@ -81,10 +81,10 @@ class Adapter(Application):
     def replay_log(self) -> None:
         """Apply all entries, committed or not, for RaftNode.replay."""
         self.lifecycle.claim_machine()
-        stored = self._parts.storage.log
-        while self._machine.applied_index < stored.last_index:
+        log_store = self._parts.storage.log
+        while self._machine.applied_index < log_store.last_index:
             first = self._machine.applied_index + 1
-            for entry in stored.entries(first, stored.last_index + 1, BYTES_PER_READ):
+            for entry in log_store.entries(first, log_store.last_index + 1, BYTES_PER_READ):
                 apply_stored(self._machine, entry)
 
     def new_machine(self) -> AdaptedMachine:

@@ -83,14 +83,14 @@ class AdaptedMachine(ReplicatedMachine):
         if command == [b"~DIGEST"]:
             self.digest_due = True
             return OK
-        raise self._unknown(command)
+        raise self._unknown_command_error(command)
 
     def _apply_all(self, commands: list[list[bytes]]) -> list[Reply]:
         apply = self._user_machine.apply
         replies: list[Reply] = []
         for command in commands:
             if not is_user_command(command):
-                raise self._unknown(command)
+                raise self._unknown_command_error(command)
             try:
                 reply = plain.encode(apply(plain.decode(command[1])), "result")
             except BaseException as error:  # also SystemExit, which would stop every node
@@ -102,7 +102,7 @@ class AdaptedMachine(ReplicatedMachine):
         self.entry_commands += len(commands)
         return replies
 
-    def _unknown(self, command: list[bytes]) -> BatchFormatError:
+    def _unknown_command_error(self, command: list[bytes]) -> BatchFormatError:
         return BatchFormatError(f"entry {self.applied_index} has the unknown command {command[0][:40]!r}")
 
     def query(self, question: bytes) -> bytes:

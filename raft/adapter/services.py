@@ -48,8 +48,8 @@ class AdapterServices(Services):
         self._calls = calls
         self._certificates: Certificates | None = None
         self._iteration_ms = -NEVER  # when the worker's latest iteration began, as measure() last saw it
-        self._each_minute = QuietLog(log)
-        self._each_day = QuietLog(log, DAY_S)
+        self._minutely_log = QuietLog(log)
+        self._daily_log = QuietLog(log, DAY_S)
 
     def prepare(self) -> Certificates | None:
         if id(self._machine) in _used_machines:
@@ -85,7 +85,7 @@ class AdapterServices(Services):
         """Enforce the calls' timeouts while the worker is blocked. An idle worker wakes twice a second."""
         iteration_ms = self._calls.iteration_ms()
         if iteration_ms == self._iteration_ms:
-            self._each_minute.warning(
+            self._minutely_log.warning(
                 "blocked",
                 f"node {self._node_id}",
                 "has been blocked for more than a second: a method of its machine, on_leadership or a "
@@ -99,7 +99,7 @@ class AdapterServices(Services):
         left_s = certificates.expires_s - time.time()
         if left_s < EXPIRES_SOON_S:
             text = f"expires in {int(left_s / DAY_S)} days: replace it; the node needs no restart"
-            self._each_day.warning("expiry", str(certificates.files.cert), text)
+            self._daily_log.warning("expiry", str(certificates.files.cert), text)
 
     def on_fatal(self, error: BaseException) -> None:
         """Fail all later calls. If the state has diverged, prevent a supervisor from restarting the node."""

@@ -82,9 +82,9 @@ class Applier:
                 cost += self._apply_from_log()
                 continue
             entry = inflight.popleft()
-            cost += self._apply_and_answer(entry)
+            cost += self._apply_and_reply(entry)
             if not inflight:
-                self._proposals.answered(entry.requests)
+                self._proposals.note_replies(entry.requests)
         return machine.applied_index < self._state.commit_index
 
     def install(self, machine: ReplicatedMachine, configuration: bytes) -> None:
@@ -93,7 +93,7 @@ class Applier:
         self.configuration = configuration
         self._application.after_apply()
 
-    def _apply_and_answer(self, entry: InFlight) -> int:
+    def _apply_and_reply(self, entry: InFlight) -> int:
         """Apply an entry that this leader has proposed, which needs no decoding. Return its cost."""
         began_ms = self._clock.monotonic_ms()
         replies = self._machine.apply_commands(entry.index, entry.term, entry.at_ms, entry.commands)
@@ -135,5 +135,6 @@ class Applier:
         if machine.digest_due:
             machine.digest_due = False
             is_new = machine.applied_index > self.replay_index
-            self._digests.applied(is_new and self._state.commit_index - machine.applied_index <= LIVE_ENTRIES)
+            is_caught_up = self._state.commit_index - machine.applied_index <= LIVE_ENTRIES
+            self._digests.applied(is_new and is_caught_up)
         return extra_cost

@@ -37,8 +37,8 @@ TIMEOUT_S = 1800.0
 NICE = 19
 # After each chunk (256 KiB), the child sleeps for as long as the chunk took plus SLEEP_S, up to MAX_SLEEP_S.
 # A chunk takes longer when the CPU or the disk is busy. This limits the child to half a core and to 40 MB/s.
-REST_S = 0.006
-LONGEST_REST_S = 0.025
+SLEEP_S = 0.006
+MAX_SLEEP_S = 0.025
 
 # A child writes one message, which is its result or its error. A pipe accepts this many bytes in one write.
 _MESSAGE_BYTES = 2000
@@ -119,15 +119,15 @@ class ChildSnapshot(Job):
         return self._end(result, message)
 
     def _end(self, result: ChildResult, message: str) -> Outcome:
-        said = b""
+        output = b""
         with contextlib.suppress(BlockingIOError):
-            said = os.read(self._pipe, _MESSAGE_BYTES)
+            output = os.read(self._pipe, _MESSAGE_BYTES)
         os.close(self._pipe)
 
         if result is ChildResult.DONE:
-            self.result = said
-        elif said and result in (ChildResult.FAILED, ChildResult.DISK_FULL):
-            message = said.decode("utf-8", "replace")
+            self.result = output
+        elif output and result in (ChildResult.FAILED, ChildResult.DISK_FULL):
+            message = output.decode("utf-8", "replace")
         self._outcome = Outcome(result, message, time.monotonic() - self._started)
         return self._outcome
 
@@ -149,7 +149,7 @@ def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S) -
         os.close(writer)
         raise
     if pid == 0:
-        _be_the_child(compute, writer, parent)
+        _run_child(compute, writer, parent)
 
     pause_s = time.monotonic() - started
     os.close(writer)
@@ -176,7 +176,7 @@ def write_snapshot(
                 writer.abort()
                 return b""
             writer.write(chunk)
-            time.sleep(min(REST_S + time.monotonic() - began, LONGEST_REST_S))
+            time.sleep(min(SLEEP_S + time.monotonic() - began, MAX_SLEEP_S))
             began = time.monotonic()
         writer.commit()
     except BaseException:
@@ -188,7 +188,7 @@ def write_snapshot(
 # --- in the child
 
 
-def _be_the_child(compute: Callable[[], bytes], pipe: int, parent: int) -> None:
+def _run_child(compute: Callable[[], bytes], pipe: int, parent: int) -> None:
     """Run compute() and exit the process, without running the parent's exit handlers. Never returns."""
     code = ChildResult.FAILED.value
     try:
@@ -201,31 +201,31 @@ def _be_the_child(compute: Callable[[], bytes], pipe: int, parent: int) -> None:
         code = ChildResult.DONE.value
     except DiskFullError as error:
         code = ChildResult.DISK_FULL.value
-        _tell_error(pipe, str(error))
+        _send_error(pipe, str(error))
     except BaseException as error:  # noqa: BLE001 - the parent receives the error, and this process exits
-        _tell_error(pipe, f"{type(error).__name__}: {error}")
+        _send_error(pipe, f"{type(error).__name__}: {error}")
     finally:
         os._exit(code)
 
 
 def _detach(pipe: int, parent: int) -> None:
     """Drop the parent's signal handlers and file descriptors, die with the parent, and lower the priority."""
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
-        signal.signal(number, signal.SIG_DFL)
+    for signal_number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
+        signal.signal(signal_number, signal.SIG_DFL)
     signal.set_wakeup_fd(-1)
     end_with_parent(parent, signal.SIGKILL)
 
     os.closerange(3, pipe)
     os.closerange(pipe + 1, os.sysconf("SC_OPEN_MAX"))
-    nothing = os.open(os.devnull, os.O_RDWR)
-    for standard in (0, 1, 2):
-        os.dup2(nothing, standard)
-    os.close(nothing)
+    null_fd = os.open(os.devnull, os.O_RDWR)
+    for standard_fd in (0, 1, 2):
+        os.dup2(null_fd, standard_fd)
+    os.close(null_fd)
 
     give_way(NICE)
 
 
-def _tell_error(pipe: int, text: str) -> None:
+def _send_error(pipe: int, text: str) -> None:
     with contextlib.suppress(OSError):
         os.write(pipe, text.encode("utf-8", "replace")[:_MESSAGE_BYTES])
 

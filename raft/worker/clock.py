@@ -14,8 +14,8 @@ TOLERANCE_MS = 2000  # a wall clock is wrong if it differs from the other member
 # Only a larger change of the clock counts as a jump. The limit exceeds TOLERANCE_MS because the start of a
 # correction moves the corrected time by that much.
 JUMP_MS = 2 * TOLERANCE_MS
-SLOWER = 0.1  # the share of its pace that the log's time loses while it is ahead
-_HELD = (
+SLOWDOWN = 0.1  # the fraction by which log time runs slower while it is ahead of the clocks
+_HELD_ALERT = (
     "no majority of the clocks agree, so log time continues from the last entry: `status` shows the clocks. "
     "Correct them, or start the other nodes"
 )
@@ -65,44 +65,47 @@ class LogClock:
         self.error_ms = 0.0  # how far the wall clock was ahead at the last compare(); 0 if it was correct
         self.held = False  # log time is held, as described above
         self._members = members
-        self._applied_ms, self._applied_since = 0, clock.monotonic_ms()
-        self._told_held = False
+        self._applied_ms = 0  # the log time of the last applied entry
+        self._applied_since = clock.monotonic_ms()  # when `_applied_ms` last changed
+        self._alerted_held = False
         self._clock = clock
         self._meter = meter or RaftMeter()
-        self._stamp = 0.0
-        self._seen_ms = clock.monotonic_ms()
-        self._middle = -inf, inf  # a clock between these two is the middle one of all
-        # Corrected wall clocks, less the monotonic one, and since when they are so: the one that the log goes
-        # by, and the one that it jumped to.
-        self._known, self._known_since = clock.wall_ms() - self._seen_ms, self._seen_ms
-        self._jumped: float | None = None
+        self._stamp = 0.0  # the latest result of stamp()
+        self._stamped_at = clock.monotonic_ms()  # the monotonic time of that result
+        self._median_range = -inf, inf  # this node's offset is the median if it lies in this range
+        self._offset = clock.wall_ms() - self._stamped_at  # the corrected offset that log time follows
+        self._offset_since = self._stamped_at
+        self._jumped_offset: float | None = None  # the corrected offset after a jump that is still ignored
         self._jumped_since = 0.0
-        self._told_ahead = False
+        self._alerted_ahead = False
 
-    def compare(self, others: Mapping[int, float]) -> int | None:
+    def compare(self, peer_offsets: Mapping[int, float]) -> int | None:
         """Compare this node's clock with the peers' offsets (PingBoard.clocks), and correct it from now on.
 
         Return None if this node's clock is correct, and otherwise a peer whose clock is correct. The median
         of all clocks counts as correct. With an even number of clocks, both middle clocks count, so some node
         always has a correct clock.
         """
-        in_order = sorted(others, key=others.__getitem__)
-        below = len(in_order) // 2 - 1
-        if below < 0:
-            self._middle, self.error_ms = (-inf, inf), 0.0
+        peers = sorted(peer_offsets, key=peer_offsets.__getitem__)
+        low_rank = len(peers) // 2 - 1
+        if low_rank < 0:  # fewer than two peers cannot outvote this node
+            self._median_range = -inf, inf
+            self.error_ms = 0.0
             return None
-        low, high = in_order[below], in_order[-1 - below]
-        self._middle = others[low], others[high]
-        self.error_ms = self._error(self._clock.wall_ms(), self._clock.monotonic_ms())
+
+        low_peer = peers[low_rank]
+        high_peer = peers[-1 - low_rank]
+        self._median_range = peer_offsets[low_peer], peer_offsets[high_peer]
+        self.error_ms = self._clock_error_ms(self._clock.wall_ms(), self._clock.monotonic_ms())
         if self.error_ms:
-            return high if self.error_ms > 0 else low
+            return high_peer if self.error_ms > 0 else low_peer
         return None
 
-    def _error(self, wall_ms: int, now: float) -> float:
+    def _clock_error_ms(self, wall_ms: int, now: float) -> float:
         """Return how far the wall clock is ahead of the median clock, or 0 if it is within TOLERANCE_MS."""
-        low, high = self._middle
-        clock = wall_ms - now
-        error_ms = clock - min(max(clock, low), high)
+        low, high = self._median_range
+        offset = wall_ms - now
+        error_ms = offset - min(max(offset, low), high)
         return error_ms if abs(error_ms) > TOLERANCE_MS else 0.0
 
     def stamp(self, now: float, applied_ms: int, *, leads: bool) -> int:
@@ -111,22 +114,28 @@ class LogClock:
         Every node calls this in each iteration, to detect jumps. `now` is monotonic ms. `applied_ms` is the
         log time of the last applied entry, which a former leader with another clock may have set. `leads` is
         whether this node is the leader, so that its previous result may be in the log."""
-        time_ms = self._agreed(self._time(now), self._continued(now, applied_ms, leads), now, leads)
+        corrected_ms = self._corrected_time(now)
+        continued_ms = self._continued_time(now, applied_ms, leads)
+        time_ms = self._agreed_time(corrected_ms, continued_ms, now, leads)
+
         stamp = max(time_ms, applied_ms)
         if leads:
-            pace = 1 - SLOWER if self._jumped is None else 1
-            stamp = max(stamp, self._stamp + (now - self._seen_ms) * pace)
-        self._stamp, self._seen_ms = stamp, now
+            pace = 1 - SLOWDOWN if self._jumped_offset is None else 1
+            stamp = max(stamp, self._stamp + (now - self._stamped_at) * pace)
+        self._stamp = stamp
+        self._stamped_at = now
+
+        if leads and self.held and not self._alerted_held:
+            self._meter.tell(CLOCK, _HELD_ALERT)
+        self._alerted_held = leads and self.held
+
         ahead_ms = stamp - time_ms
-        if leads and self.held and not self._told_held:
-            self._meter.tell(CLOCK, _HELD)
-        self._told_held = leads and self.held
         if not leads or not ahead_ms:
-            self._told_ahead = False
-        elif ahead_ms > JUMP_MS and self._jumped is None and not self._told_ahead:
-            self._told_ahead = True
+            self._alerted_ahead = False
+        elif ahead_ms > JUMP_MS and self._jumped_offset is None and not self._alerted_ahead:
+            self._alerted_ahead = True
             text = f"the log's time is {_duration(ahead_ms)} ahead of the clocks and never goes back: for"
-            text += f" {_duration(ahead_ms / SLOWER)} it runs a tenth slower, so bans and keys last longer"
+            text += f" {_duration(ahead_ms / SLOWDOWN)} it runs a tenth slower, so bans and keys last longer"
             self._meter.tell(CLOCK, text)
         return int(stamp)
 
@@ -136,28 +145,32 @@ class LogClock:
             return ()
 
         now = self._clock.monotonic_ms()
-        clocks, stamp = self._members.read(now, self._clock.wall_ms()), self._stamp + now - self._seen_ms
+        clocks = self._members.read(now, self._clock.wall_ms())
+        stamp = self._stamp + now - self._stamped_at
         return tuple(sorted((node, int((ms - stamp) / 1000)) for node, ms in clocks.items()))
 
-    def _continued(self, now: float, applied_ms: int, leads: bool) -> float:
+    def _continued_time(self, now: float, applied_ms: int, leads: bool) -> float:
         """Return log time as it continues from the last entry, without any wall clock."""
         if applied_ms != self._applied_ms:
-            self._applied_ms, self._applied_since = applied_ms, now
+            self._applied_ms = applied_ms
+            self._applied_since = now
+
         if leads:
-            return max(applied_ms, self._stamp + now - self._seen_ms)
+            return max(applied_ms, self._stamp + now - self._stamped_at)
         return applied_ms + now - self._applied_since
 
-    def _agreed(self, time_ms: float, continued_ms: float, now: float, leads: bool) -> float:
+    def _agreed_time(self, time_ms: float, continued_ms: float, now: float, leads: bool) -> float:
         """Return `time_ms`, unless log time would jump there without a majority. Then hold log time."""
-        members, self.held = self._members, False
+        members = self._members
+        self.held = False
         if members is None or abs(time_ms - continued_ms) <= AGREEMENT_MS:
             return time_ms
         own_ms = self._clock.wall_ms()
-        if members.majority_shows(time_ms, now, own_ms):
+        if members.majority_agrees(time_ms, now, own_ms):
             return time_ms
 
         self.held = True
-        self._known_since = now  # log time has not used this clock, so its correction need not last
+        self._offset_since = now  # log time has not used this clock, so a correction applies without delay
         clocks = members.read(now, own_ms).values()
         if leads or self._applied_ms or members.log_has_time():
             # A member whose clock is this close uses its own clock. If log time lagged behind that clock, the
@@ -165,32 +178,37 @@ class LogClock:
             return max((ms for ms in clocks if abs(ms - continued_ms) <= AGREEMENT_MS), default=continued_ms)
         return min(clocks)  # a new cluster begins at the earliest clock, because log time cannot decrease
 
-    def _time(self, now: float) -> float:
+    def _corrected_time(self, now: float) -> float:
         """Return the corrected wall clock, ignoring a jump that has not persisted long enough."""
         wall_ms = self._clock.wall_ms()
-        right_ms = wall_ms - self._error(wall_ms, now)
-        clock = right_ms - now
-        jump_ms = clock - self._known
+        corrected_ms = wall_ms - self._clock_error_ms(wall_ms, now)
+        offset = corrected_ms - now
+        jump_ms = offset - self._offset
         if abs(jump_ms) <= JUMP_MS:
-            self._known, self._jumped = clock, None
-            return right_ms
+            self._offset = offset
+            self._jumped_offset = None
+            return corrected_ms
 
-        is_new = self._jumped is None or abs(clock - self._jumped) > JUMP_MS
-        if is_new:
+        is_new_jump = self._jumped_offset is None or abs(offset - self._jumped_offset) > JUMP_MS
+        if is_new_jump:
             self._jumped_since = now
-        self._jumped = clock
+        self._jumped_offset = offset
 
-        lasts_ms = min(abs(jump_ms) / 10, self._jumped_since - self._known_since)
-        if now - self._jumped_since >= lasts_ms:
-            self._known, self._known_since, self._jumped = clock, self._jumped_since, None
-            return right_ms
+        delay_ms = min(abs(jump_ms) / 10, self._jumped_since - self._offset_since)
+        if now - self._jumped_since >= delay_ms:
+            self._offset = offset
+            self._offset_since = self._jumped_since
+            self._jumped_offset = None
+            return corrected_ms
 
-        if is_new and lasts_ms > TOLERANCE_MS:
-            where = "ahead" if jump_ms > 0 else "back"
-            text = f"the clocks have jumped {_duration(abs(jump_ms))} {where}: the log's time follows only if"
-            text += f" that lasts for {_duration(lasts_ms)}; check the machines' clocks and their NTP servers"
+        if is_new_jump and delay_ms > TOLERANCE_MS:
+            direction = "ahead" if jump_ms > 0 else "back"
+            text = (
+                f"the clocks have jumped {_duration(abs(jump_ms))} {direction}: the log's time follows only "
+                f"if that lasts for {_duration(delay_ms)}; check the machines' clocks and their NTP servers"
+            )
             self._meter.tell_seldom(CLOCK, text)
-        return self._known + now
+        return self._offset + now
 
 
 def _duration(ms: float) -> str:

@@ -37,14 +37,15 @@ class ClockCheck:
     def check(self, now: float) -> int | None:
         """Return the member to which this node should transfer leadership now, if any."""
         peers = self._state.configuration.peers(self._state.node_id)
-        right = self._log_clock.compare(self._pings.clocks(peers))
-        if right is None:
+        correct_peer = self._log_clock.compare(self._pings.clocks(peers))
+        if correct_peer is None:
             if self._is_wrong:
                 log.info("this node's clock agrees with the others' again")
-            self._is_wrong, self._wrong_since_ms = False, NEVER
+            self._is_wrong = False
+            self._wrong_since_ms = NEVER
             return None
 
-        if not self._pings.all_answered(peers):
+        if not self._pings.all_replied(peers):
             return None
         self._wrong_since_ms = min(self._wrong_since_ms, now)
         if now - self._wrong_since_ms < CONFIRM_MS:
@@ -57,9 +58,9 @@ class ClockCheck:
         if self._state.role is not Role.LEADER or now < self._next_transfer_ms:
             return None
         self._next_transfer_ms = now + TRANSFER_AGAIN_MS
-        return right
+        return correct_peer
 
     def _alert(self, error_ms: float) -> None:
-        where = "ahead of" if error_ms > 0 else "behind"
-        text = f"this node's clock is {abs(error_ms) / 1000:.1f} s {where} the others': it does not lead"
+        direction = "ahead of" if error_ms > 0 else "behind"
+        text = f"this node's clock is {abs(error_ms) / 1000:.1f} s {direction} the others': it does not lead"
         self._meter.tell(CLOCK, f"{text}; set it right, with NTP for instance", logging.ERROR, log)

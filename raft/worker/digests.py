@@ -36,11 +36,16 @@ from super_node.runtime.invariants import InvariantError
 
 log = logging.getLogger(__name__)
 
-SHARE = 100  # of the time between two comparisons, one part at most goes into a digest: 1 % of a core
+# The time between two comparisons is at least this multiple of a digest's cost, so digests use at most 1% of
+# a core.
+COST_FACTOR = 100
 _DIGEST = re.compile(r"[0-9a-f]{64}")
 TIMEOUT_S = 120.0  # the time limit of a child process
-_LOOK_EVERY_S = 0.005
-_GOOD, _BAD = b"+", b"-"
+_POLL_INTERVAL_S = 0.005
+
+# The first field of a job's result: see _compute_digest.
+_SUCCEEDED = b"+"
+_FAILED = b"-"
 
 Fork = Callable[[Callable[[], bytes]], Job]
 
@@ -62,7 +67,7 @@ class DigestComparison:
         network: Network,
         *,
         interval_s: float,
-        digesting: Digesting | None = None,
+        digester: Digester | None = None,
         mode: Mode = PRODUCT,
     ) -> None:
         self._mode = mode
@@ -70,21 +75,23 @@ class DigestComparison:
         self._machine = machine
         self._network = network
         self._interval_ms = interval_s * 1000.0
-        self._digesting = digesting or Digesting(machine)
+        self._digester = digester or Digester(machine)
         self._now = core.state.now
         self._next_ms = self._now + self._interval_ms  # the earliest time to propose ~DIGEST
         self._last_index = 0  # the last applied entry that contains ~DIGEST
         self._own = DigestReport(0, "")  # this node's latest digest; its index is 0 before the first digest
-        self._heard: dict[int, DigestReport] = {}  # the latest of each peer
-        self._named: set[int] = set()  # in the log, for _own: who differs; this node for "no verdict"
+        self._peer_reports: dict[int, DigestReport] = {}  # each peer's latest digest
+        # The peers whose difference from `_own` has been logged. This node's own id means that the lack of a
+        # verdict has been logged.
+        self._logged_nodes: set[int] = set()
         self._undecided_since = 0  # the first index since the last verdict at which digests differed
-        self._news = False
+        self._needs_comparison = False
         self.agreed_index = 0  # the last index at which a majority of the voters had this node's digest
 
     @property
     def child(self) -> Job | None:
         """The child process or thread that is computing a digest, if any."""
-        return self._digesting.child
+        return self._digester.child
 
     # --- on the leader ---
 
@@ -95,9 +102,9 @@ class DigestComparison:
         if not self._interval_ms or now < self._next_ms:
             return False
 
-        alone = not self._state.configuration.peers(self._state.node_id)
-        idle = self._machine.applied_index == self._last_index  # what was compared is still all there is
-        if alone or idle or self._digesting.running is not None:
+        is_alone = not self._state.configuration.peers(self._state.node_id)
+        is_idle = self._machine.applied_index == self._last_index  # no entry follows the last comparison
+        if is_alone or is_idle or self._digester.running is not None:
             return False
 
         self._next_ms = now + self._interval_ms
@@ -116,11 +123,11 @@ class DigestComparison:
 
         # Every member restarts the interval, so that a new leader does not propose the next comparison early.
         self._next_ms = max(self._next_ms, self._now + self._interval_ms)
-        taken = self._digesting.begin()
-        if taken is not None:
-            self._take(taken)
+        computed = self._digester.begin()
+        if computed is not None:
+            self._record_own(computed)
 
-    def tell(self, peer: int) -> None:
+    def send_latest(self, peer: int) -> None:
         """Send the peer this node's latest digest, if there is one."""
         if self._own.index:
             self._network.send(peer, self._own)
@@ -130,9 +137,10 @@ class DigestComparison:
         if report.index < self._own.index or not _DIGEST.fullmatch(report.digest):
             return
 
-        before = self._heard.get(sender)
-        if self._state.configuration.has(sender) and (before is None or before.index != report.index):
-            self._heard[sender], self._news = report, True
+        previous = self._peer_reports.get(sender)
+        if self._state.configuration.has(sender) and (previous is None or previous.index != report.index):
+            self._peer_reports[sender] = report
+            self._needs_comparison = True
 
     def poll(self, now: float) -> None:
         """Collect this node's finished digest, and compare the digests that have arrived.
@@ -140,82 +148,96 @@ class DigestComparison:
         Housekeeping calls this. It raises DivergedError or InvariantError if the node must stop.
         """
         self._now = now
-        taken = self._digesting.poll()
-        if taken is not None:
-            self._take(taken)
+        computed = self._digester.poll()
+        if computed is not None:
+            self._record_own(computed)
 
-        if self._news and self._own.index:
-            self._news = False
-            self._judge(self._own)
+        if self._needs_comparison and self._own.index:
+            self._needs_comparison = False
+            self._compare(self._own)
 
     def close(self) -> None:
         """Cancel a running digest, because the node stops."""
-        self._digesting.close()
+        self._digester.close()
 
     # --- comparing ---
 
-    def _take(self, taken: Taken) -> None:
+    def _record_own(self, computed: ComputedDigest) -> None:
         """Store this node's new digest, and send it to all peers."""
         now = self._now
-        self._next_ms = max(self._next_ms, now + taken.cost_s * 1000 * SHARE)
-        log.debug("digest at %d: %s, in %.1f ms", taken.index, taken.digest, taken.cost_s * 1000)
+        self._next_ms = max(self._next_ms, now + computed.cost_s * 1000 * COST_FACTOR)
+        log.debug("digest at %d: %s, in %.1f ms", computed.index, computed.digest, computed.cost_s * 1000)
 
-        self._own, self._news = DigestReport(taken.index, taken.digest), True
-        self._named.clear()
-        self._heard = {peer: report for peer, report in self._heard.items() if report.index >= taken.index}
+        self._own = DigestReport(computed.index, computed.digest)
+        self._needs_comparison = True
+        self._logged_nodes.clear()
+        self._peer_reports = {
+            peer: report for peer, report in self._peer_reports.items() if report.index >= computed.index
+        }
 
         for peer in self._state.configuration.peers(self._state.node_id):
-            self.tell(peer)
+            self.send_latest(peer)
 
-    def _judge(self, own: DigestReport) -> None:
+    def _compare(self, own: DigestReport) -> None:
         """Compare this node's digest with the peers' digests. Raise DivergedError if a majority differs."""
-        me, configuration = self._state.node_id, self._state.configuration
-        said = {
-            peer: report.digest
-            for peer, report in self._heard.items()
-            if report.index == own.index and configuration.has(peer)
+        own_id = self._state.node_id
+        configuration = self._state.configuration
+        digest_by_node: dict[int, str] = {}
+        for peer, report in self._peer_reports.items():
+            if report.index == own.index and configuration.has(peer):
+                digest_by_node[peer] = report.digest
+        digest_by_node[own_id] = own.digest
+
+        nodes_by_digest = {
+            digest: sorted(node for node in digest_by_node if digest_by_node[node] == digest)
+            for digest in digest_by_node.values()
         }
-        said[me] = own.digest
-        by_digest = {digest: sorted(n for n in said if said[n] == digest) for digest in said.values()}
-        majority = next((digest for digest, who in by_digest.items() if configuration.has_quorum(who)), None)
+        majority = next(
+            (digest for digest, nodes in nodes_by_digest.items() if configuration.has_quorum(nodes)), None
+        )
         if majority is None:
-            if len(by_digest) > 1:
-                self._tell_no_verdict(
-                    own.index, by_digest, [n for n in configuration.voters if n not in said]
-                )
+            if len(nodes_by_digest) > 1:
+                missing_voters = [voter for voter in configuration.voters if voter not in digest_by_node]
+                self._log_no_verdict(own.index, nodes_by_digest, missing_voters)
             return
+
         if majority != own.digest:
             raise DivergedError(
-                f"the state of node {me} has diverged: at index {own.index} its digest is {own.digest}, but "
-                f"that of nodes {by_digest[majority]}, a majority, is {majority}. It stops, so that nobody "
-                "is served from it. Do not start it again on this data: "
-                + self._mode.diverged.replace("{id}", str(me))
+                f"the state of node {own_id} has diverged: at index {own.index} its digest is {own.digest}, "
+                f"but that of nodes {nodes_by_digest[majority]}, a majority, is {majority}. It stops, so "
+                "that nobody is served from it. Do not start it again on this data: "
+                + self._mode.diverged.replace("{id}", str(own_id))
             )
 
-        self.agreed_index, self._undecided_since = own.index, 0
-        for peer, digest in said.items():
-            if digest != majority and peer not in self._named:
-                self._named.add(peer)
+        self.agreed_index = own.index
+        self._undecided_since = 0
+        for peer, digest in digest_by_node.items():
+            if digest != majority and peer not in self._logged_nodes:
+                self._logged_nodes.add(peer)
                 log.error(
                     "node %d differs: at index %d the digest of its state is %s, a majority's is %s. That "
                     "node exits, and its log has the fix", peer, own.index, digest, majority,
                 )  # fmt: skip
 
-    def _tell_no_verdict(self, index: int, by_digest: dict[str, list[int]], silent: list[int]) -> None:
+    def _log_no_verdict(
+        self, index: int, nodes_by_digest: dict[str, list[int]], missing_voters: list[int]
+    ) -> None:
         """Log that the digests differ without a majority, once for each index.
 
         A voter whose digest is missing may only be slow. In that case the error is not logged before the next
         comparison."""
         self._undecided_since = self._undecided_since or index
-        if self._state.node_id in self._named or (silent and index == self._undecided_since):
+        if self._state.node_id in self._logged_nodes:
+            return
+        if missing_voters and index == self._undecided_since:
             return
 
-        self._named.add(self._state.node_id)
-        shown = ", ".join(f"nodes {who}: {digest[:12]}…" for digest, who in by_digest.items())
+        self._logged_nodes.add(self._state.node_id)
+        groups = ", ".join(f"nodes {nodes}: {digest[:12]}…" for digest, nodes in nodes_by_digest.items())
         fix = self._mode.no_verdict
         log.error(
             "the members' states differ at index %d (%s), and there is no verdict without a majority: %s",
-            index, shown, f"the next comparison needs nodes {silent}" if silent else fix,
+            index, groups, f"the next comparison needs nodes {missing_voters}" if missing_voters else fix,
         )  # fmt: skip
 
 
@@ -225,7 +247,7 @@ def fork(compute: Callable[[], bytes]) -> Job:
 
 
 @dataclass(frozen=True, slots=True)
-class Taken:
+class ComputedDigest:
     """A digest of this node's state."""
 
     index: int  # the digest describes the state directly after this entry
@@ -233,7 +255,7 @@ class Taken:
     cost_s: float  # the CPU time, plus the time for which the worker was paused
 
 
-class Digesting:
+class Digester:
     """Computes the digest of the machine's current state without stopping the worker. Owned by the worker.
 
     A small state is hashed directly, which is quicker than a fork. A large state is hashed by a forked child,
@@ -246,14 +268,14 @@ class Digesting:
         self._fork = fork
         self.child: Job | None = None
         self._index = 0
-        self._look_at_s = 0.0
+        self._poll_at_s = 0.0
 
     @property
     def running(self) -> int | None:
         """The log index whose digest is being computed, or None if no job is running."""
         return None if self.child is None else self._index
 
-    def begin(self) -> Taken | None:
+    def begin(self) -> ComputedDigest | None:
         """Return the digest of a small state. For a large state, start a job for poll() and return None.
 
         Also return None if the previous job still runs, or if no job can be started. Raise InvariantError if
@@ -273,7 +295,7 @@ class Digesting:
         machine = self._machine if frozen is None else frozen
         if machine.is_small():
             digest = machine.digest()
-            return Taken(index, digest, time.perf_counter() - began)
+            return ComputedDigest(index, digest, time.perf_counter() - began)
 
         try:
             if frozen is None:
@@ -286,15 +308,15 @@ class Digesting:
         self._index = index
         return None
 
-    def poll(self) -> Taken | None:
+    def poll(self) -> ComputedDigest | None:
         """Return the job's digest once it is ready, and otherwise None. Each digest is returned only once.
 
         This call is cheap. It raises InvariantError if the job has found the state to be inconsistent."""
         child = self.child
-        if child is None or (now := time.monotonic()) < self._look_at_s:
+        if child is None or (now := time.monotonic()) < self._poll_at_s:
             return None
 
-        self._look_at_s = now + _LOOK_EVERY_S
+        self._poll_at_s = now + _POLL_INTERVAL_S
         outcome = child.poll()
         if outcome is None:
             return None
@@ -304,14 +326,15 @@ class Digesting:
             log.warning("no digest of the state at %d: the child %s", self._index, outcome.message)
             return None
 
-        said, cpu_us, text = child.result.split(b" ", 2)
-        if said != _GOOD:
+        status, cpu_us, text = child.result.split(b" ", 2)
+        if status != _SUCCEEDED:
             raise InvariantError(text.decode("utf-8", "replace"))
-        return Taken(self._index, text.decode(), int(cpu_us) / 1e6 + child.pause_s)
+        return ComputedDigest(self._index, text.decode(), int(cpu_us) / 1e6 + child.pause_s)
 
     def close(self) -> None:
         """Cancel a job that still runs."""
-        child, self.child = self.child, None
+        child = self.child
+        self.child = None
         if child is not None:
             child.cancel()
 
@@ -321,5 +344,5 @@ def _compute_digest(machine: ReplicatedMachine) -> bytes:
     try:
         digest = machine.digest()
     except InvariantError as error:
-        return b"%b 0 %b" % (_BAD, str(error).encode()[:1000])
-    return b"%b %d %b" % (_GOOD, time.thread_time() * 1e6, digest.encode())
+        return b"%b 0 %b" % (_FAILED, str(error).encode()[:1000])
+    return b"%b %d %b" % (_SUCCEEDED, time.thread_time() * 1e6, digest.encode())

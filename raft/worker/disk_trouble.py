@@ -34,67 +34,84 @@ from super_node.raft.storage.disk import DiskCall
 from super_node.raft.worker.interfaces import Log
 from super_node.raft.worker.router import RequestRouter
 
-LIMIT = 1.6  # in longest election timeouts; looks, answers and the end of the process fit into the rest of 2
-LEAST_MS = 1000.0
-LONGEST_WAIT_MS = 30_000.0
-LOOKS = 12  # within the limit
-IDLE_LOOKS = 2  # the same while no call is under way: a call records when it began
+# The limit for one system call, in longest election timeouts. The remainder of two timeouts is left for the
+# checks, the replies to clients and the exit of the process.
+LIMIT_IN_TIMEOUTS = 1.6
+MIN_LIMIT_MS = 1000.0
+MAX_ITERATION_WAIT_MS = 30_000.0
+CHECKS_PER_LIMIT = 12  # the number of checks within the limit while a call is running
+IDLE_CHECKS_PER_LIMIT = 2  # fewer checks suffice while no call is running, because a call records its start
 
 log = logging.getLogger(__name__)
 
 
 def limit_ms(longest_election_timeout_ms: float) -> float:
     """Return how long one system call may take."""
-    return max(LEAST_MS, LIMIT * longest_election_timeout_ms)
+    return max(MIN_LIMIT_MS, LIMIT_IN_TIMEOUTS * longest_election_timeout_ms)
 
 
 class DiskWatch:
     """Detects a hanging disk call. Owned by the disk-watch thread. `calls` is Disk.under_way."""
 
     def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float) -> None:
-        self.interval_ms = call_limit_ms / LOOKS
+        self.interval_ms = call_limit_ms / CHECKS_PER_LIMIT
         self.pause_ms = self.interval_ms  # the time until the next check
         self._calls = calls
         self._limit_ms = call_limit_ms
-        self._looked_ms: float | None = None
-        self._seen: dict[int, tuple[float, float]] = {}  # by thread: when its call began, how long it takes
-        self._turn = self._turn_waited_ms = 0.0
+        self._checked_ms: float | None = None  # the time of the previous check
+        # By thread, for the calls that were running at that check: the start in s, and the duration in ms.
+        self._running: dict[int, tuple[float, float]] = {}
+        self._iteration_ms = 0.0  # the start of the worker's iteration at that check
+        self._iteration_waited_ms = 0.0  # how long that iteration has waited for the disk
 
-    def look(self, now: float, worker: int, turn: float) -> str | None:
+    def check(self, now: float, worker: int, iteration_ms: float) -> str | None:
         """Return an error message if the disk hangs, and otherwise None. Call it again after `pause_ms`.
 
         `now` is monotonic ms, `worker` is the identifier of the worker thread, and `iteration_ms` is the time
         at which the worker's latest iteration began."""
-        passed = 0.0 if self._looked_ms is None else now - self._looked_ms
-        if passed > self.pause_ms + self.interval_ms:
-            passed = 2 * self.interval_ms
-        self._looked_ms = now
-        seen, self._seen = self._seen, {}
+        elapsed_ms = 0.0 if self._checked_ms is None else now - self._checked_ms
+        if elapsed_ms > self.pause_ms + self.interval_ms:  # this process was paused
+            elapsed_ms = 2 * self.interval_ms
+        self._checked_ms = now
+
+        previously_running = self._running
+        self._running = {}
         for thread, call in list(self._calls.items()):
-            what, where, began_s = call
-            seen_s, took = seen.get(thread, (0.0, 0.0))
-            took = took + passed if seen_s == began_s else min(now - began_s * 1000, passed)
-            self._seen[thread] = (began_s, took)
-            if took >= self._limit_ms and self._calls.get(thread) is call:
-                return f"{_name(where)}: {what} has not returned for {took / 1000:.1f} s: check the disk"
-        # A look may fall between two calls; a worker that waits for space is seldom found in one.
-        waited = self._turn_waited_ms + (passed if worker in self._seen else -passed)
-        self._turn, self._turn_waited_ms = turn, max(waited, 0.0) if turn == self._turn else 0.0
-        if self._turn_waited_ms >= LONGEST_WAIT_MS:
-            return f"the disk has kept this node waiting for {waited / 1000:.0f} s, call after call"
-        self.pause_ms = (
-            self.interval_ms if self._seen or self._turn_waited_ms else self._limit_ms / IDLE_LOOKS
-        )
+            operation, file, began_s = call
+            previous_began_s, took_ms = previously_running.get(thread, (0.0, 0.0))
+            if previous_began_s == began_s:  # the same call is still running
+                took_ms += elapsed_ms
+            else:
+                took_ms = min(now - began_s * 1000, elapsed_ms)
+            self._running[thread] = (began_s, took_ms)
+            if took_ms >= self._limit_ms and self._calls.get(thread) is call:
+                return (
+                    f"{_name(file)}: {operation} has not returned for {took_ms / 1000:.1f} s: check the disk"
+                )
+
+        # A check may fall between two slow calls, so finding the worker outside a call only reduces the sum.
+        # A worker that waits for space on a full disk is rarely inside a call, so its sum stays low.
+        waited_ms = self._iteration_waited_ms + (elapsed_ms if worker in self._running else -elapsed_ms)
+        is_same_iteration = iteration_ms == self._iteration_ms
+        self._iteration_ms = iteration_ms
+        self._iteration_waited_ms = max(waited_ms, 0.0) if is_same_iteration else 0.0
+        if self._iteration_waited_ms >= MAX_ITERATION_WAIT_MS:
+            return f"the disk has kept this node waiting for {waited_ms / 1000:.0f} s, call after call"
+
+        if self._running or self._iteration_waited_ms:
+            self.pause_ms = self.interval_ms
+        else:
+            self.pause_ms = self._limit_ms / IDLE_CHECKS_PER_LIMIT
         return None
 
 
-def _name(where: Path | int) -> str:
+def _name(file: Path | int) -> str:
     """Return the name of a path or a file descriptor, for an error message."""
-    if isinstance(where, Path):
-        return str(where)
+    if isinstance(file, Path):
+        return str(file)
     with suppress(OSError):
-        return str(Path(f"/proc/self/fd/{where}").readlink())
-    return f"descriptor {where}"
+        return str(Path(f"/proc/self/fd/{file}").readlink())
+    return f"descriptor {file}"
 
 
 class FullDisk:
@@ -119,15 +136,15 @@ class FullDisk:
     free space to overwrite a file. The worker then waits inside its iteration until the write succeeds
     (raft/worker/disk_writer.py)."""
 
-    def __init__(self, core: RaftCore, stored: Log, router: RequestRouter, meter: RaftMeter) -> None:
+    def __init__(self, core: RaftCore, log_store: Log, router: RequestRouter, meter: RaftMeter) -> None:
         self._core = core
         self._state = core.state
-        self._stored = stored
+        self._log_store = log_store
         self._router = router
         self._meter = meter
         self._blocked_since: float | None = None
-        self._hand_over_at = 0.0
-        self._note_room()
+        self._next_transfer_ms = 0.0
+        self._update_free_space()
 
     @property
     def blocked(self) -> bool:
@@ -137,33 +154,37 @@ class FullDisk:
     def advance(self, now: float) -> None:
         """Block or unblock writes as the free space changes. Call it periodically, before routing."""
         state = self._state
-        low = self._note_room()
+        is_full = self._update_free_space()
         leads = state.role is Role.LEADER
-        self._router.pass_reads_on = low and not leads
+        self._router.must_forward_reads = is_full and not leads
 
-        if not leads or not (low or not state.quorum_has_room()):
-            self._blocked_since, self._router.refusal = None, None
+        must_block = leads and (is_full or not state.quorum_has_room())
+        if not must_block:
+            self._blocked_since = None
+            self._router.refusal = None
             return
+
         if self._blocked_since is None:
-            self._blocked_since, self._router.refusal = now, NO_SPACE
-            whose = "this leader" if low else "a voter that the majority needs"
-            what = f"the disk of {whose} is full: writes are refused until there is space"
-            self._meter.tell(FULL_DISK, what, logging.ERROR, log)
+            self._blocked_since = now
+            self._router.refusal = NO_SPACE
+            owner = "this leader" if is_full else "a voter that the majority needs"
+            alert = f"the disk of {owner} is full: writes are refused until there is space"
+            self._meter.tell(FULL_DISK, alert, logging.ERROR, log)
 
         if now - self._blocked_since >= 2 * state.options.request_deadline_ms:
             self._router.give_up_uncommitted()
-        if low and now >= self._hand_over_at:
-            self._hand_over_at = now + 2 * state.options.request_deadline_ms
+        if is_full and now >= self._next_transfer_ms:
+            self._next_transfer_ms = now + 2 * state.options.request_deadline_ms
             self._core.transfer(None, now)
 
-    def _note_room(self) -> bool:
+    def _update_free_space(self) -> bool:
         """Pass the log's free space to the core, and log any change. Return whether the disk is full."""
-        room, low = self._stored.room()
-        if low and not self._state.log.low:
-            what = "the disk is full: waiting for space, and nothing is lost; free some space on this disk"
-            self._meter.tell(FULL_DISK, what, logging.ERROR, log)
-        elif self._state.log.low and not low:
+        room, is_full = self._log_store.room()
+        if is_full and not self._state.log.low:
+            alert = "the disk is full: waiting for space, and nothing is lost; free some space on this disk"
+            self._meter.tell(FULL_DISK, alert, logging.ERROR, log)
+        elif self._state.log.low and not is_full:
             log.warning("there is space on the disk again: resuming")
 
-        self._state.log.note_room(room, low)
-        return low
+        self._state.log.note_room(room, is_full)
+        return is_full

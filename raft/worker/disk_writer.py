@@ -50,7 +50,7 @@ class DiskWriter:
         try:
             self._storage.save_hard_state(state)
         except DiskFullError as error:
-            self._outlast(error, self._storage.save_hard_state, state)
+            self._retry_until_written(error, self._storage.save_hard_state, state)
 
     def write_log(self, operations: list[LogOperation]) -> None:
         """Execute the operations in order. They are nearly always a single append, with one fsync."""
@@ -59,7 +59,7 @@ class DiskWriter:
                 try:
                     size, seconds = self._log.append(operation.entries)
                 except DiskFullError as error:
-                    size, seconds = self._outlast(error, self._log.append, operation.entries)
+                    size, seconds = self._retry_until_written(error, self._log.append, operation.entries)
                 self._meter.log_bytes += size
                 self._meter.fsync(seconds)
             elif isinstance(operation, TruncateLog):
@@ -67,7 +67,7 @@ class DiskWriter:
             else:
                 self._log.reset(operation.index, operation.term)
 
-    def _outlast(self, error: DiskFullError, write: Callable[[Any], T], what: object) -> T:
+    def _retry_until_written(self, error: DiskFullError, write: Callable[[Any], T], data: object) -> T:
         """Retry write(data) after a DiskFullError. Raise `error` if the worker must stop first."""
         since_ms = self._clock.monotonic_ms()
         fix = "waiting for space: free some space on this disk; nothing is lost"
@@ -78,7 +78,7 @@ class DiskWriter:
             now = self._clock.monotonic_ms()
             self._while_full(now, now - since_ms)
             try:
-                result = write(what)
+                result = write(data)
             except DiskFullError:
                 continue
             log.warning("there is space on the disk again: resuming")

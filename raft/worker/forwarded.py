@@ -17,7 +17,7 @@ from super_node.runtime.replies import Error, Reply
 MAX_COMMANDS = 4096  # in one Forward; nodes of older releases send up to this many
 MAX_FORWARD_BYTES = 14 << 20  # the commands become an entry, which must fit into a frame after other entries
 MAX_REPLY_BYTES = 8 << 20  # for all replies to one Forward; a frame can carry twice as much
-_LARGEST_NUMBER = 2**63 - 1
+_MAX_SEQUENCE_NUMBER = 2**63 - 1
 
 SendReply = Callable[[ForwardReply], object]
 
@@ -44,7 +44,7 @@ def may_accept(message: Forward, request: Request, rules: int) -> bool:
     A command must be rejected if any member cannot apply it, because that member would have to stop."""
     if not message.session:
         return request.count == 1 and request.target in (Target.LEADER, Target.TRANSFER)
-    if not is_node_session(message.session) or not 0 < message.number <= _LARGEST_NUMBER:
+    if not is_node_session(message.session) or not 0 < message.number <= _MAX_SEQUENCE_NUMBER:
         return False
     return request.target is Target.MACHINE and request.may_be_logged(rules)
 

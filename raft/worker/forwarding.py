@@ -41,26 +41,36 @@ MAX_JOINED_BYTES = 256 * 1024  # no further request joins a Forward that has rea
 class _Session:
     """One of this node's sessions, and the Forward that it has in flight."""
 
-    __slots__ = ("asked", "commands", "copies", "name", "newest", "number", "requests", "retry_at", "tried")
+    __slots__ = (
+        "awaits_reply",
+        "commands",
+        "copies",
+        "last_attempt",
+        "name",
+        "newest_id",
+        "number",
+        "requests",
+        "retry_at",
+    )
 
     def __init__(self, name: bytes) -> None:
         self.name = name
         self.number = 0  # the sequence number of the current Forward
         self.requests: list[Request] = []
-        self.commands: list[list[bytes]] = []  # of those requests
-        self.copies: dict[int, int] = {}  # the open ones: by request id, the node that has it
-        self.newest = 0  # the request id of the newest copy
-        self.asked = False  # the reply to that copy may still come; otherwise another copy is sent
-        self.tried: tuple[int, int] | None = None  # the term and the leader of the last attempt
-        self.retry_at = 0.0  # for the same leader
+        self.commands: list[list[bytes]] = []  # the commands of `requests`
+        self.copies: dict[int, int] = {}  # the receiving node of each open copy, by request id
+        self.newest_id = 0  # the request id of the newest copy
+        self.awaits_reply = False  # the newest copy may still get a reply; if not, another copy is sent
+        self.last_attempt: tuple[int, int] | None = None  # the term and the leader of the last attempt
+        self.retry_at = 0.0  # the earliest time for another attempt with the same leader
 
     def begin(self, requests: list[Request]) -> None:
         """Begin a Forward with these requests and the next sequence number."""
         self.number += 1
         self.requests = requests
         self.commands = [command for request in requests for command in request.commands]
-        self.asked = False
-        self.tried = None
+        self.awaits_reply = False
+        self.last_attempt = None
 
 
 class Forwarding:
@@ -89,7 +99,7 @@ class Forwarding:
         self._ids = itertools.count(first_request_id)
         self._controls: dict[int, tuple[int, Request]] = {}  # by request id: the leader and the request
         self._origin = origin
-        self._names = 0
+        self._names_used = 0
         self.queue: deque[Request] = deque()  # the requests for the next flush()
         # The requests of a refused Forward. Each is retried alone, because one may have caused the refusal.
         self.alone: deque[Request] = deque()
@@ -126,7 +136,9 @@ class Forwarding:
 
         leadership = (self._state.term, self._state.leader_id)
         for session in list(self.busy):
-            if not session.asked and (session.tried != leadership or now >= session.retry_at):
+            if session.awaits_reply:
+                continue
+            if session.last_attempt != leadership or now >= session.retry_at:
                 self._send_copy(session, now)
 
         while self.can_send_more():
@@ -142,7 +154,7 @@ class Forwarding:
             return NEVER
         if self.can_send_more():
             return 0.0
-        return min([session.retry_at for session in self.busy if not session.asked], default=NEVER)
+        return min([session.retry_at for session in self.busy if not session.awaits_reply], default=NEVER)
 
     def _has_leader(self) -> bool:
         """Return whether this node knows a leader that accepts commands."""
@@ -158,18 +170,18 @@ class Forwarding:
 
         queue = self.queue
         first = queue.popleft()
-        taken = [first]
+        requests = [first]
         weight = first.weight()
         size = 0
         while queue and queue[0].protocol == first.protocol:
-            for command in taken[-1].commands:
-                for word in command:
-                    size += len(word)
+            for command in requests[-1].commands:
+                for argument in command:
+                    size += len(argument)
             weight += queue[0].weight()
             if size >= MAX_JOINED_BYTES or weight > MAX_ENTRY_COMMANDS:
                 break
-            taken.append(queue.popleft())
-        return taken
+            requests.append(queue.popleft())
+        return requests
 
     def _send_copy(self, session: _Session, now: float) -> None:
         """Send a copy to the leader. If that fails and no copy is open, hold the requests."""
@@ -178,7 +190,7 @@ class Forwarding:
         request_id = next(self._ids)
         protocol = session.requests[0].protocol
         message = Forward(request_id, protocol, session.commands, session.name, session.number)
-        session.tried = (self._state.term, leader)
+        session.last_attempt = (self._state.term, leader)
         session.retry_at = now + RETRY_MS
 
         leads = leader == self._state.node_id
@@ -187,8 +199,8 @@ class Forwarding:
                 self._hold_all(self._release(session))
             return
 
-        session.newest = request_id
-        session.asked = True
+        session.newest_id = request_id
+        session.awaits_reply = True
         session.copies[request_id] = leader
         self._copies[request_id] = session
         for request in session.requests:
@@ -240,7 +252,7 @@ class Forwarding:
         else:
             request.fail(Error(reply.error))
 
-    def answer_transfers(self) -> None:
+    def finish_transfers(self) -> None:
         """Reply OK to each forwarded leadership transfer whose leader has been replaced.
 
         The old leader's own reply may never arrive."""
@@ -251,8 +263,8 @@ class Forwarding:
 
     def _on_refusal(self, session: _Session, request_id: int, error: str) -> None:
         """Handle an error reply to a copy. Once no copy is open, the commands have certainly not run."""
-        if request_id == session.newest:
-            session.asked = False
+        if request_id == session.newest_id:
+            session.awaits_reply = False
         if error.startswith("INDETERMINATE"):
             return
 
@@ -288,16 +300,16 @@ class Forwarding:
 
         If this node has been removed from the cluster, its requests fail at once, because no leader would
         reply to them."""
-        is_removed = not self._requests.belongs()
+        is_removed = not self._requests.is_member()
         for request_id, (receiver, request) in list(self._controls.items()):
             if receiver == leader and (is_removed or request.target is not Target.TRANSFER):
                 del self._controls[request_id]
                 request.give_up(NOT_TAKEN)
 
         for session in list(self.busy):
-            if session.copies.get(session.newest) == leader:
-                session.asked = False
-            if is_removed and not session.asked:
+            if session.copies.get(session.newest_id) == leader:
+                session.awaits_reply = False
+            if is_removed and not session.awaits_reply:
                 self._give_up(session)
 
         waiting = [*self.alone, *self.queue]
@@ -343,5 +355,5 @@ class Forwarding:
         session.number = 0
 
     def _new_name(self) -> bytes:
-        self._names += 1
-        return f"~{self._origin}.{self._names}".encode()
+        self._names_used += 1
+        return f"~{self._origin}.{self._names_used}".encode()

@@ -24,7 +24,7 @@ class MemberClocks:
         offsets = self._pings.clocks(self._state.configuration.peers(node_id))
         return {node_id: own_ms} | {peer: now + offset for peer, offset in offsets.items()}
 
-    def majority_shows(self, time_ms: float, now: float, own_ms: float) -> bool:
+    def majority_agrees(self, time_ms: float, now: float, own_ms: float) -> bool:
         """Return whether the clocks of a majority of the voters agree with `time_ms`."""
         agreeing = [node for node, ms in self.read(now, own_ms).items() if abs(ms - time_ms) <= AGREEMENT_MS]
         return self._state.configuration.has_quorum(agreeing)

@@ -92,7 +92,7 @@ class Membership:
         if server is not None and state.role is Role.LEADER and state.configuration.has(server.id):
             self._moved[server.id] = server
 
-    def answer_committed(self) -> None:
+    def reply_if_committed(self) -> None:
         """Reply to the request for the current change if that change is committed."""
         if self._under_way is None:
             return
@@ -107,7 +107,7 @@ class Membership:
         if state.role is not Role.LEADER:
             return
 
-        self.answer_committed()
+        self.reply_if_committed()
         is_changing = state.configuration_index > state.commit_index or state.departing
         if is_changing or state.commit_index < state.term_first_index or state.transfer_target is not None:
             return
@@ -131,9 +131,10 @@ class Membership:
 
     def give_up(self) -> None:
         """Stop waiting for the change that is in the log, which may yet be committed."""
-        self.answer_committed()  # this leader may have removed itself
+        self.reply_if_committed()  # this leader may have removed itself
         if self._under_way is not None:
-            self._under_way[1].give_up(NOT_LEADER)
+            _, request = self._under_way
+            request.give_up(NOT_LEADER)
             self._under_way = None
 
     def leadership_lost(self) -> None:
@@ -219,11 +220,11 @@ class Membership:
 
 def _with_learner(state: CoreState, server: Server, promote: bool) -> Configuration | None:
     configuration = state.configuration
-    known = configuration.server(server.id)
-    if known is not None:
-        if replace(known, identity="") == server:
+    existing = configuration.server(server.id)
+    if existing is not None:
+        if replace(existing, identity="") == server:
             return None
-        raise RefusedError(f"ERR node {server.id} is a member already, at {_address(known)}")
+        raise RefusedError(f"ERR node {server.id} is a member already, at {_address(existing)}")
 
     for other in configuration.servers:
         if _address(other) == _address(server):
@@ -250,7 +251,9 @@ def _without(state: CoreState, node_id: int, mode: Mode) -> Configuration:
     _require_member(state, node_id, mode)
     changed = state.configuration.without(node_id)
     if refusal := refuse_removal(state, node_id):
-        raise _NotYetError(f"ERR {refusal}") if changed.voters else RefusedError(f"ERR {refusal}")
+        if changed.voters:
+            raise _NotYetError(f"ERR {refusal}")
+        raise RefusedError(f"ERR {refusal}")  # the last voter can never be removed
     return changed
 
 

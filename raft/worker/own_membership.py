@@ -51,10 +51,13 @@ class OwnMembership:
 
         A member must first have reached this node at the new address, because the address may be valid only
         on this host. A node without peers needs no such proof."""
-        node_id, configuration = self._state.node_id, self._state.configuration
+        node_id = self._state.node_id
+        configuration = self._state.configuration
         if configuration.server(node_id) == self._server:
             return None
-        return self._server if self._peers.reached or not configuration.peers(node_id) else None
+        if self._peers.reached or not configuration.peers(node_id):
+            return self._server
+        return None
 
     def _is_member(self) -> bool:
         """Return whether the committed configuration has this node with its current data directory.

@@ -72,9 +72,13 @@ class Parts:
         self.network = network
         self.rng = node.rng
 
-        machine, applied, snapshot_index = restore(storage.snapshots, self.application, founding)
+        machine, applied_configuration, snapshot_index = restore(
+            storage.snapshots, self.application, founding
+        )
         self.machine = machine
-        self.core = _new_core(node, storage, applied, snapshot_index, application.log_cache_bytes)
+        self.core = _new_core(
+            node, storage, applied_configuration, snapshot_index, application.log_cache_bytes
+        )
         state = self.core.state
         node.confirmations.own = state.term, state.log.last_index
         if not settings.cluster.managed:
@@ -93,7 +97,7 @@ class Parts:
         self.log_clock = LogClock(node.clock, meter, MemberClocks(state, self.pings))
         self.clock_check = ClockCheck(state, self.pings, self.log_clock, meter)
 
-        self._build_applying(node, applied)
+        self._build_machine_parts(node, applied_configuration)
         self.board = self._new_board(node)
 
     def _new_router(self, node: OwningNode) -> RequestRouter:
@@ -122,7 +126,7 @@ class Parts:
             origin=f"{node.node_id}.{node.run_id[:20]}",
         )
 
-    def _build_applying(self, node: OwningNode, applied: Configuration) -> None:
+    def _build_machine_parts(self, node: OwningNode, applied_configuration: Configuration) -> None:
         """Build the parts that apply entries, compute digests, and take and transfer snapshots."""
         storage = self.storage
         self.digests = DigestComparison(
@@ -139,7 +143,7 @@ class Parts:
             self.router.proposals,
             self.digests,
             node.clock,
-            encode_configuration(applied),
+            encode_configuration(applied_configuration),
             replay_index=storage.log.last_index,
         )
         self.snapshot_sender = SnapshotSender(self.core.state, storage.snapshots, self.network)
@@ -180,11 +184,15 @@ class Parts:
 
 
 def _new_core(
-    node: OwningNode, storage: Storage, applied: Configuration, snapshot_index: int, cache_bytes: int
+    node: OwningNode,
+    storage: Storage,
+    applied_configuration: Configuration,
+    snapshot_index: int,
+    cache_bytes: int,
 ) -> RaftCore:
     return RaftCore(
         node.node_id,
-        applied,
+        applied_configuration,
         storage.log,
         hard_state=storage.hard_state,
         options=core_options(node.settings.raft, cache_bytes),

@@ -23,8 +23,8 @@ DISTANCE_SAMPLES = 30  # many, because the leadership must not move only because
 # The timeouts adapt to a round trip that is rounded down to this step, so a local network leaves them as
 # configured.
 STEP_MS = 10
-LONGEST_ROUND_TRIP_MS = 1000  # that timeouts follow
-_UNKNOWN = Figures()
+MAX_ROUND_TRIP_MS = 1000  # the timeouts do not adapt to a longer round trip
+_NO_METRICS = Figures()
 
 
 @dataclass(slots=True)
@@ -32,9 +32,9 @@ class PeerPings:
     """The pings sent to one peer. Times are monotonic ms."""
 
     nonce: int = 0  # the number of the latest ping
-    unanswered: int = 0  # consecutive pings without a pong
+    missed: int = 0  # consecutive pings without a pong
     sent_ms: dict[int, float] = field(default_factory=dict)  # the send times of recent pings, by nonce
-    answered_ping_sent_ms: float = float("-inf")  # when the latest answered ping had been sent
+    replied_ping_sent_ms: float = float("-inf")  # the send time of the latest ping that got a pong
     round_trip_ms: float | None = None  # the latest round trip
     clock_ms: float | None = None  # the peer's wall clock minus this node's monotonic clock
     samples_ms: deque[float] = field(default_factory=deque)  # round trips that do not overlap, newest last
@@ -51,21 +51,21 @@ class PingBoard:
         self.heard: tuple[Heard, ...] = ()  # the metrics from each peer's latest pong
         self._peers: dict[int, PeerPings] = {}
 
-    def sent(self, peer: int, now: float) -> int:
+    def record_ping(self, peer: int, now: float) -> int:
         """Record that a ping is sent now, and return its nonce."""
         pings = self._peers.setdefault(peer, PeerPings())
         pings.nonce += 1
-        pings.unanswered += 1
+        pings.missed += 1
         pings.sent_ms[pings.nonce] = now
         pings.sent_ms.pop(pings.nonce - REMEMBERED_PINGS, None)
         return pings.nonce
 
-    def answered(
+    def record_pong(
         self,
         peer: int,
         nonce: int,
         now: float,
-        figures: Figures = _UNKNOWN,
+        figures: Figures = _NO_METRICS,
         wall_ms: int = 0,
     ) -> None:
         """Record a pong. `wall_ms` is the peer's wall clock, or 0 if unknown.
@@ -76,8 +76,8 @@ class PingBoard:
         if pings is None or sent_ms is None:
             return
 
-        pings.unanswered = min(pings.unanswered, pings.nonce - nonce)
-        pings.answered_ping_sent_ms = max(pings.answered_ping_sent_ms, sent_ms)
+        pings.missed = min(pings.missed, pings.nonce - nonce)
+        pings.replied_ping_sent_ms = max(pings.replied_ping_sent_ms, sent_ms)
         pings.round_trip_ms = now - sent_ms
         pings.clock_ms = wall_ms + pings.round_trip_ms / 2 - now if wall_ms else None
 
@@ -94,27 +94,27 @@ class PingBoard:
         others = [heard for heard in self.heard if heard.peer != peer]
         self.heard = (*others, Heard(peer, pings.round_trip_ms, time.monotonic(), figures))
 
-    def refused(self, peer: int) -> None:
+    def record_refusal(self, peer: int) -> None:
         """Mark the peer as silent at once, because nothing listens at its address."""
         pings = self._peers.get(peer)
         if pings is not None:
-            pings.unanswered = max(pings.unanswered, MISSED_PINGS + 1)
+            pings.missed = max(pings.missed, MISSED_PINGS + 1)
 
-    def forgive(self, peer: int) -> None:
+    def reset_missed(self, peer: int) -> None:
         """Forget the pings that the peer has missed, because it has just been active as the leader."""
         pings = self._peers.get(peer)
         if pings is not None:
-            pings.unanswered = 0
+            pings.missed = 0
 
     def silent(self, peer: int) -> bool:
         """Return whether the peer has missed more than MISSED_PINGS consecutive pings."""
         pings = self._peers.get(peer)
-        return pings is not None and pings.unanswered > MISSED_PINGS
+        return pings is not None and pings.missed > MISSED_PINGS
 
     def responded(self, peer: int) -> bool:
         """Return whether the peer has replied to one of the latest pings."""
         pings = self._peers.get(peer)
-        return pings is not None and pings.round_trip_ms is not None and pings.unanswered <= MISSED_PINGS
+        return pings is not None and pings.round_trip_ms is not None and pings.missed <= MISSED_PINGS
 
     def distance_ms(self, peer: int, samples: int = DISTANCE_SAMPLES) -> float:
         """Return the shortest of the latest round trips to a peer, or infinity if it does not reply."""
@@ -127,16 +127,18 @@ class PingBoard:
     def farthest_ms(self, peers: Iterable[int]) -> float | None:
         """Return the round trip that the timeouts must allow for, or None if no peer replies."""
         distances = [self.distance_ms(peer, TIMEOUT_SAMPLES) for peer in peers if self.responded(peer)]
-        return min(max(distances) // STEP_MS * STEP_MS, LONGEST_ROUND_TRIP_MS) if distances else None
+        if not distances:
+            return None
+        return min(max(distances) // STEP_MS * STEP_MS, MAX_ROUND_TRIP_MS)
 
     def answered_since(self, since_ms: float) -> set[int]:
         """Return the peers that have replied to a ping which was sent at or after `since_ms`."""
-        return {peer for peer, pings in self._peers.items() if pings.answered_ping_sent_ms >= since_ms}
+        return {peer for peer, pings in self._peers.items() if pings.replied_ping_sent_ms >= since_ms}
 
     def last_answered(self, peer: int) -> tuple[float, float]:
         """Return the send time of the latest ping that got a pong, and the latest round trip."""
         pings = self._peers.get(peer) or PeerPings()
-        return pings.answered_ping_sent_ms, pings.round_trip_ms or 0.0
+        return pings.replied_ping_sent_ms, pings.round_trip_ms or 0.0
 
     @property
     def peers(self) -> list[int]:
@@ -147,12 +149,12 @@ class PingBoard:
         """Return the clock offset of each of `peers` that replies to pings.
 
         An offset is the peer's wall clock minus this node's monotonic clock."""
-        return {
-            peer: pings.clock_ms
-            for peer, pings in self._peers.items()
-            if pings.clock_ms is not None and peer in peers and self.responded(peer)
-        }
+        offsets: dict[int, float] = {}
+        for peer, pings in self._peers.items():
+            if pings.clock_ms is not None and peer in peers and self.responded(peer):
+                offsets[peer] = pings.clock_ms
+        return offsets
 
-    def all_answered(self, peers: Iterable[int]) -> bool:
+    def all_replied(self, peers: Iterable[int]) -> bool:
         """Return whether every responsive peer has replied to the most recent ping."""
-        return not any(self._peers[peer].unanswered for peer in peers if self.responded(peer))
+        return not any(self._peers[peer].missed for peer in peers if self.responded(peer))

@@ -34,9 +34,12 @@ log = logging.getLogger(__name__)
 
 SETTLE_MS = 20_000.0
 HOLD_MS = 90_000.0
-BACKOFF_MS, MAX_BACKOFF_MS = 60_000.0, 3_600_000.0
+BACKOFF_MS = 60_000.0
+MAX_BACKOFF_MS = 3_600_000.0
 FORGET_MS = 86_400_000.0  # the backoff is reset after this long without a failure
-MARGIN_MS, MARGIN_SHARE = 20, 0.2  # both are required
+# A nearer node must save both this many milliseconds and this fraction of the leader's round trip.
+MARGIN_MS = 20
+MARGIN_SHARE = 0.2
 
 
 def is_better(other: Standing, own: Standing) -> bool:
@@ -79,21 +82,21 @@ class Placement:
         """Return this node's standing, or None if it does not reach a majority of the voters."""
         if self._state.node_id not in self._state.configuration.voters:
             return None
-        majority_ms = self._to_majority(self._pings.distance_ms)
+        majority_ms = self._majority_round_trip_ms(self._pings.distance_ms)
         if majority_ms == inf:
             return None
 
-        current_ms = self._to_majority(self._links.current_ms)
-        usual_ms = self._to_majority(self._links.usual_ms)
+        current_ms = self._majority_round_trip_ms(self._links.current_ms)
+        usual_ms = self._majority_round_trip_ms(self._links.usual_ms)
         return Standing(self._priority, round(majority_ms), is_degraded(current_ms, usual_ms))
 
-    def _to_majority(self, round_trip_ms: Callable[[int], float]) -> float:
+    def _majority_round_trip_ms(self, round_trip_ms: Callable[[int], float]) -> float:
         """Return the round trip within which this node reaches a majority of the voters."""
         configuration = self._state.configuration
         own_id = self._state.node_id
         # quorum_value finds the largest value that a majority reaches, so the round trips are negated.
-        nearness = [0.0 if voter == own_id else -round_trip_ms(voter) for voter in configuration.voters]
-        return -configuration.quorum_value(nearness)
+        negated_ms = [0.0 if voter == own_id else -round_trip_ms(voter) for voter in configuration.voters]
+        return -configuration.quorum_value(negated_ms)
 
     def hold(self, now: float) -> None:
         """Keep the leadership where it is for HOLD_MS."""
@@ -115,17 +118,20 @@ class Placement:
 
         The target of this node's transfer has failed if a different node leads. The former leader has failed
         if it was replaced without a transfer, or if its disk is slow."""
-        state, former = self._state, self._leader
+        state = self._state
+        former_leader = self._leader
         if state.leader_id is None:
             return
 
         if self._target is not None and self._target != state.leader_id:
             self._count_failure(self._target, now)
-        self._leader, self._target = state.leader_id, None
-        if former is None or former in (state.leader_id, state.node_id):
+        self._leader = state.leader_id
+        self._target = None
+
+        if former_leader is None or former_leader in (state.leader_id, state.node_id):
             return
-        if state.term != self._transferred_term or self._has_slow_disk(former):
-            self._count_failure(former, now)
+        if state.term != self._transferred_term or self._has_slow_disk(former_leader):
+            self._count_failure(former_leader, now)
 
     def note(self, peer: int, standing: Standing | None, fsync_ms: float | None, now: float) -> None:
         """Record a peer's pong. `standing` is None if the peer is unfit to lead or runs an older release."""
@@ -137,9 +143,11 @@ class Placement:
                 standing = Standing(standing.priority, standing.majority_ms, degraded=True)
         self._standings[peer] = standing
 
-        for node, ms in ((peer, fsync_ms), (self._state.node_id, self._meter.figures.fsync_p99_ms)):
-            if ms is not None:
-                self._fsync_ms[node] = ms
+        if fsync_ms is not None:
+            self._fsync_ms[peer] = fsync_ms
+        own_fsync_ms = self._meter.figures.fsync_p99_ms
+        if own_fsync_ms is not None:
+            self._fsync_ms[self._state.node_id] = own_fsync_ms
 
     def check(self, now: float) -> int | None:
         """Return the voter to which this node should transfer the leadership now, if any."""
@@ -154,7 +162,7 @@ class Placement:
             return None
 
         ranked = sorted(better, key=lambda peer: (-better[peer].priority, better[peer].majority_ms, peer))
-        ready = (peer for peer in ranked if self._has_the_log(peer) and not self._is_passed_over(peer, now))
+        ready = (peer for peer in ranked if self._is_caught_up(peer) and not self._is_in_backoff(peer, now))
         best = next(ready, None)
         if best is None or now - self._better_since_ms[best] < SETTLE_MS:
             return None
@@ -176,39 +184,44 @@ class Placement:
         if own is None:
             return {}
 
-        voters = {
-            peer: standing
-            for peer, standing in self._standings.items()
-            if standing is not None and peer in state.configuration.voters
-        }
-        if state.term == self._manual_term and not any(each.priority for each in (own, *voters.values())):
+        voters: dict[int, Standing] = {}
+        for peer, standing in self._standings.items():
+            if standing is None:
+                continue
+            if peer in state.configuration.voters:
+                voters[peer] = standing
+
+        has_priorities = any(voter.priority for voter in (own, *voters.values()))
+        if state.term == self._manual_term and not has_priorities:
             return {}
-        return {
-            peer: standing
-            for peer, standing in voters.items()
-            if self._is_healthy(peer) and (is_better(standing, own) or self._has_faster_disk(peer))
-        }
+
+        better: dict[int, Standing] = {}
+        for peer, standing in voters.items():
+            if not self._is_healthy(peer):
+                continue
+            if is_better(standing, own) or self._has_faster_disk(peer):
+                better[peer] = standing
+        return better
 
     def _is_healthy(self, peer: int) -> bool:
         """Return whether a peer syncs its log and replies to pings quickly enough to lead."""
         if not self._pings.responded(peer) or self._has_slow_disk(peer):
             return False
 
-        late_ms = self._pings.last_answered(peer)[1] - self._pings.distance_ms(peer)
-        own_delay_ms = 2 * self._fsync_ms.get(self._state.node_id, 0.0)  # this node reads no pong meanwhile
+        _, round_trip_ms = self._pings.last_answered(peer)
+        late_ms = round_trip_ms - self._pings.distance_ms(peer)
+        # This node cannot read a pong during its own fsync, and that delay is not the peer's fault.
+        own_delay_ms = 2 * self._fsync_ms.get(self._state.node_id, 0.0)
         return late_ms <= self._state.options.election_timeout_min_ms + own_delay_ms
 
     def _has_slow_disk(self, peer: int) -> bool:
         """Return whether the peer's disk is clearly slower than the fastest disk of a possible leader.
 
         All possible leaders count, because the peer would transfer leadership to any faster node."""
-        fit = (
-            node
-            for node in self._state.configuration.voters
-            if self._standings.get(node) is not None and self._pings.responded(node)
-        )
-        own_ms = self._fsync_ms.get(self._state.node_id, 0.0)
-        fastest_ms = min([own_ms, *(self._fsync_ms.get(node, inf) for node in fit)])
+        fastest_ms = self._fsync_ms.get(self._state.node_id, 0.0)
+        for voter in self._state.configuration.voters:
+            if self._standings.get(voter) is not None and self._pings.responded(voter):
+                fastest_ms = min(fastest_ms, self._fsync_ms.get(voter, inf))
         return is_slower(self._fsync_ms.get(peer, 0.0), fastest_ms)
 
     def _has_faster_disk(self, peer: int) -> bool:
@@ -217,11 +230,12 @@ class Placement:
         Only this node's current fsyncs count, so one slow fsync on an idle leader causes no transfer."""
         return is_slower(self._meter.figures.fsync_p99_ms or 0.0, self._fsync_ms.get(peer, inf))
 
-    def _has_the_log(self, peer: int) -> bool:
+    def _is_caught_up(self, peer: int) -> bool:
         """Return whether the peer has nearly the whole log.
 
         A transfer pauses all writes until its target has the whole log."""
-        state, progress = self._state, self._state.progress[peer]
+        state = self._state
+        progress = state.progress[peer]
         missing = state.log.last_index - progress.match_index
         return not progress.probing and missing <= entries_under_way(state.options.round_trip_ms)
 
@@ -230,6 +244,6 @@ class Placement:
         backoff_ms = BACKOFF_MS if now - failed_ms > FORGET_MS else min(3 * backoff_ms, MAX_BACKOFF_MS)
         self._failures[peer] = now, backoff_ms
 
-    def _is_passed_over(self, peer: int, now: float) -> bool:
+    def _is_in_backoff(self, peer: int, now: float) -> bool:
         failed_ms, backoff_ms = self._failures.get(peer, (-inf, 0.0))
         return now < failed_ms + backoff_ms

@@ -34,7 +34,7 @@ class Reads:
     ) -> None:
         self.gathered: deque[Request] = deque()  # the requests for the next read index
         self.confirmed: deque[tuple[int, deque[Request]]] = deque()  # each read index with its requests
-        self._asked: dict[int, deque[Request]] = {}  # by the id under which the core was asked
+        self._unconfirmed: dict[int, deque[Request]] = {}  # requests that await a read index, by request id
         self._core = core
         self._machine = machine
         self._application = application
@@ -60,7 +60,7 @@ class Reads:
             self._core.check_lease(self._clock.monotonic_ms())
 
         request_id = next(self._ids)
-        self._asked[request_id] = self.gathered
+        self._unconfirmed[request_id] = self.gathered
         self.gathered = deque()
         self._core.read(request_id, now)
 
@@ -69,16 +69,16 @@ class Reads:
 
         The reads in `failed` are routed again, because their leader was replaced or did not respond."""
         for request_id, read_index in ready:
-            requests = self._asked.pop(request_id, None)
+            requests = self._unconfirmed.pop(request_id, None)
             if requests is not None:
                 self.confirmed.append((read_index, requests))
         for request_id in failed:
-            for request in self._asked.pop(request_id, ()):
+            for request in self._unconfirmed.pop(request_id, ()):
                 self._requests.hold(request)
 
     def serve(self, at_ms: int) -> bool:
         """Serve the reads whose index is applied. Return whether some are left for the next iteration."""
-        room = READS_PER_ITERATION
+        budget = READS_PER_ITERATION
         for _ in range(len(self.confirmed)):
             read_index, requests = self.confirmed.popleft()
             if read_index > self._machine.applied_index:
@@ -88,8 +88,8 @@ class Reads:
             while requests:
                 request = requests.popleft()
                 self._application.read(request, at_ms)
-                room -= request.count
-                if (requests or self.confirmed) and (room <= 0 or request.is_slow()):
+                budget -= request.count
+                if (requests or self.confirmed) and (budget <= 0 or request.is_slow()):
                     # Heartbeats and other clients come before the remaining reads.
                     if requests:
                         self.confirmed.appendleft((read_index, requests))
@@ -104,7 +104,7 @@ class Reads:
             if waiting and self._is_late(read_index, waiting[0]):
                 self._requests.late_index = max(self._requests.late_index, read_index)
                 if self._core.state.role is not Role.LEADER:
-                    waiting = self._leave_to_leader(waiting)
+                    waiting = self._forward_to_leader(waiting)
             if waiting:
                 self.confirmed.append((read_index, waiting))
 
@@ -112,12 +112,12 @@ class Reads:
         has_used_half = request.held_until - self._requests.hold_ms / 2 <= self._requests.now
         return has_used_half and read_index > self._machine.applied_index
 
-    def _leave_to_leader(self, requests: deque[Request]) -> deque[Request]:
+    def _forward_to_leader(self, requests: deque[Request]) -> deque[Request]:
         """Hold the reads that may be forwarded, so that they are routed again. Return the other reads."""
-        staying: deque[Request] = deque()
+        remaining: deque[Request] = deque()
         for request in requests:
             if request.may_forward_reads():
                 self._requests.hold(request)
             else:
-                staying.append(request)
-        return staying
+                remaining.append(request)
+        return remaining

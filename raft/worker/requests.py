@@ -52,11 +52,12 @@ class Requests:
         self._started_ms = state.now
         self._lock = threading.Lock()  # for `submitted` and `_closed`
         self._closed = False
-        self._taken: deque[Request] = deque()  # an answered one stays until it is the first, or until a count
-        self._commands = 0  # in `_taken`
-        self._counted_ms = -NEVER
+        # A finished request stays in this queue until it reaches the front, or until pending() is called.
+        self._accepted: deque[Request] = deque()
+        self._commands = 0  # the number of commands in `_accepted`
+        self._counted_ms = -NEVER  # the last iteration in which admit() has called pending()
         self._held: list[Request] = []
-        self._held_under: tuple[int, int | None] = (0, None)  # the term and leader that did not take them
+        self._held_under: tuple[int, int | None] = (0, None)  # the term and the leader at the last hold()
         self._retry_at = 0.0
 
     @property
@@ -99,9 +100,9 @@ class Requests:
         """Count a request as pending. Return False if there is no room for it.
 
         A request that exceeds the limit by itself is admitted if no other request is pending."""
-        taken = self._taken
-        while taken and taken[0].done:
-            self._commands -= taken.popleft().count
+        accepted = self._accepted
+        while accepted and accepted[0].done:
+            self._commands -= accepted.popleft().count
 
         if self._commands + request.count > self._limit:
             if self._counted_ms != self.now:  # only once per iteration, to avoid quadratic time
@@ -111,14 +112,14 @@ class Requests:
                 return False
 
         self._commands += request.count
-        self._taken.append(request)
+        self._accepted.append(request)
         return True
 
     def pending(self) -> int:
         """Return the number of accepted commands without a reply, and forget the finished requests."""
-        self._taken = deque([request for request in self._taken if not request.done])
+        self._accepted = deque([request for request in self._accepted if not request.done])
         self._commands = 0
-        for request in self._taken:
+        for request in self._accepted:
             self._commands += request.count
         return self._commands
 
@@ -128,7 +129,7 @@ class Requests:
         """Let the request wait for a leader that accepts it. Give it up if it cannot wait."""
         if request.done:
             return
-        if request.held_until <= self.now or not self.belongs() or request.is_brief:
+        if request.held_until <= self.now or not self.is_member() or request.is_brief:
             request.give_up(self._refusal(request))
             return
 
@@ -165,7 +166,7 @@ class Requests:
         """Make the held requests due at once, because they have not been sent to the current leader."""
         self._retry_at = 0.0
 
-    def belongs(self) -> bool:
+    def is_member(self) -> bool:
         """Return whether this node is a member. No leader accepts the requests of a removed node."""
         return self._state.committed_configuration.has(self._state.node_id)
 
@@ -178,7 +179,7 @@ class Requests:
 
     def give_up_late(self) -> bool:
         """Give up the requests whose deadline has passed. Return whether there were any."""
-        late = [request for request in self._taken if not request.done and request.deadline <= self.now]
+        late = [request for request in self._accepted if not request.done and request.deadline <= self.now]
         for request in late:
             request.give_up(self._refusal(request))
         self._held = [request for request in self._held if not request.done]
@@ -187,18 +188,18 @@ class Requests:
     def next_deadline(self) -> float:
         """Return the monotonic time at which a request is given up or routed again, or NEVER."""
         retry_at = self._retry_at if self._held and self._state.leader_id is not None else NEVER
-        return min([retry_at, *[request.deadline for request in self._taken if not request.done]])
+        return min([retry_at, *[request.deadline for request in self._accepted if not request.done]])
 
     def close(self) -> None:
         """Give up all requests and accept no more, because the node stops."""
         with self._lock:
             self._closed = True
-        for request in (*self._taken, *self.take_submitted()):
+        for request in (*self._accepted, *self.take_submitted()):
             request.give_up(STOPPING)
 
     def _refusal(self, request: Request) -> Error:
         """Return why the request was not executed in time."""
-        if not self.belongs():
+        if not self.is_member():
             return NOT_A_MEMBER
         if self._state.leader_id is None:
             return NO_LEADER

@@ -61,8 +61,8 @@ class RequestRouter:
             core.state, machine, application, requests, self.proposals, network, first_request_id, origin
         )
         # Set by FullDisk in raft/worker/disk_trouble.py.
-        self.refusal: Error | None = None  # why this node takes no writes although it leads
-        self.pass_reads_on = False  # this node's disk is full, so its machine falls behind
+        self.refusal: Error | None = None  # the error with which this leader currently rejects writes
+        self.must_forward_reads = False  # this node's disk is full, so its machine falls behind
 
     def route(self, request: Request) -> None:
         """Pass an accepted request to the part that can handle it."""
@@ -108,7 +108,7 @@ class RequestRouter:
 
     def _forwards_reads(self, request: Request) -> bool:
         """Return whether the leader should serve these reads, because this node's machine lags behind."""
-        return (self.pass_reads_on or self.requests.behind) and request.may_forward_reads()
+        return (self.must_forward_reads or self.requests.behind) and request.may_forward_reads()
 
     # --- other nodes' requests ------------------------------------------------------------------------
 
@@ -160,11 +160,11 @@ class RequestRouter:
     def expire(self) -> None:
         """Handle the requests that have waited too long. This is cheap if no request waits."""
         self.reads.advance()
-        self.forwarding.answer_transfers()
+        self.forwarding.finish_transfers()
         if self.requests.give_up_late():
             self.forwarding.forget_given_up()
 
-    def wait_out(self, arrived: list[Request], waited_ms: float) -> None:
+    def serve_while_disk_full(self, arrived: list[Request], waited_ms: float) -> None:
         """Enforce the clients' deadlines while the worker waits for disk space inside an iteration.
 
         New requests are held until their deadline. Requests that are in the log fail with INDETERMINATE after

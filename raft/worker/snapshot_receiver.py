@@ -31,7 +31,7 @@ DISK_FULL_PAUSE_MS = 5000.0
 # The pause after a damaged snapshot. It doubles each time, because a leader whose file is damaged would send
 # that file forever.
 REFUSED_PAUSE_MS = 1000.0
-LONGEST_PAUSE_MS = 60_000.0
+MAX_PAUSE_MS = 60_000.0
 JOIN_S = 5.0
 
 _Loaded = tuple[SnapshotHeader, Configuration, ReplicatedMachine]
@@ -87,7 +87,7 @@ class SnapshotReceiver:
         self._thread: threading.Thread | None = None
         self._paused_until_ms = 0.0
         self._refused_pause_ms = REFUSED_PAUSE_MS
-        self._told_full = False
+        self._logged_disk_full = False
 
     @property
     def loading(self) -> bool:
@@ -103,9 +103,10 @@ class SnapshotReceiver:
         if not takes_chunk(self._core.state, chunk) or chunk.term > self._storage.hard_state.term:
             return
 
-        source, wanted = _Source(leader, chunk.last_index, chunk.last_term, chunk.total), 0
-        with self._pausing_after_trouble(source, now):
-            wanted = self._take(source, chunk.offset, chunk.data, now)
+        source = _Source(leader, chunk.last_index, chunk.last_term, chunk.total)
+        wanted = 0
+        with self._pausing_after_error(source, now):
+            wanted = self._write_chunk(source, chunk.offset, chunk.data, now)
         self._network.send(leader, InstallSnapshotResponse(chunk.term, chunk.last_index, wanted))
 
     def advance(self, now: float) -> None:
@@ -113,14 +114,15 @@ class SnapshotReceiver:
 
         Raise StorageError, or the loader thread's error, such as a SnapshotFormatError for a snapshot that
         this release cannot load. All of these errors are fatal."""
-        incoming, state = self.incoming, self._core.state
+        incoming = self.incoming
+        state = self._core.state
         if incoming is None:
             return
 
         if state.role is Role.LEADER or incoming.source.last_index <= state.commit_index:
             self.drop()
         elif incoming.outcome is not None:
-            with self._pausing_after_trouble(incoming.source, now):
+            with self._pausing_after_error(incoming.source, now):
                 if isinstance(incoming.outcome, BaseException):
                     self.drop()
                     raise incoming.outcome
@@ -128,7 +130,8 @@ class SnapshotReceiver:
 
     def drop(self) -> None:
         """Discard the snapshot that is being received or loaded. The loader stops at its next chunk."""
-        incoming, self.incoming = self.incoming, None
+        incoming = self.incoming
+        self.incoming = None
         if incoming is not None:
             incoming.file.discard()
 
@@ -140,7 +143,7 @@ class SnapshotReceiver:
 
     # --- writing and loading --------------------------------------------------------------------------
 
-    def _take(self, source: _Source, offset: int, data: bytes, now: float) -> int:
+    def _write_chunk(self, source: _Source, offset: int, data: bytes, now: float) -> int:
         """Append the chunk's new bytes to the file. Return the offset that this node needs next."""
         incoming = self.incoming
         if incoming is not None and self.loading:
@@ -152,11 +155,14 @@ class SnapshotReceiver:
             if offset != 0 or source.total < 1 or now < self._paused_until_ms:
                 return 0
             self.drop()
-            incoming = self.incoming = Incoming(
-                source, self._store.new_file(source.last_index, incoming=True)
+            incoming = Incoming(source, self._store.new_file(source.last_index, incoming=True))
+            self.incoming = incoming
+            log.info(
+                "receiving the snapshot of entry %d from node %d, %d bytes",
+                source.last_index,
+                source.leader,
+                source.total,
             )
-            sent = source.last_index, source.leader, source.total
-            log.info("receiving the snapshot of entry %d from node %d, %d bytes", *sent)
 
         file = incoming.file
         if 0 <= offset <= file.size < offset + len(data):
@@ -178,9 +184,9 @@ class SnapshotReceiver:
         try:
             file = self._store.verify_incoming(incoming.file, index, term)
             configuration = decode_configuration(file.header.configuration)
-            pieces = takewhile(lambda _: self.incoming is incoming, file.chunks())
+            chunks = takewhile(lambda _: self.incoming is incoming, file.chunks())
             source = f"the snapshot of entry {index}, which node {leader} sent"
-            machine = self._application.load_machine(pieces, source, None)
+            machine = self._application.load_machine(chunks, source, None)
             if (machine.applied_index, machine.applied_term) != (index, term):
                 raise SnapshotFormatError(
                     f"the snapshot of entry {index}, term {term} holds a machine at entry "
@@ -199,12 +205,13 @@ class SnapshotReceiver:
         self._store.put_in_place(file, header)
         self._store.prune()  # a node that often lags may receive many snapshots before it takes its own
 
-        self._told_full, self._refused_pause_ms = False, REFUSED_PAUSE_MS
+        self._logged_disk_full = False
+        self._refused_pause_ms = REFUSED_PAUSE_MS
         if self._core.snapshot_installed(header.index, header.term, configuration, now):
             self._applier.install(machine, header.configuration)
 
     @contextmanager
-    def _pausing_after_trouble(self, source: _Source, now: float) -> Iterator[None]:
+    def _pausing_after_error(self, source: _Source, now: float) -> Iterator[None]:
         """Handle a damaged snapshot or a full disk. The transfer restarts from offset 0 after a pause."""
         try:
             yield
@@ -212,14 +219,18 @@ class SnapshotReceiver:
             pause_ms = self._refused_pause_ms
             log.error("%s. Node %d sent it; trying again in %.0f s", error, source.leader, pause_ms / 1000)
             self._paused_until_ms = now + pause_ms
-            self._refused_pause_ms = min(2 * pause_ms, LONGEST_PAUSE_MS)
+            self._refused_pause_ms = min(2 * pause_ms, MAX_PAUSE_MS)
         except DiskFullError as error:
             self.drop()
             self._paused_until_ms = now + DISK_FULL_PAUSE_MS
-            if not self._told_full:
-                self._told_full = True
+            if not self._logged_disk_full:
+                self._logged_disk_full = True
                 log.warning(
                     "%s; the snapshot of entry %d from node %d needs %d bytes: free some space on this "
                     "disk; retrying every %.0f s",
-                    *(error, source.last_index, source.leader, source.total, DISK_FULL_PAUSE_MS / 1000),
+                    error,
+                    source.last_index,
+                    source.leader,
+                    source.total,
+                    DISK_FULL_PAUSE_MS / 1000,
                 )

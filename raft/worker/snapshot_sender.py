@@ -37,11 +37,13 @@ from super_node.raft.worker.interfaces import Network
 
 log = logging.getLogger(__name__)
 
-CHUNK = 1 << 20  # the most bytes in one message, as in an AppendEntries
+MAX_CHUNK = 1 << 20  # the maximum bytes in one message, as for an AppendEntries
 MIN_CHUNK = 32 << 10
 MAX_WINDOW = 8 << 20
-CHUNKS_A_WINDOW = 4
-QUEUED_ROUND_TRIPS, QUEUED_MS = 3, 20.0  # together, how far the window looks back
+CHUNKS_PER_WINDOW = 4
+# The window counts the bytes that were acknowledged within this many round trips plus this many milliseconds.
+QUEUED_ROUND_TRIPS = 3
+QUEUED_MS = 20.0
 REPEAT_MS = 1000.0  # the minimum time before an unacknowledged chunk is sent again
 # A transfer ends if the peer is silent for this long. It then no longer keeps a file open or prevents the
 # log's compaction.
@@ -69,15 +71,17 @@ class _Stream:
     def acknowledge(self, wanted: int, now: float) -> None:
         """Record that the peer has the bytes before `wanted`, which is an offset within the bytes sent."""
         while self.in_flight and self.in_flight[0][0] <= wanted:
-            self.round_trip_ms = min(self.round_trip_ms, now - self.in_flight.popleft()[1])
+            _, sent_ms = self.in_flight.popleft()
+            self.round_trip_ms = min(self.round_trip_ms, now - sent_ms)
+
         self.arrived.append((now, wanted - self.wanted))
         self.wanted = wanted
         while self.arrived[0][0] < now - QUEUED_ROUND_TRIPS * self.round_trip_ms - QUEUED_MS:
             self.arrived.popleft()
 
-    def window(self, smallest: int) -> int:
+    def window(self, min_chunk_bytes: int) -> int:
         """Return how many bytes may be in flight."""
-        return min(smallest + sum(size for _, size in self.arrived), MAX_WINDOW)
+        return min(min_chunk_bytes + sum(size for _, size in self.arrived), MAX_WINDOW)
 
 
 class SnapshotSender:
@@ -88,7 +92,8 @@ class SnapshotSender:
     """
 
     def __init__(self, state: CoreState, store: SnapshotStore, network: Network) -> None:
-        self.chunk_bytes, self.repeat_ms = CHUNK, REPEAT_MS
+        self.chunk_bytes = MAX_CHUNK
+        self.repeat_ms = REPEAT_MS
         self._state = state
         self._store = store
         self._network = network
@@ -102,15 +107,15 @@ class SnapshotSender:
         if not state.progress and not self._streams:
             return
 
-        needy = [
-            peer
-            for peer, progress in state.progress.items()
-            if needs_snapshot(state, peer) and now < progress.last_contact_ms + FORGET_MS
-        ]
-        for peer in self._streams.keys() - needy:
+        recipients = []
+        for peer, progress in state.progress.items():
+            if needs_snapshot(state, peer) and now < progress.last_contact_ms + FORGET_MS:
+                recipients.append(peer)
+
+        for peer in self._streams.keys() - recipients:
             self._streams.pop(peer).reader.close()
 
-        for peer in needy:
+        for peer in recipients:
             stream = self._streams.get(peer)
             if stream is None:
                 self._resume(peer, 0, now)
@@ -142,7 +147,7 @@ class SnapshotSender:
         stream.acknowledge(message.wanted, now)
         window = stream.window(min(MIN_CHUNK, self.chunk_bytes))
         while stream.sent < min(stream.wanted + window, stream.info.bytes):
-            self._send_chunk(peer, stream, max(MIN_CHUNK, window // CHUNKS_A_WINDOW), now)
+            self._send_chunk(peer, stream, max(MIN_CHUNK, window // CHUNKS_PER_WINDOW), now)
 
     def pinned_index(self) -> int | None:
         """Return the index of the oldest snapshot that is being sent, or None if there is no transfer.
@@ -153,21 +158,24 @@ class SnapshotSender:
     def close(self) -> None:
         """Close all snapshot files, because the node stops."""
         while self._streams:
-            self._streams.popitem()[1].reader.close()
+            _, stream = self._streams.popitem()
+            stream.reader.close()
 
     def _resume(self, peer: int, offset: int, now: float) -> None:
         """Forget the chunks in flight, and send one chunk from this offset.
 
         At the end of the file the chunk is empty. It checks that the loading peer still has the whole file.
         """
-        stream, newest = self._streams.get(peer), self._store.latest()
+        stream = self._streams.get(peer)
+        newest = self._store.latest()
         if newest is None:
             return
 
         if stream is None or (offset == 0 and newest != stream.info):
             if stream is not None:
                 self._streams.pop(peer).reader.close()
-            stream = self._streams[peer] = _Stream(newest, self._store.reader(newest))
+            stream = _Stream(newest, self._store.reader(newest))
+            self._streams[peer] = stream
             log.info("sending node %d the snapshot of entry %d, %d bytes", peer, newest.index, newest.bytes)
 
         stream.wanted = offset
@@ -175,13 +183,16 @@ class SnapshotSender:
         self._send_chunk(peer, stream, MIN_CHUNK, now)
 
     def _send_chunk(self, peer: int, stream: _Stream, size: int, now: float) -> None:
-        state, info, offset = self._state, stream.info, stream.sent
+        state = self._state
+        info = stream.info
+        offset = stream.sent
         size = min(size, self.chunk_bytes, info.bytes - offset)
         data = stream.reader.read_at(offset, size)
         if len(data) != size:
             raise CorruptSnapshotError(info.path, offset + len(data), f"it has had {info.bytes} bytes")
 
         stream.in_flight.append((offset + size, now))
-        stream.sent_ms, stream.round = now, state.round
+        stream.sent_ms = now
+        stream.round = state.round
         chunk = InstallSnapshot(state.term, state.node_id, info.index, info.term, offset, info.bytes, data)
         self._network.send(peer, chunk)

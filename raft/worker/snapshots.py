@@ -36,8 +36,10 @@ log = logging.getLogger(__name__)
 # REPLAY_MS_PER_ROW for each row of the state. The latter is about what a row adds to the cost of a snapshot.
 REPLAY_MS = 1000.0
 REPLAY_MS_PER_ROW = 0.005
-REST = 10  # after a snapshot, the time limit is higher for this multiple of the snapshot's duration
-RESTING_FACTOR = 3  # by which it is higher: a slow snapshot must not make a restart slow
+# A *cooldown* follows each snapshot, and multiplies that time limit by COOLDOWN_FACTOR. The limit is only
+# raised and not suspended, because a slow snapshot must not make a restart slow.
+COOLDOWN_DURATIONS = 10  # the cooldown's length, as a multiple of the snapshot's duration
+COOLDOWN_FACTOR = 3
 # A snapshot is also due when the entries since the last snapshot exceed both this size and that snapshot's.
 LOG_BYTES = 64 << 20
 POLL_MS = 20.0  # how often a running job is polled
@@ -83,12 +85,16 @@ class Snapshots:
         self._applier = applier
         self._sender = sender
         self._every_entries = every_entries
-        self._taking = (0, "")  # the index and the summary of the snapshot that the child writes
-        self._work_taking = self._work_covered = (0.0, 0)  # Applier.spent_ms and applied_bytes at a fork
-        self._waiters: list[tuple[int, Request]] = []  # each with the entry that its snapshot must cover
-        self._answers: list[tuple[Request, Reply]] = []
+        self._running_snapshot = (0, "")  # the index and the summary of the snapshot that the child writes
+        # Applier.spent_ms and Applier.applied_bytes at the start of the running snapshot, and at the start of
+        # the last finished snapshot.
+        self._work_at_start = (0.0, 0)
+        self._work_covered = (0.0, 0)
+        self._waiters: list[tuple[int, Request]] = []  # each request, after the index that it needs covered
+        self._replies: list[tuple[Request, Reply]] = []  # queued for deliver()
         self._poll_at = 0.0
-        self._retry_at = self._rested_at = 0.0
+        self._retry_at = 0.0
+        self._cooldown_until = 0.0
         self._compact_to = 0  # the entries up to this index may be removed; 0 if no compaction is pending
         self._compact_at = 0.0
         self._noted_erasure = 0  # the latest `erased_index` that _note_erasure has handled
@@ -110,7 +116,7 @@ class Snapshots:
         """Whether advance() may have something to do."""
         is_working = self.child is not None or self._compact_to > 0
         has_erasure = self.erased_index > self._noted_erasure or self._is_purge_due()
-        return is_working or has_erasure or bool(self._waiters) or self._is_log_long(rested=True)
+        return is_working or has_erasure or bool(self._waiters) or self._is_log_long(in_cooldown=False)
 
     def take(self, request: Request) -> None:
         """Request a snapshot. The request gets OK once a snapshot on disk covers all entries applied now."""
@@ -122,7 +128,7 @@ class Snapshots:
         Raise StorageError if a snapshot has failed with a fatal error.
         """
         if self._waiters:
-            self._answer(self.index, OK)
+            self._queue_replies(self.index, OK)
         if self.child is not None and now >= self._poll_at:
             self._poll(self.child, now)
         if self.erased_index > self._noted_erasure:
@@ -136,9 +142,10 @@ class Snapshots:
         """Send the replies that advance() has queued.
 
         Call it after the new status is published, because a client that gets OK may read the status next."""
-        if self._answers:
-            answers, self._answers = self._answers, []
-            for request, reply in answers:
+        if self._replies:
+            replies = self._replies
+            self._replies = []
+            for request, reply in replies:
                 request.answer([reply])
 
     def next_deadline(self) -> float:
@@ -148,7 +155,8 @@ class Snapshots:
 
     def close(self) -> None:
         """Cancel a running snapshot and remove its file. Idempotent. Raises StorageError."""
-        child, self.child = self.child, None
+        child = self.child
+        self.child = None
         if child is not None:
             child.cancel()
             self._store.discard_unfinished()
@@ -158,9 +166,9 @@ class Snapshots:
     def _is_due(self, now: float) -> bool:
         if self._waiters:
             return True
-        return now >= self._retry_at and (
-            self._is_purge_due() or self._is_log_long(rested=now >= self._rested_at)
-        )
+        if now < self._retry_at:
+            return False
+        return self._is_purge_due() or self._is_log_long(in_cooldown=now < self._cooldown_until)
 
     def _note_erasure(self, index: int) -> None:
         """Begin a purge if a file may still contain the data that the entry at `index` has erased.
@@ -175,16 +183,21 @@ class Snapshots:
         """Return whether a purge needs another snapshot, and enough entries are applied to take it."""
         return self._purge_to > 0 and self._machine.applied_index >= max(self._purge_to, self.index + 1)
 
-    def _is_log_long(self, *, rested: bool) -> bool:
+    def _is_log_long(self, *, in_cooldown: bool) -> bool:
         """Return whether the applied entries since the last snapshot have reached one of the limits."""
-        machine, latest = self._machine, self._store.latest()
-        index, size = (0, 0) if latest is None else (latest.index, latest.bytes)
-        limit_ms = (REPLAY_MS + REPLAY_MS_PER_ROW * machine.rows) * (1 if rested else RESTING_FACTOR)
+        machine = self._machine
+        latest = self._store.latest()
+        snapshot_index = 0 if latest is None else latest.index
+        snapshot_bytes = 0 if latest is None else latest.bytes
+        limit_ms = REPLAY_MS + REPLAY_MS_PER_ROW * machine.rows
+        if in_cooldown:
+            limit_ms *= COOLDOWN_FACTOR
+
         covered_ms, covered_bytes = self._work_covered
-        return machine.applied_index > index and (
-            machine.applied_index - index >= self._every_entries
+        return machine.applied_index > snapshot_index and (
+            machine.applied_index - snapshot_index >= self._every_entries
             or self._applier.spent_ms - covered_ms >= limit_ms
-            or self._applier.applied_bytes - covered_bytes >= max(LOG_BYTES, size)
+            or self._applier.applied_bytes - covered_bytes >= max(LOG_BYTES, snapshot_bytes)
         )
 
     def _begin(self, now: float) -> None:
@@ -193,14 +206,14 @@ class Snapshots:
         try:
             self.child = self._start_job()
         except OSError as error:
-            self._put_off(index, f"there can be no child process: {error}", _ADVICE[ChildResult.KILLED], now)
+            self._postpone(index, f"there can be no child process: {error}", _ADVICE[ChildResult.KILLED], now)
             return
         except NoSnapshotError as error:
-            self._put_off(index, str(error), "correct it: until then the log keeps growing", now)
+            self._postpone(index, str(error), "correct it: until then the log keeps growing", now)
             return
 
-        self._taking = (index, machine.summary())
-        self._work_taking = (self._applier.spent_ms, self._applier.applied_bytes)
+        self._running_snapshot = (index, machine.summary())
+        self._work_at_start = (self._applier.spent_ms, self._applier.applied_bytes)
         self._poll_at = now + POLL_MS
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
@@ -222,7 +235,7 @@ class Snapshots:
             return
 
         self.child = None
-        index, summary = self._taking
+        index, summary = self._running_snapshot
         if outcome.result is ChildResult.DONE:
             self._adopt(index, summary, child.pause_s, outcome, now)
             return
@@ -230,11 +243,11 @@ class Snapshots:
         self._store.discard_unfinished()
         if outcome.result is ChildResult.FAILED:
             raise StorageError(f"the snapshot of entry {index} failed: {outcome.message}")
-        self._put_off(index, outcome.message, _ADVICE[outcome.result], now)
+        self._postpone(index, outcome.message, _ADVICE[outcome.result], now)
 
     def _adopt(self, index: int, summary: str, pause_s: float, outcome: Outcome, now: float) -> None:
         """Register a finished snapshot, schedule the log's compaction, and queue the waiters' replies."""
-        before = self.index
+        previous_index = self.index
         info = self._store.adopt(index)
         self._store.prune()
         log.info(
@@ -246,38 +259,42 @@ class Snapshots:
             pause_s * 1000,
         )
 
-        self._retry_at, self._work_covered = 0.0, self._work_taking
-        self._rested_at = now + REST * 1000 * outcome.seconds
-        if info.index == index and before < index:  # else a leader's newer one came meanwhile
-            self._compact_to, self._compact_at = before, now
-            if before >= self._purge_to:
+        self._retry_at = 0.0
+        self._work_covered = self._work_at_start
+        self._cooldown_until = now + COOLDOWN_DURATIONS * 1000 * outcome.seconds
+        # A newer snapshot may have arrived from the leader while this snapshot was being written.
+        if info.index == index and previous_index < index:
+            self._compact_to = previous_index
+            self._compact_at = now
+            if previous_index >= self._purge_to:
                 self._purge_to = 0
-        self._answer(info.index, OK)
+        self._queue_replies(info.index, OK)
 
-    def _put_off(self, index: int, problem: str, advice: str, now: float) -> None:
+    def _postpone(self, index: int, problem: str, advice: str, now: float) -> None:
         """Log a failure that is not fatal, schedule a retry, and fail the requests for this snapshot."""
         self._retry_at = now + RETRY_MS
         log.warning(
             "no snapshot of entry %d: %s; %s. Next try in %.0f s", index, problem, advice, RETRY_MS / 1000
         )
-        self._answer(index, Error(f"ERR no snapshot of entry {index}: {problem}"))
+        self._queue_replies(index, Error(f"ERR no snapshot of entry {index}: {problem}"))
 
-    def _answer(self, index: int, reply: Reply) -> None:
+    def _queue_replies(self, index: int, reply: Reply) -> None:
         """Queue the reply for each waiting request that a snapshot at `index` covers."""
-        waiting, self._waiters = self._waiters, []
-        for needed, request in waiting:
-            if needed > index:
-                self._waiters.append((needed, request))
+        waiters = self._waiters
+        self._waiters = []
+        for needed_index, request in waiters:
+            if needed_index > index:
+                self._waiters.append((needed_index, request))
             else:
-                self._answers.append((request, reply))
+                self._replies.append((request, reply))
 
     def _compact(self, now: float) -> None:
         """Remove one log file, unless a snapshot transfer still needs its entries."""
         pinned = self._sender.pinned_index()
         upto = self._compact_to if pinned is None else min(self._compact_to, pinned)
-        more = self._log.truncate_prefix(min(upto, self._machine.applied_index), max_files=1)
+        has_more_files = self._log.truncate_prefix(min(upto, self._machine.applied_index), max_files=1)
         self._compact_at = now + COMPACT_EVERY_MS
 
-        if not more and upto == self._compact_to:
+        if not has_more_files and upto == self._compact_to:
             self._compact_to = 0
             log.info("the log begins at entry %d now", self._log.first_index)

@@ -23,7 +23,7 @@ from super_node.settings import Member, RaftSettings
 
 log = logging.getLogger(__name__)
 
-TELL_EVERY_S = 2.0  # of the progress of a long load
+PROGRESS_INTERVAL_S = 2.0  # how often the progress of a long snapshot load is logged
 
 # How long a leader may delay entries for the peers that the quickest majority does not include. See
 # raft/core/replication.py.
@@ -32,10 +32,10 @@ LEAVE_OUT_MS = 10.0
 
 def core_options(raft: RaftSettings, cache_bytes: int) -> CoreOptions:
     """Return the core's options for the `raft` section of config.yaml."""
-    low, high = raft.election_timeout_ms
+    min_timeout_ms, max_timeout_ms = raft.election_timeout_ms
     return CoreOptions(
-        election_timeout_min_ms=low,
-        election_timeout_max_ms=high,
+        election_timeout_min_ms=min_timeout_ms,
+        election_timeout_max_ms=max_timeout_ms,
         heartbeat_interval_ms=raft.heartbeat_interval_ms,
         leave_out_ms=LEAVE_OUT_MS,
         lease_reads=raft.lease_reads,
@@ -46,7 +46,8 @@ def core_options(raft: RaftSettings, cache_bytes: int) -> CoreOptions:
 def servers_of(members: Iterable[Member]) -> tuple[Server, ...]:
     """Return the members from config.yaml as the core's Server objects, sorted by id."""
     servers = (
-        Server(each.id, each.host, each.raft_port, each.client_port, each.http_port) for each in members
+        Server(member.id, member.host, member.raft_port, member.client_port, member.http_port)
+        for member in members
     )
     return tuple(sorted(servers, key=lambda server: server.id))
 
@@ -73,32 +74,40 @@ def warn_of_differences(
     listed: Iterable[Member], configuration: Configuration, node_id: int, mode: Mode = PRODUCT
 ) -> None:
     """Log a warning if the members in config.yaml differ from the log's, or if this node is not a member."""
-    differs = difference(servers_of(listed), configuration, mode)
-    if differs is not None:
-        log.warning("%s", differs)
+    description = describe_difference(servers_of(listed), configuration, mode)
+    if description is not None:
+        log.warning("%s", description)
     if not configuration.has(node_id):
         log.warning("node %d is not a member according to its log: it waits for %s", node_id, mode.add)
 
 
-def difference(listed: Iterable[Server], configuration: Configuration, mode: Mode = PRODUCT) -> str | None:
+def describe_difference(
+    listed: Iterable[Server], configuration: Configuration, mode: Mode = PRODUCT
+) -> str | None:
     """Describe how the members in config.yaml (`listed`) differ from the configuration in force.
 
     Return one line that also says which source takes precedence, or None if there is no difference. Only the
     log records identities and voting rights, so they are not compared."""
-    ours = {server.id: _address(server) for server in listed}
-    theirs: dict[int, str | None] = dict.fromkeys((*configuration.voters, *configuration.learners))
-    theirs |= {server.id: _address(server) for server in configuration.servers if server.id in theirs}
-    details = [f"node {n} at {ours[n]} is only in config.yaml" for n in sorted(ours.keys() - theirs.keys())]
-    details += [f"node {n} is only in the log" for n in sorted(theirs.keys() - ours.keys())]
-    for n in sorted(ours.keys() & theirs.keys()):
-        if theirs[n] is not None and ours[n] != theirs[n]:
-            details.append(f"node {n} is at {ours[n]} in config.yaml, at {theirs[n]} in the log")
+    in_file = {server.id: _address(server) for server in listed}
+    in_log: dict[int, str | None] = dict.fromkeys((*configuration.voters, *configuration.learners))
+    in_log |= {server.id: _address(server) for server in configuration.servers if server.id in in_log}
+
+    only_in_file = sorted(in_file.keys() - in_log.keys())
+    only_in_log = sorted(in_log.keys() - in_file.keys())
+    details = [f"node {node} at {in_file[node]} is only in config.yaml" for node in only_in_file]
+    details += [f"node {node} is only in the log" for node in only_in_log]
+    for node in sorted(in_file.keys() & in_log.keys()):
+        if in_log[node] is None:  # the log has no address to compare
+            continue
+        if in_file[node] != in_log[node]:
+            details.append(f"node {node} is at {in_file[node]} in config.yaml, at {in_log[node]} in the log")
+
     if not details:
         return None
-    if ours.keys() == theirs.keys():
+    if in_file.keys() == in_log.keys():
         return f"{'; '.join(details)}: nodes dial both, and the leader records where each one is found"
     return (
-        f"config.yaml lists {_ids(ours)}, the cluster's log has {_ids(theirs)} ({'; '.join(details)}): "
+        f"config.yaml lists {_ids(in_file)}, the cluster's log has {_ids(in_log)} ({'; '.join(details)}): "
         f"the log decides; change members with {mode.add} / {mode.remove}"
     )
 
@@ -137,10 +146,12 @@ def load_snapshot(
     log.info("loading the snapshot of entry %d: %.1f MB", info.index, info.bytes / 1e6)
     try:
         configuration = decode_configuration(info.configuration)
-        machine = application.load_machine(store.open_chunks(info), str(info.path), _teller(info.index))
+        machine = application.load_machine(
+            store.open_chunks(info), str(info.path), _progress_logger(info.index)
+        )
     except (SnapshotFormatError, ConfigurationFormatError) as error:
-        kind = OtherReleaseError if isinstance(error, OtherReleaseError) else StorageError
-        raise kind(f"{info.path}: {error}") from error
+        error_type = OtherReleaseError if isinstance(error, OtherReleaseError) else StorageError
+        raise error_type(f"{info.path}: {error}") from error
 
     if (machine.applied_index, machine.applied_term) != (info.index, info.term):
         raise StorageError(
@@ -153,15 +164,15 @@ def load_snapshot(
     return machine, configuration
 
 
-def _teller(index: int) -> Callable[[int, int], None]:
+def _progress_logger(index: int) -> Callable[[int, int], None]:
     """Return a callback that logs the progress of a load, at most once in PROGRESS_INTERVAL_S."""
-    told = time.monotonic()
+    logged_s = time.monotonic()
 
-    def tell(done: int, total: int) -> None:
-        nonlocal told
+    def log_progress(done: int, total: int) -> None:
+        nonlocal logged_s
         now = time.monotonic()
-        if now - told >= TELL_EVERY_S:
-            told = now
+        if now - logged_s >= PROGRESS_INTERVAL_S:
+            logged_s = now
             log.info("loading the snapshot of entry %d: %d of %d rows", index, done, total)
 
-    return tell
+    return log_progress

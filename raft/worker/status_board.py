@@ -66,7 +66,7 @@ class StatusBoard:
         self._network = network
         self._confirmations = confirmations
         self._has_responded = has_responded
-        self._key: object = None
+        self._inputs: object = None  # the values from which `current` was built
         self._leader: int | None = None  # the last known leader
         self._members: tuple[Configuration, tuple[Member, ...]] | None = None  # the cache of _members_of
         self.current: NodeStatus  # set by publish()
@@ -86,23 +86,44 @@ class StatusBoard:
         application_fields = self._application.status_fields()
 
         # Stop if nothing has changed since the last call.
-        key = (
-            *(state.role, state.term, state.leader_id, state.voted_for, state.commit_index),
-            *(state.log.first_index, state.log.last_index, state.options.round_trip_ms, configuration),
-            *(self._machine.applied_index, self._snapshots.index, self._snapshots.running),
-            *(self._digests.agreed_index, self._meter.figures, self._pings.heard, self._log_clock.held),
-            *(silent, has_quorum, pending, match, refusal, clocks, application_fields),
+        inputs = (
+            state.role,
+            state.term,
+            state.leader_id,
+            state.voted_for,
+            state.commit_index,
+            state.log.first_index,
+            state.log.last_index,
+            state.options.round_trip_ms,
+            configuration,
+            self._machine.applied_index,
+            self._snapshots.index,
+            self._snapshots.running,
+            self._digests.agreed_index,
+            self._meter.figures,
+            self._pings.heard,
+            self._log_clock.held,
+            silent,
+            has_quorum,
+            pending,
+            match,
+            refusal,
+            clocks,
+            application_fields,
         )
-        if key == self._key:
+        if inputs == self._inputs:
             return
 
-        if refusal and (self._key is None or refusal != self.current.refusal):
+        # Log a new refusal, and count a new leader.
+        is_first_status = self._inputs is None
+        if refusal and (is_first_status or refusal != self.current.refusal):
             _logger.error("node %d: %s", state.node_id, refusal)
-        self._key = key
+        self._inputs = inputs
         if state.leader_id not in (None, self._leader):
             self._leader = state.leader_id
             self._meter.leader_changes += 1
 
+        # Build the status, and publish it with a single assignment.
         status = NodeStatus(
             node_id=state.node_id,
             cluster_name=self._settings.cluster.name,
@@ -124,7 +145,7 @@ class StatusBoard:
             members=self._members_of(configuration),
             voters=configuration.voters,
             learners=configuration.learners,
-            waiting=_waiting(configuration, silent) if self._settings.cluster.managed else (),
+            waiting=_waiting_learners(configuration, silent) if self._settings.cluster.managed else (),
             silent=silent,
             match=match,
             last_digest_index=self._digests.agreed_index,
@@ -183,9 +204,9 @@ def _is_recorded(state: CoreState) -> bool:
     return state.configuration.identity_of(state.node_id) == state.identity
 
 
-def _waiting(configuration: Configuration, silent: tuple[int, ...]) -> tuple[int, ...]:
+def _waiting_learners(configuration: Configuration, silent: tuple[int, ...]) -> tuple[int, ...]:
     """Return the only reachable learner if its vote would make the number of voters even."""
-    learners = tuple(each for each in configuration.learners if each not in silent)
+    learners = tuple(learner for learner in configuration.learners if learner not in silent)
     return () if is_promotion_due(len(configuration.voters), len(learners)) else learners
 
 

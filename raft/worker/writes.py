@@ -21,11 +21,11 @@ from super_node.runtime.replies import Error, Reply
 
 log = logging.getLogger(__name__)
 
-MAX_ENTRY_COMMANDS = 1024  # by Request.weight(); a node applies an entry in one step
-MAX_ENTRY_BYTES = 512 * 1024  # encoded; a request that is larger has an entry to itself
-GATHER_MS = 2.0  # so a leader does not wait for the responses of distant peers
-COME_BACK = 0.9  # the share of the clients that is waited for
-WORD_BYTES: Final = 5  # the most that encoding adds to each byte string of a command
+MAX_ENTRY_COMMANDS = 1024  # counted with Request.weight(); limited because a node applies an entry at once
+MAX_ENTRY_BYTES = 512 * 1024  # the encoded size; a larger request gets its own entry
+GATHER_MS = 2.0  # short, so that new writes do not wait for the responses of distant peers
+EXPECTED_SHARE = 0.9  # the next entry waits for this fraction of the active clients
+WORD_BYTES: Final = 5  # the maximum encoding overhead for each argument of a command
 
 
 class InFlight:
@@ -80,10 +80,10 @@ class Proposals:
         self.gathered.append(_OwnCommand([command], True, 0))
         self._urgent = True
 
-    def answered(self, requests: list[Request]) -> None:
+    def note_replies(self, requests: list[Request]) -> None:
         """Note that the last entry in flight is applied, so the clients of its requests may send more."""
         clients = [request for request in requests if not isinstance(request, _OwnCommand)]
-        self._expected = COME_BACK * (len(clients) + len(self.gathered))
+        self._expected = EXPECTED_SHARE * (len(clients) + len(self.gathered))
         self._gather_until = self._core.state.now + GATHER_MS
 
     def flush(self, now: float, at_ms: int) -> None:
@@ -109,8 +109,8 @@ class Proposals:
         for request in self.gathered:
             weight += request.weight()
             for command in request.commands:
-                for word in command:
-                    size += len(word) + WORD_BYTES
+                for argument in command:
+                    size += len(argument) + WORD_BYTES
             if count and (size > MAX_ENTRY_BYTES or weight > MAX_ENTRY_COMMANDS):
                 break
             count += 1

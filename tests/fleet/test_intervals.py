@@ -114,7 +114,7 @@ def test_clients_are_served_between_the_pieces_of_a_large_interval() -> None:
 
 def test_an_answer_to_a_ping_of_the_former_interval_does_not_count() -> None:
     bench = leading()
-    late = bench.pings.sent(3, bench.clock.now)
+    late = bench.pings.record_ping(3, bench.clock.now)
     run_interval(bench, pongs=(2,))
     bench.turn()
     bench.settle()

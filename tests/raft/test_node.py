@@ -144,7 +144,7 @@ def test_send_ping_request_sends_a_ping(nodes: Nodes) -> None:
     before = one.parts.pings._peers[2].nonce
     one.send_ping_request(2)
     eventually(lambda: one.parts.pings._peers[2].nonce > before, "the ping leaving", 5)
-    eventually(lambda: one.parts.pings._peers[2].unanswered == 0, "its answer", 5)
+    eventually(lambda: one.parts.pings._peers[2].missed == 0, "its answer", 5)
     assert two.has_responded(1)
 
 

@@ -14,7 +14,7 @@ from super_node.machine.machine import SMALL_BYTES, SMALL_WEIGHT, Machine
 from super_node.raft.application import ReplicatedMachine
 from super_node.raft.peers.messages import DigestReport
 from super_node.raft.storage.errors import SnapshotFormatError
-from super_node.raft.worker.digests import Digesting
+from super_node.raft.worker.digests import Digester
 from super_node.runtime.invariants import InvariantError
 from super_node.runtime.rules import OtherReleaseError
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
@@ -154,9 +154,9 @@ def test_what_is_not_small(what: str, forks: Forks) -> None:
     else:
         joins = [[b"FOLLOWER", b"JOIN", b"f%d" % n, b"1.0"] for n in range(1000)]
         machine.apply_commands(1, 1, 1000, [[b"~TERM", b"1", policy_json(), b"[]"], *joins])
-    digesting = Digesting(machine, forks)
-    assert digesting.begin() is None and digesting.running == 1
-    taken = taken_by(digesting)
+    digester = Digester(machine, forks)
+    assert digester.begin() is None and digester.running == 1
+    taken = taken_by(digester)
     assert taken is not None and taken.digest == machine.digest()
 
 
@@ -167,10 +167,10 @@ def test_a_ledger_that_contradicts_itself_ends_the_node(
     machine = machine_of(SMALL_WEIGHT if large else 3)
     monkeypatch.setattr(time, "process_time", lambda: 0.5)
     machine.ledger.followers.counts["active"] += 1
-    digesting = Digesting(machine, forks)
+    digester = Digester(machine, forks)
     with pytest.raises(InvariantError, match="states are counted"):
-        digesting.begin()
-        taken_by(digesting)
+        digester.begin()
+        taken_by(digester)
     assert len(forks.children) == large
 
 

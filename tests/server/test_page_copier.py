@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from super_node.machine.machine import SMALL_WEIGHT
-from super_node.raft.worker.digests import Digesting
+from super_node.raft.worker.digests import Digester
 from super_node.raft.worker.snapshots import POLL_MS
 from super_node.runtime.rules import NEWEST
 from super_node.server import page_copier
@@ -60,13 +60,13 @@ def test_after_each_fork_the_probed_services_are_touched_in_batches(monkeypatch:
         bench.machine.ledger.terms, "touch", lambda start, stop: touched.append((start, stop))
     )
     monkeypatch.setattr(page_copier, "TOUCHED_PER_STEP", 2)
-    digesting = Digesting(bench.machine, lambda _compute: Mock(poll=lambda: None))
-    monkeypatch.setattr(bench.digests, "_digesting", digesting)
+    digester = Digester(bench.machine, lambda _compute: Mock(poll=lambda: None))
+    monkeypatch.setattr(bench.digests, "_digester", digester)
     bench.turn()
 
     for _ in range(2):
         bench.replicate([b"~DIGEST"])
         bench.turn()
-        digesting.close()
+        digester.close()
     bench.turn()
     assert touched == [(0, 2), (2, 4)] * 2

@@ -29,7 +29,7 @@ MUTANTS = (
     Mutant(
         45,
         "raft/node.py",
-        "            if hangs is not None:\n",
+        "            if hang_error is not None:\n",
         "            if False:\n",
         "nobody notices that the disk hangs",
     ),
@@ -91,7 +91,9 @@ MUTANTS = (
     Mutant(
         47,
         "raft/worker/disk_trouble.py",
-        "            self._blocked_since, self._router.refusal = None, None\n            return\n",
+        "            self._blocked_since = None\n"
+        "            self._router.refusal = None\n"
+        "            return\n",
         "            return\n",
         "writes are refused for ever once the disk was full",
     ),

@@ -313,7 +313,7 @@ class SimulatedNode:
         self.connections.woken = False
         if self.node_id in self.scenario.service.pass_reads_on and self.turns % 2:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
-            process.router.pass_reads_on = True
+            process.router.must_forward_reads = True
             process._housekeeping.due_ms = float("inf")
         self.turn = Turn(lambda: process.iterate(self._looking_between(received)), stops)
         return self.turn

@@ -57,8 +57,8 @@ BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
     "of the erased owner": (is_for_checks, erasure, "erase_history", lambda *_: None),
     "a minority's files": (is_for_checks, shared_settings, "_agreed", _any_file),
     "after a restore the settings": (is_for_checks, SharedSettings, "recover", lambda *_: None),
-    "followed a wrong clock": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: True),
-    "no log time that fits": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: False),
+    "followed a wrong clock": (has_cold_starts, MemberClocks, "majority_agrees", lambda *_: True),
+    "no log time that fits": (has_cold_starts, MemberClocks, "majority_agrees", lambda *_: False),
     "no leader at the best site": (is_distant, placement, "is_better", lambda *_: False),
     "needless elections": (is_distant, placement, "is_better", lambda *_: True),
 }

@@ -11,7 +11,7 @@ from typing import Any
 
 from pymongo.database import Database
 
-from super_node.raft.worker.snapshots import REPLAY_MS, RESTING_FACTOR
+from super_node.raft.worker.snapshots import COOLDOWN_FACTOR, REPLAY_MS
 from super_node.settings import DatabaseSettings, StorageSettings
 from tests.proof.year.node import Node
 from tests.support.ports import free_port
@@ -158,7 +158,7 @@ def _limits(month: Month, first: Month) -> Iterator[tuple[str, float, float]]:
     yield "the backup", month.backup, kept + scale * (first.backup - kept_first) + 10_000
     yield "the disk", month.disk, 4 * month.backup + 3 * StorageSettings().segment_bytes
     yield "the log cache", month.log_cache, 2 * StorageSettings().segment_bytes
-    yield "the restart time", month.restart_s, 1.5 * first.restart_s + RESTING_FACTOR * REPLAY_MS / 1000
+    yield "the restart time", month.restart_s, 1.5 * first.restart_s + COOLDOWN_FACTOR * REPLAY_MS / 1000
     fresh, fresh_first = month.memory - month.surplus_memory, first.memory - first.surplus_memory
     yield "the memory after a restart", fresh, 1.1 * fresh_first + 4 * (kept - kept_first)
     if not month.collections:

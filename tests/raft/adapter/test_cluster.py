@@ -117,7 +117,7 @@ def test_writes_in_flight_survive_transfers_and_the_leaders_stop(nodes: Nodes) -
 
 
 def test_futures_end_without_a_majority_and_at_stop(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.raft.node.CLIENTS_S", 0.05)
+    monkeypatch.setattr("super_node.raft.node.DRAIN_S", 0.05)
     node = nodes.start(1)
     for future in (node.propose("a", timeout=0.1), node.query(None, timeout=0.1)):
         assert isinstance(future.exception(PATIENT_S), NotAppliedError)

@@ -182,7 +182,7 @@ def test_futures_end_while_apply_blocks(nodes: Nodes, caplog: pytest.LogCaptureF
 
 def test_stop_ends_the_futures_of_a_blocked_node(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("super_node.raft.threads.JOIN_S", 0.05)
-    monkeypatch.setattr("super_node.raft.node.CLIENTS_S", 0.05)
+    monkeypatch.setattr("super_node.raft.node.DRAIN_S", 0.05)
     entered = threading.Event()
     released = threading.Event()
     node = nodes.start_alone(notes_with(apply=lambda _command: entered.set() or released.wait()))

@@ -160,7 +160,7 @@ def test_a_clock_is_wrong_if_most_others_differ_from_it(
     log_clock = LogClock(clock)
     board = PingBoard()
     for peer, each in enumerate(ahead, 2):
-        board.answered(peer, board.sent(peer, clock.now), clock.now, wall_ms=clock.wall_ms() + each)
+        board.record_pong(peer, board.record_ping(peer, clock.now), clock.now, wall_ms=clock.wall_ms() + each)
     assert log_clock.compare(board.clocks(range(2, 6))) == right
     assert log_clock.error_ms == error
     assert log_clock.stamp(clock.now, 0, leads=True) == clock.wall_ms() - error, (

@@ -17,11 +17,11 @@ from super_node.raft.peers.messages import DigestReport, Ping
 from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome
 from super_node.raft.worker.digests import (
-    SHARE,
+    COST_FACTOR,
+    ComputedDigest,
     DigestComparison,
-    Digesting,
+    Digester,
     DivergedError,
-    Taken,
     fork,
 )
 from super_node.runtime.invariants import InvariantError
@@ -32,21 +32,21 @@ A, B, C = "a" * 64, "b" * 64, "c" * 64
 ME = 1
 
 
-class Stub(Digesting):
+class Stub(Digester):
     """Digests that the test decides: at once, or when it says so."""
 
     def __init__(self) -> None:
-        self.next: Taken | None = None
+        self.next: ComputedDigest | None = None
         self.later: int | None = None
 
     @property
     def running(self) -> int | None:
         return self.later
 
-    def begin(self) -> Taken | None:
+    def begin(self) -> ComputedDigest | None:
         return self.next
 
-    def poll(self) -> Taken | None:
+    def poll(self) -> ComputedDigest | None:
         taken = None
         if self.later is not None and self.next is not None:
             taken, self.next, self.later = self.next, None, None
@@ -76,7 +76,7 @@ class One:
         core: Any = SimpleNamespace(state=self.state)
         machine: Any = self.machine
         network: Any = SimpleNamespace(send=self._send)
-        self.digests = DigestComparison(core, machine, network, interval_s=interval_s, digesting=self.stub)
+        self.digests = DigestComparison(core, machine, network, interval_s=interval_s, digester=self.stub)
 
     def _send(self, peer: int, message: Any) -> bool:
         MessageCodec().encode(message)
@@ -90,7 +90,7 @@ class One:
     def apply(self, index: int, digest: str = A, *, cost_s: float = 0.001, live: bool = True) -> None:
         """~DIGEST is applied at index, and this node's digest is there at once."""
         self.machine.applied_index = index
-        self.stub.next = Taken(index, digest, cost_s)
+        self.stub.next = ComputedDigest(index, digest, cost_s)
         self.digests.applied(live)
 
     def hear(self, sender: int, index: int, digest: str, *, wanted: bool = False) -> None:
@@ -279,7 +279,7 @@ def test_no_single_peer_ends_anyone_by_rubbish(liar: int) -> None:
         one.hear(honest, index, A)
         one.poll()
         assert one.digests.agreed_index == index
-    assert one.digests._heard == {liar: DigestReport(190, B), honest: DigestReport(190, A)}
+    assert one.digests._peer_reports == {liar: DigestReport(190, B), honest: DigestReport(190, A)}
 
 
 def test_a_peer_has_one_say_an_index() -> None:
@@ -329,7 +329,7 @@ def test_it_costs_a_hundredth_at_most() -> None:
     one.poll()
     one.apply(5, cost_s=2.0)
     one.machine.applied_index = 6
-    assert due_after(one) == pytest.approx(2000 * SHARE, abs=200)
+    assert due_after(one) == pytest.approx(2000 * COST_FACTOR, abs=200)
 
 
 def test_not_while_the_last_one_still_runs() -> None:
@@ -351,7 +351,7 @@ def test_a_new_leader_counts_from_the_last_one_too() -> None:
 def test_who_catches_up_takes_none() -> None:
     one = One()
     one.apply(5, live=False)
-    one.digests.tell(2)
+    one.digests.send_latest(2)
     assert one.sent == []
 
 
@@ -523,10 +523,10 @@ def forks() -> Iterator[Forks]:
         child.cancel()
 
 
-def taken_by(digesting: Digesting, limit_s: float = 20) -> Taken | None:
+def taken_by(digester: Digester, limit_s: float = 20) -> ComputedDigest | None:
     deadline = time.monotonic() + limit_s
-    while digesting.running is not None:
-        taken = digesting.poll()
+    while digester.running is not None:
+        taken = digester.poll()
         if taken is not None:
             return taken
         assert time.monotonic() < deadline
@@ -536,7 +536,7 @@ def taken_by(digesting: Digesting, limit_s: float = 20) -> Taken | None:
 
 def test_a_small_state_is_hashed_on_the_spot(forks: Forks) -> None:
     machine = machine_of(100, small=True)
-    taken = Digesting(machine, forks).begin()
+    taken = Digester(machine, forks).begin()
     assert taken is not None and (taken.index, taken.digest) == (1, machine.digest())
     assert 0 < taken.cost_s < 5
     assert forks.children == []
@@ -545,48 +545,48 @@ def test_a_small_state_is_hashed_on_the_spot(forks: Forks) -> None:
 def test_a_large_state_is_hashed_by_a_child_as_it_was(forks: Forks) -> None:
     machine = machine_of(100)
     wanted = machine.digest()
-    digesting = Digesting(machine, forks)
-    assert digesting.begin() is None
-    assert digesting.running == 1
+    digester = Digester(machine, forks)
+    assert digester.begin() is None
+    assert digester.running == 1
     machine.apply_commands(2, 1, 1000, [[b"SET", b"more", b"1"], [b"DEL", b"7"]])
-    taken = taken_by(digesting)
+    taken = taken_by(digester)
     assert taken is not None and (taken.index, taken.digest) == (1, wanted) and taken.cost_s > 0
-    assert digesting.running is None and digesting.poll() is None
+    assert digester.running is None and digester.poll() is None
     assert machine.digest() != wanted
 
 
 def test_one_child_at_a_time(forks: Forks, caplog: pytest.LogCaptureFixture) -> None:
     machine = machine_of(100)
-    digesting = Digesting(machine, forks)
-    digesting.begin()
+    digester = Digester(machine, forks)
+    digester.begin()
     machine.apply_commands(2, 1, 1000, [[b"~DIGEST"]])
-    assert digesting.begin() is None
-    assert len(forks.children) == 1 and digesting.running == 1
+    assert digester.begin() is None
+    assert len(forks.children) == 1 and digester.running == 1
     assert "no digest of the state at 2" in caplog.text
-    assert (taken_by(digesting) or Taken(0, "", 0)).index == 1
+    assert (taken_by(digester) or ComputedDigest(0, "", 0)).index == 1
 
 
 def test_no_child_no_digest(caplog: pytest.LogCaptureFixture) -> None:
     def refuse(_compute: Callable[[], bytes]) -> ChildSnapshot:
         raise OSError("cannot allocate memory")
 
-    digesting = Digesting(machine_of(100), refuse)
-    assert digesting.begin() is None
-    assert digesting.running is None and digesting.poll() is None
+    digester = Digester(machine_of(100), refuse)
+    assert digester.begin() is None
+    assert digester.running is None and digester.poll() is None
     (record,) = caplog.records
     assert record.levelno == logging.WARNING and "cannot allocate memory" in record.getMessage()
 
 
 def test_a_killed_child_is_a_warning(forks: Forks, caplog: pytest.LogCaptureFixture) -> None:
-    digesting = Digesting(machine_of(100), forks)
-    digesting.begin()
+    digester = Digester(machine_of(100), forks)
+    digester.begin()
     outcome = Outcome(ChildResult.KILLED, "killed by signal 9", 0.1)
     forks.children[0].cancel()
     forks.children[0]._outcome = outcome
-    assert taken_by(digesting) is None
+    assert taken_by(digester) is None
     (record,) = caplog.records
     assert record.levelno == logging.WARNING and "killed by signal 9" in record.getMessage()
-    assert digesting.begin() is None and digesting.running == 1, "the next one works again"
+    assert digester.begin() is None and digester.running == 1, "the next one works again"
 
 
 @pytest.mark.parametrize("large", [False, True])
@@ -598,17 +598,17 @@ def test_a_state_that_contradicts_itself_ends_the_node(
 
     machine = machine_of(3, small=not large)
     monkeypatch.setattr(machine, "digest", digest)
-    digesting = Digesting(machine, forks)
+    digester = Digester(machine, forks)
     with pytest.raises(InvariantError, match="the sums differ"):
-        digesting.begin()
-        taken_by(digesting)
+        digester.begin()
+        taken_by(digester)
     assert len(forks.children) == large
 
 
 def test_close_ends_the_child(forks: Forks) -> None:
-    digesting = Digesting(machine_of(100), forks)
-    digesting.begin()
-    digesting.close()
+    digester = Digester(machine_of(100), forks)
+    digester.begin()
+    digester.close()
     outcome = forks.children[0].poll()
     assert outcome is not None and outcome.result in (ChildResult.CANCELLED, ChildResult.DONE)
-    digesting.close()
+    digester.close()

@@ -11,12 +11,12 @@ import pytest
 
 from super_node.raft.storage.disk import Disk, DiskCall, reserve_file
 from super_node.raft.storage.errors import HungDiskError
-from super_node.raft.worker.disk_trouble import LOOKS, DiskWatch, limit_ms
+from super_node.raft.worker.disk_trouble import CHECKS_PER_LIMIT, DiskWatch, limit_ms
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store
 from tests.support.waiting import eventually
 
 LIMIT = limit_ms(600)
-STEP = LIMIT / LOOKS
+STEP = LIMIT / CHECKS_PER_LIMIT
 
 
 class Watched:
@@ -27,7 +27,7 @@ class Watched:
         self.calls: dict[int, DiskCall] = {}
         self.turn = self.now
         self.watch = DiskWatch(self.calls, LIMIT)
-        self.watch.look(self.now, 1, self.turn)
+        self.watch.check(self.now, 1, self.turn)
 
     def begin(self, thread: int = 1) -> None:
         self.calls[thread] = ["fdatasync", Path("/data/log"), self.now / 1000]
@@ -36,14 +36,14 @@ class Watched:
         found = None
         for _ in range(steps):
             self.now += step_ms
-            found = found or self.watch.look(self.now, 1, self.turn)
+            found = found or self.watch.check(self.now, 1, self.turn)
         return found
 
 
 def test_the_limit_leaves_room_within_two_election_timeouts() -> None:
     for longest in (600, 1000, 5000):
         # Seen one look late, two more for the answers and the end of the process.
-        assert limit_ms(longest) * (1 + 3 / LOOKS) <= 2 * longest + 100
+        assert limit_ms(longest) * (1 + 3 / CHECKS_PER_LIMIT) <= 2 * longest + 100
     assert limit_ms(100) == 1000, "however short elections are, a second is nothing to a disk"
 
 
@@ -75,7 +75,7 @@ def test_many_slow_calls_are_no_hanging_one() -> None:
     watched = Watched()
     for _ in range(1, 20):
         watched.begin()
-        assert watched.look(LOOKS - 2) is None
+        assert watched.look(CHECKS_PER_LIMIT - 2) is None
 
 
 def test_a_pause_of_the_process_is_not_the_disks_fault() -> None:
@@ -83,21 +83,21 @@ def test_a_pause_of_the_process_is_not_the_disks_fault() -> None:
     watched.begin()
     assert watched.look(1, step_ms=60_000) is None
     assert watched.look(2) is None, "the call may end now"
-    assert watched.look(LOOKS) is not None, "it does not"
+    assert watched.look(CHECKS_PER_LIMIT) is not None, "it does not"
 
 
 def test_a_call_that_has_just_returned_is_forgiven() -> None:
     watched = Watched()
     watched.begin()
-    assert watched.look(LOOKS - 1) is None
+    assert watched.look(CHECKS_PER_LIMIT - 1) is None
     del watched.calls[1]
-    assert watched.look(LOOKS) is None
+    assert watched.look(CHECKS_PER_LIMIT) is None
 
 
 def test_any_thread_counts() -> None:
     """The segment preparer's calls, too: the worker will wait for it."""
     watched = Watched()
-    for step in range(2 * LOOKS):
+    for step in range(2 * CHECKS_PER_LIMIT):
         watched.begin(thread=1)
         if step == 0:
             watched.begin(thread=2)
@@ -138,7 +138,7 @@ def test_the_disk_notes_what_is_under_way(tmp_path: Path, monkeypatch: pytest.Mo
 
     def look(*_: object) -> int:
         watch, now = DiskWatch(disk.under_way, LIMIT), time.monotonic() * 1000
-        told = [watch.look(now + step * STEP, 0, 0) for step in range(LOOKS + 2)]
+        told = [watch.check(now + step * STEP, 0, 0) for step in range(CHECKS_PER_LIMIT + 2)]
         seen.append(str(told[-1]).partition(" has not")[0])
         return 1
 

@@ -87,13 +87,13 @@ def test_a_follower_without_space_passes_reads_on() -> None:
     bench.turn()
     bench.storage.log.low = True
     bench.turn()
-    assert bench.router.pass_reads_on
+    assert bench.router.must_forward_reads
     bench.follow(2)
     bench.ask(GET)
     assert [forward.commands for forward in bench.network.take(Forward)] == [[GET]]
     bench.storage.log.low = False
     bench.turn()
-    assert not bench.router.pass_reads_on
+    assert not bench.router.must_forward_reads
 
 
 def test_a_follower_without_space_keeps_the_reads_that_may_not_be_forwarded() -> None:

@@ -453,7 +453,7 @@ def hear_clocks(bench: Bench, *ahead_ms: int, rounds: int = 2) -> None:
             bench.clock.now += CONFIRM_MS / 10
             bench.ack(pongs=False)
         peers = bench.state.configuration.peers(1)
-        nonces = {peer: bench.pings.sent(peer, bench.clock.now) for peer in peers}
+        nonces = {peer: bench.pings.record_ping(peer, bench.clock.now) for peer in peers}
         for peer, ahead in zip(peers, ahead_ms, strict=False):
             bench.turn((peer, Pong(nonces[peer], 0, wall_ms=bench.clock.wall_ms() + ahead)))
 
@@ -824,7 +824,7 @@ def test_flush_is_called_without_housekeeping_and_the_worker_wakes_at_its_deadli
 def test_on_peer_message_gets_the_applications_messages_and_pongs() -> None:
     bench = following()
     calls = record(bench, "on_peer_message")
-    pong = Pong(bench.pings.sent(3, bench.clock.now), 0)
+    pong = Pong(bench.pings.record_ping(3, bench.clock.now), 0)
     bench.turn((2, Note(7)), (2, bench.heartbeat()), (2, Ping(1, 0)), (3, pong))
     assert calls == [(2, Note(7), bench.clock.now), (3, pong, bench.clock.now)]
 

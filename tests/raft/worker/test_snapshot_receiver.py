@@ -16,7 +16,7 @@ from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotRespon
 from super_node.raft.core.state import Role
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.errors import SnapshotFormatError, StorageError
-from super_node.raft.worker.snapshot_receiver import DISK_FULL_PAUSE_MS, LONGEST_PAUSE_MS, REFUSED_PAUSE_MS
+from super_node.raft.worker.snapshot_receiver import DISK_FULL_PAUSE_MS, MAX_PAUSE_MS, REFUSED_PAUSE_MS
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.tiny import TinyMachine
 from tests.raft.worker.install_support import (
@@ -265,7 +265,7 @@ def test_a_leader_whose_file_is_damaged_is_asked_ever_more_rarely() -> None:
             now += 500
         pauses.append(now - began)
     assert pauses[:4] == [1000, 2000, 4000, 8000]
-    assert pauses[-1] == LONGEST_PAUSE_MS
+    assert pauses[-1] == MAX_PAUSE_MS
     source.data = good
     install(follower, source, now)
 

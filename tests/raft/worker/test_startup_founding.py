@@ -18,7 +18,7 @@ from super_node.raft.peers.members import peer_addresses
 from super_node.raft.storage.errors import IdentityError
 from super_node.raft.storage.identity import new_identity
 from super_node.raft.storage.node_storage import NodeStorage
-from super_node.raft.worker.startup import difference, founding_configuration, servers_of
+from super_node.raft.worker.startup import describe_difference, founding_configuration, servers_of
 from super_node.settings import Settings, settings_from
 from tests.raft.tiny import TinyNode
 
@@ -169,7 +169,7 @@ def test_the_founding_configuration_has_a_restores_cluster_id(tmp_path: Path) ->
 def test_how_the_settings_differ(
     listed: tuple[Server, ...], configuration: Configuration, said: str | None
 ) -> None:
-    found = difference(listed, configuration)
+    found = describe_difference(listed, configuration)
     assert found is None if said is None else said in (found or "")
     assert found is None or "\n" not in found
 

@@ -67,7 +67,7 @@ class AdapterSimulation(Simulation):
 
     def run(self, steps: int) -> None:
         # The pause between two digests depends on the real time that they take.
-        with patch.object(digests, "SHARE", 0):
+        with patch.object(digests, "COST_FACTOR", 0):
             super().run(steps)
 
     def step(self) -> None:

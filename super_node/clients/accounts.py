@@ -1,4 +1,4 @@
-"""Verifies the checksum of a payment account. The libraries are loaded when the first account needs them."""
+"""Verifies the checksum of a payment account. Each library is imported when an account first needs it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ _CHECK = "compare it with the owner's own record"
 
 
 def verify(account: str) -> None:
-    """Raise ValueError for a typing error in an account that account_syntax.parse_account has returned."""
+    """Raise ValueError if the account has a typo. `account` is a result of account_syntax.parse_account."""
     if IBAN.fullmatch(account):
         _verify_iban(account)
     elif ETHEREUM.fullmatch(account):
@@ -18,7 +18,9 @@ def verify(account: str) -> None:
 
 
 def email_warning(address: str) -> str:
-    """Return a warning for a dot that RFC 5321 forbids, or "". A few providers have issued such addresses."""
+    """Return a warning if the address has a dot where RFC 5321 forbids one, or else "".
+
+    This is not an error, because a few providers have issued such addresses."""
     if address.startswith(OTHER):
         return ""
     if address.startswith(".") or ".." in address or ".@" in address:
@@ -27,7 +29,9 @@ def email_warning(address: str) -> str:
 
 
 def _verify_other(text: str) -> None:
-    """The prefix must not turn off the checksum of a text that has the exact format of a country's IBAN."""
+    """Verify an account with the prefix `other:` as an IBAN if it has the exact format of a country's IBAN.
+
+    Otherwise the prefix would be a way to bypass the checksum."""
     from stdnum import iban
 
     compact = iban.compact(text).removeprefix("IBAN").removeprefix(":")
@@ -52,13 +56,16 @@ def _verify_iban(account: str) -> None:
 
 
 def _verify_ethereum(digits: str) -> None:
-    """EIP-55: a letter is upper case if the hash has 8 or more in its place. A single case is no checksum."""
+    """Verify the checksum of EIP-55: a letter is upper case if the hash's digit at its position is 8 or more.
+
+    An address that is all lower case or all upper case has no checksum."""
     from Crypto.Hash import keccak
 
     if not digits.strip("0"):
         raise ValueError(f"nobody can spend what is sent to the zero address: {_CHECK}")
     if digits in (digits.lower(), digits.upper()):
         return
+
     hashed = keccak.new(digest_bits=256, data=digits.lower().encode()).hexdigest()
     if digits != "".join(d.upper() if h >= "8" else d.lower() for d, h in zip(digits, hashed, strict=False)):
         raise ValueError(f"the Ethereum address has a wrong EIP-55 checksum: {_CHECK}")

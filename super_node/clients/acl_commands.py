@@ -1,5 +1,8 @@
-"""ACL: the users, their rights, and what was refused. security/users.py has what they mean; machine/users.py
-carries out SETUSER and DELUSER."""
+"""The ACL commands that show users, their permissions and the log of rejected commands.
+
+security/users.py defines users and permissions. ACL SETUSER and ACL DELUSER go through the Raft log:
+prepare_for_log validates them here, and machine/users.py executes them.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +26,9 @@ _NO_FILE = Error(
 
 
 def make_fit_for_log(users: Users, words: Arguments) -> Error | None:
-    """Why this node does not take this ACL SETUSER or ACL DELUSER. Else None, and hashes stand in the place
-    of its secrets."""
+    """Validate ACL SETUSER or ACL DELUSER, and replace each password in `arguments` with its hash.
+
+    Return the error if this node rejects the command, or else None."""
     if users.of_cluster is None:
         return _NO_FILE
     if len(words) > 3 + MAX_WORDS:

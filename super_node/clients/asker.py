@@ -1,7 +1,8 @@
 """Lets code inside a node, such as a web page, send commands as a user.
 
-The asker is a client of the node's own port, over a socket pair and already logged in. So its commands go
-through clients/dispatch.py like any client's, and it counts toward limits.max_clients.
+A UserAsker is a client of the node's own port. It is connected through a socket pair and is already logged
+in. Its commands pass through clients/dispatch.py like those of any client, and it counts toward
+limits.max_clients.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from super_node.commands import Error
 from super_node.runtime.asking import TRY_AGAIN, ClusterError, NoPermissionError, cluster_error
 from super_node.security.users import User
 
-_REPLY_TIMEOUT_S = 60.0  # the worker's own deadlines are shorter, so only a stalled worker exceeds it
+# The worker (the thread that runs the Raft loop) has shorter deadlines, so this expires only if it stalls.
+_REPLY_TIMEOUT_S = 60.0
 _RETRY_PAUSE_S = 0.2
 _READ_BYTES = 65536
 
@@ -28,11 +30,14 @@ _READ_BYTES = 65536
 class UserAsker:
     """A BatchAsker (runtime/asking.py) with the replies and errors that a remote client gets.
 
-    It waits for the worker, so use it on neither the worker's nor the HTTP thread. It belongs to one thread.
-    serve: hands a socket to the port as this user's connection. retry_s: how long commands are repeated while
-    the cluster is unavailable. Unless it is 0, send only idempotent commands."""
+    An asker belongs to one thread, and blocks until the worker replies. So it must not be used on the worker
+    thread or on the HTTP thread."""
 
     def __init__(self, user: User, serve: Callable[[socket.socket], None], retry_s: float = 0.0) -> None:
+        """Create an asker. `serve` passes a socket to the port, as a connection of this user.
+
+        While the cluster is unavailable, commands are retried for `retry_s` seconds. If `retry_s` is not 0,
+        send only idempotent commands."""
         self._user, self._serve, self._retry_s = user, serve, retry_s
         self._sock: socket.socket | None = None
 
@@ -43,14 +48,16 @@ class UserAsker:
         self.close()
 
     def ask(self, *command: str) -> Any:
-        """Return the reply to a command. Raises ClusterError, also for an error reply."""
+        """Send a command and return its reply. Raise ClusterError if it fails or the reply is an error."""
         (reply,) = self.ask_all([command])
         if isinstance(reply, ClusterError):
             raise reply
         return reply
 
     def ask_all(self, commands: Sequence[Sequence[str]]) -> list[Any]:
-        """See BatchAsker."""
+        """Send the commands as a pipeline and return their replies. An error reply is a ClusterError object.
+
+        Raise ClusterError if the cluster is still unavailable after `retry_s`."""
         deadline = time.monotonic() + self._retry_s
         while True:
             replies = self._exchange(commands)
@@ -60,12 +67,13 @@ class UserAsker:
                     cluster_error(each.removeprefix("ERR ")) if isinstance(each, Error) else each
                     for each in replies
                 ]
+
             if time.monotonic() >= deadline:
                 raise ClusterError(unsettled[0])
             time.sleep(_RETRY_PAUSE_S)
 
     def try_once(self, *command: str) -> None:
-        """See BatchAsker."""
+        """Send a command once, and ignore its reply and any failure."""
         with suppress(ClusterError):
             self._exchange([command])
 
@@ -76,9 +84,11 @@ class UserAsker:
             self._sock = None
 
     def _exchange(self, commands: Sequence[Sequence[str]]) -> list[Any]:
+        """Send the commands, and return one decoded reply for each command."""
         reader = hiredis.Reader(encoding="utf-8", errors="replace", replyError=Error)  # type: ignore[arg-type]
         unsent = memoryview(b"".join(encode_reply([*each], 2) for each in commands))  # arrays of strings
         replies: list[Any] = []
+
         try:
             sock = self._connected()
             while len(replies) < len(commands):
@@ -108,7 +118,7 @@ class UserAsker:
 
 
 def _must_read_first(sock: socket.socket) -> bool:
-    """Wait until the socket has replies or takes more commands, and return whether it has replies.
+    """Wait until the socket is readable or writable, and return whether it is readable.
 
     The port stops reading while its replies are unread, so sending a large batch in one go would deadlock."""
     poll = select.poll()

@@ -1,9 +1,13 @@
-"""Tells the ledger who sends a command, for the audit trail, an admin's removal and an owner's login.
+"""Adds the user's name and role to commands for the ledger.
 
-The node wraps such a command as `~BY user role COMMAND…`, or as `~FOR …` in a request that only reads. A node
-without a users file wraps only the commands from its pages, and the ledger records the others as `default`.
+The ledger needs the user for the audit trail, to record that an admin removed a follower (a scored service),
+and to restrict an owner's login to the owner's own followers.
 
-Owner: the worker.
+The node wraps such a command as `~BY user role COMMAND…`. In a request that only reads, the wrapper is `~FOR`.
+A node without a users file wraps only the commands from its web pages. The ledger attributes an unwrapped
+command to the user `default`.
+
+The functions that take a connection run only on the worker, the thread that runs the Raft loop.
 """
 
 from __future__ import annotations
@@ -18,7 +22,7 @@ from super_node.security.users import User
 
 
 def concerns_ledger(connection: Connection, found: Command, words: Arguments) -> bool:
-    """Whether the ledger should know this command's user."""
+    """Return whether the ledger needs the user of this command, or of a command inside it."""
     if not connection.server.users.digest and not connection.is_page:
         return False
     if connection.queue is not None:
@@ -39,9 +43,11 @@ def _needs_user(user: User, found: Command) -> bool:
 
 
 def may_be_behind(connection: Connection, found: Command, words: Arguments) -> bool:
-    """Whether the leader may already apply rules that this node has not put in force yet. The node must then
-    catch up, or the command would be recorded without its user. JOIN does not wait: without a user it
-    merely cannot reverse a removal."""
+    """Return whether this node must catch up with the log before it can decide to wrap the command.
+
+    Wrapping requires the rules version Rules.OWNERS (runtime/rules.py). The leader may have activated that
+    version in an entry that this node has not applied yet. The command would then be recorded without its
+    user. FOLLOWER JOIN does not wait, because it needs its user only to reverse a removal."""
     backend = connection.server.backend
     return (
         found.name != b"FOLLOWER JOIN"
@@ -51,20 +57,25 @@ def may_be_behind(connection: Connection, found: Command, words: Arguments) -> b
 
 
 def is_wrapped(connection: Connection, found: Command, words: Arguments) -> bool:
-    """Whether to wrap this command. An owner's is always wrapped, because only the ledger restricts it."""
+    """Return whether to wrap this command.
+
+    An owner's command is wrapped under any rules version, because only the ledger restricts an owner."""
     can_wrap = connection.user.owner or connection.server.backend.rules_in_force() >= Rules.OWNERS
     return bool(can_wrap) and concerns_ledger(connection, found, words)
 
 
 def is_in_browser(connection: Connection) -> bool:
-    """Whether to tell the ledger that a page sends the commands: see ledger/enrollment/edits.py."""
+    """Return whether to mark the commands as sent from a web page. See ledger/enrollment/edits.py."""
     return connection.is_page and connection.server.backend.rules_in_force() >= Rules.BROWSER_EDITS
 
 
 def wrapped(user: User, words: Arguments, *, logged: bool, in_browser: bool = False) -> Arguments:
-    """Return the command with its user. An admin is a user who may retire followers."""
+    """Return the command inside ~BY if it is `logged`, or else inside ~FOR.
+
+    A user has the role of an admin if the user may run FOLLOWER RETIRE."""
     role = ADMIN if user.may_run(COMMANDS[b"FOLLOWER RETIRE"]) else USER
     role = f"{OWNER}{user.owner}" if user.owner else role
     if in_browser:
         role = IN_BROWSER + role
+
     return [b"~BY" if logged else b"~FOR", user.name.encode(), role.encode(), *words]

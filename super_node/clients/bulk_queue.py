@@ -1,7 +1,8 @@
 """Passes requests with bulk commands, such as KEYS inside MULTI or ONCE, to the log one at a time.
 
-Every node applies a log entry in one step. Without this queue, the bulk commands of many connections would
-share an entry, and no node would send a heartbeat or serve another client until it had run them all.
+A bulk command can work through many keys or rows in one call, and every node applies a log entry in one step.
+Without this queue, the bulk commands of many connections would share an entry. No node would then send a
+heartbeat or serve another client until it had run them all.
 """
 
 from __future__ import annotations
@@ -13,36 +14,44 @@ from functools import partial
 from super_node.commands import Error
 from super_node.raft.request import OnDone, Request
 
-Admission = Callable[[], Error | None]  # returns why a request is rejected
+Admission = Callable[[], Error | None]  # returns the error that rejects a request, or None to admit it
 
 
 class BulkQueue:
-    """Owned by the worker. wake: makes the worker call take() soon."""
+    """The bulk requests that wait for the log. Only the worker thread may use the queue."""
 
     def __init__(self, wake: Callable[[], None]) -> None:
         self.waiting: deque[tuple[Request, Admission | None]] = deque()
-        self._wake = wake
+        self._wake = wake  # makes the worker call take() soon
         self._running: Request | None = None
 
     def take(self) -> list[Request]:
-        """Return the next request, unless the previous one is still unanswered.
+        """Return a list with the next request, or an empty list if no request can start now.
 
-        Its admission is decided only now, because the data may have grown while it waited."""
+        A request starts only after the previous request has ended. Its admission is decided when it starts,
+        because the data may have grown while the request waited."""
         if not self.waiting or (self._running is not None and not self._running.done):
             return []
+
         request, admission = self.waiting.popleft()
         self._running = request
         request.on_done = partial(self._answered, request.on_done)
+
         if admission is not None and (error := admission()) is not None:
             request.fail(error)
             return []
         return [request]
 
     def _answered(self, on_done: OnDone, answers: list[bytes]) -> None:
-        """Without a leader, refuse the waiting requests too: each would wait for its own deadline in turn."""
+        """Pass on the replies of the running request, and wake the worker for the next request.
+
+        If the cluster has no leader, fail all waiting requests with the same error. Otherwise they would time
+        out one after another."""
         on_done(answers)
+
         while self.waiting and answers[-1].startswith(b"-CLUSTERDOWN"):
             request, _ = self.waiting.popleft()
             request.end(answers[-1:] * len(request.commands))
+
         if self.waiting:
             self._wake()

@@ -1,10 +1,13 @@
-"""Before some commands about the connection a node catches up with the log: it reads ~VERSION, which is
-answered once all that was committed before is applied.
+"""Decides which commands must wait until this node has caught up with the log.
 
-Success counts for the next command alone, and for a run of RAFT BACKUP that was read with it. A failure
-counts for all commands that were read with it. So a pipeline does not wait for a majority once for each.
+To catch up, the node makes a linearizable read of the internal command ~VERSION. The read returns once the
+node has applied every entry that was committed before the read began.
 
-Owner: the worker.
+A success is valid only for the next command, or for consecutive RAFT BACKUP commands that were read from the
+socket together. A failure is valid for all commands that were read together, so that a pipeline does not wait
+for an unreachable quorum once per command.
+
+Only the worker, the thread that runs the Raft loop, may call this module.
 """
 
 from __future__ import annotations
@@ -21,23 +24,24 @@ _SEND_CLIENTS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
 
 
 class Need(Enum):
-    """What becomes of the command if the node cannot catch up."""
+    """How much a command needs the node to catch up. This decides what happens if catching up fails."""
 
-    MUST = auto()  # it is refused
-    TRY = auto()  # it is answered with what the node knows
-    BRIEFLY = auto()  # the same, and soon: see Request.is_brief
+    MUST = auto()  # the command is rejected
+    TRY = auto()  # the command runs on the node's possibly stale state
+    BRIEFLY = auto()  # like TRY, but the node does not wait for an election (Request.is_brief)
 
 
 def need_of(connection: Connection, found: Command, words: Arguments) -> Need | None:
-    """None: the command does not wait."""
+    """Return how much the command needs the node to catch up, or None if the command does not wait."""
     queued = connection.queue is not None
     if found.reach is Reach.MESSAGE:  # the user may have been changed; in MULTI the log judges that
         return Need.MUST if connection.user.mark and not queued else None
     if found.name == b"INFO":
         return Need.BRIEFLY if not queued and counts_keys(words) else None
     if found.name in _SEND_CLIENTS:
-        # Clients ask where to go the moment that their node fails, and keep the answer for a while.
+        # Cluster clients request the topology as soon as their node fails, and cache the reply for a while.
         return None if queued else Need.TRY
+
     if attribution.may_be_behind(connection, found, words) or costs.depends_on_data(connection, found, words):
         return Need.MUST
     if not logins.wants_latest_users(connection, found, words):
@@ -46,7 +50,7 @@ def need_of(connection: Connection, found: Command, words: Arguments) -> Need | 
 
 
 def request(connection: Connection, briefly: bool) -> Request:
-    """The request after which the connection's next command finds the outcome in `caught_up`."""
+    """Return a request that catches up, and stores the outcome in `connection.caught_up`."""
 
     def note(failure: Error | None) -> None:
         connection.caught_up = OK if failure is None or briefly else failure

@@ -1,7 +1,9 @@
-"""INFO, RAFT INFO, LEADER and MEMBERS, and CLUSTER: what this node's published NodeStatus tells.
+"""The commands that report this node's status: INFO, RAFT INFO, RAFT LEADER, RAFT MEMBERS and CLUSTER.
 
-To a cluster-aware Redis client the whole cluster is one shard: the leader holds all 16384 slots, everybody
-else is its replica. Without a known leader nobody holds a slot, and the client asks again.
+They read the NodeStatus that the node has published most recently.
+
+A Redis Cluster client sees the whole cluster as one shard. The leader holds all 16384 slots, and every other
+member is its replica. While no leader is known, no node holds a slot, and the client retries.
 """
 
 from __future__ import annotations
@@ -29,13 +31,13 @@ from super_node.status.meter import by_shown_name
 
 _command = partial(command, kind=CONNECTION, group="cluster")
 
-# --- INFO: this node in the sections and fields that Redis tools look for, and a section of Raft's own ---
+# --- INFO: the sections and fields that Redis tools expect, and a section about Raft ---
 
 _Fields = dict[str, object]
 
 
 def lines(fields: _Fields) -> str:
-    """`key:value` lines as Redis writes them."""
+    """Return the fields as `key:value` lines, in the format of Redis' INFO."""
     return "".join(f"{key}:{value}\r\n" for key, value in fields.items())
 
 
@@ -89,7 +91,9 @@ def _memory(_status: NodeStatus, server: ServerState) -> _Fields:
 
 
 def _persistence(status: NodeStatus, _server: ServerState) -> _Fields:
-    """A node that answers has loaded its data; the log is the AOF, a snapshot the RDB file."""
+    """Return the Persistence section, in which the Raft log is the AOF and a snapshot is the RDB file.
+
+    `loading` is always 0, because a node replies only after it has loaded its data."""
     return {
         "loading": 0,
         "rdb_bgsave_in_progress": int(status.snapshotting),
@@ -99,7 +103,7 @@ def _persistence(status: NodeStatus, _server: ServerState) -> _Fields:
 
 
 def _stats(status: NodeStatus, server: ServerState) -> _Fields:
-    """Hits and misses: reads that this node has answered with a value, and with null."""
+    """Return the Stats section. A hit is a read that returned a value, and a miss is one that returned null."""
     meter = server.meter
     return {
         "total_connections_received": meter.clients_accepted,
@@ -121,7 +125,10 @@ def _stats(status: NodeStatus, server: ServerState) -> _Fields:
 
 
 def _command_stats(_status: NodeStatus, server: ServerState) -> _Fields:
-    """usec: until the answer, where the worker gives it; the log, the disks and the network are in it."""
+    """Return the Commandstats section.
+
+    `usec` is measured only for commands that become a request for the Raft loop. It is the time until the
+    reply, so it includes the log, the disks and the network."""
     meter = server.meter
     calls, seconds = by_shown_name(meter.calls), by_shown_name(meter.seconds)
     fields: _Fields = {}
@@ -136,14 +143,16 @@ def _error_stats(_status: NodeStatus, server: ServerState) -> _Fields:
 
 
 def _replication(status: NodeStatus, _server: ServerState) -> _Fields:
-    """Raft in Redis' words: the leader is the master, log indexes are offsets, and lag is the seconds since
-    a member has last answered."""
+    """Return the Replication section, which describes Raft in Redis' terms.
+
+    The leader is the master, and a log index is an offset. `lag` is the seconds since a member's last reply."""
     leads = status.role == "leader"
     fields: _Fields = {
         "role": "master" if leads else "slave",
         "connected_slaves": len(status.members) - 1 - len(status.silent) if leads else 0,
         "master_repl_offset": status.last_log_index,
     }
+
     leader = status.member(status.leader_id)
     if not leads:
         fields["master_host"] = leader.host if leader is not None else ""
@@ -163,7 +172,7 @@ def _replication(status: NodeStatus, _server: ServerState) -> _Fields:
 
 
 def _cpu(_status: NodeStatus, _server: ServerState) -> _Fields:
-    """Seconds of this process."""
+    """Return the CPU section, with the CPU time of this process in seconds."""
     used = resource.getrusage(resource.RUSAGE_SELF)
     return {"used_cpu_sys": f"{used.ru_stime:.6f}", "used_cpu_user": f"{used.ru_utime:.6f}"}
 
@@ -222,6 +231,7 @@ _SECTIONS: dict[str, Callable[[NodeStatus, ServerState], _Fields]] = {
 def _info(connection: Connection, words: Arguments) -> Reply:
     wanted = _wanted_sections(words)
     status = connection.server.backend.status()
+
     sections = []
     for title, fields_of in _SECTIONS.items():
         if title.lower() in wanted:
@@ -230,7 +240,9 @@ def _info(connection: Connection, words: Arguments) -> Reply:
 
 
 def _wanted_sections(words: Arguments) -> set[str]:
-    """Unknown sections are left out, as in Redis; Commandstats, too, unless asked for."""
+    """Return the lower-case names of the sections that an INFO command requests.
+
+    As in Redis, the default sections do not include Commandstats. Unknown names match no section."""
     wanted = {word.decode("utf-8", "replace").lower() for word in words[1:]}
     if not wanted or wanted & {"default", "all", "everything"}:
         long = set() if wanted & {"all", "everything"} else {"commandstats"}
@@ -239,8 +251,10 @@ def _wanted_sections(words: Arguments) -> set[str]:
 
 
 def counts_keys(words: Arguments) -> bool:
-    """Whether this INFO may have the keyspace. Then the node first tries to catch up with the log: the leader
-    acknowledges a write before the others have applied it. The worker asks, so it reads only a few words."""
+    """Return whether the reply to this INFO command may include the Keyspace section.
+
+    If so, the node first tries to catch up with the log, because the leader acknowledges a write before the
+    other nodes have applied it. This function runs in the Raft loop, so it does not parse long commands."""
     return len(words) > len(_SECTIONS) or "keyspace" in _wanted_sections(words)
 
 
@@ -253,8 +267,9 @@ def _ids(numbers: tuple[int, ...]) -> str:
 
 @_command("RAFT INFO", arity=2, help="Returns this node's Raft state and status")
 def _raft_info(connection: Connection, _words: Arguments) -> Reply:
-    """RAFT INFO. leader_id and voted_for are 0 for none; lists are separated by commas. threads: the names of
-    all that live in this process, so that a missing one shows."""
+    """Return `key:value` lines. Lists are separated by commas, and a node id of 0 means none.
+
+    `threads` names all live threads of this process, so that a missing thread is noticed."""
     status = connection.server.backend.status()
     fields: _Fields = {
         "node_id": status.node_id,
@@ -292,7 +307,8 @@ def _raft_info(connection: Connection, _words: Arguments) -> Reply:
         "certificate_expires": status.figures.certificate_expires,
         "users_digest": status.figures.users_digest,
         "backup_at": status.figures.backup_at,
-        "problems": json.dumps(msgspec.to_builtins(connection.server.meter.problems)),  # ASCII, so one line
+        # The JSON is ASCII, so it has no line breaks.
+        "problems": json.dumps(msgspec.to_builtins(connection.server.meter.problems)),
         "uptime_s": status.uptime_s(time.monotonic()),
         "version": status.version,
         "rules": status.rules,
@@ -300,6 +316,7 @@ def _raft_info(connection: Connection, _words: Arguments) -> Reply:
         "run_id": status.run_id,
         "threads": ",".join(sorted(thread.name for thread in threading.enumerate())),
     }
+
     fields.update({f"match_{peer}": index for peer, index in status.match})
     answering = sorted(
         (each.peer, each.round_trip_ms) for each in status.heard if each.peer not in status.silent
@@ -311,7 +328,7 @@ def _raft_info(connection: Connection, _words: Arguments) -> Reply:
 
 @_command("RAFT LEADER", arity=2, admin=True, help="Returns the leader's id, host and client port")
 def _raft_leader(connection: Connection, _words: Arguments) -> Reply:
-    """RAFT LEADER: [id, host, client_port], null when this node knows of none."""
+    """Return [id, host, client_port], or null if no leader is known."""
     status = connection.server.backend.status()
     leader = status.member(status.leader_id)
     return [leader.id, leader.host, leader.client_port] if leader is not None else None
@@ -319,7 +336,7 @@ def _raft_leader(connection: Connection, _words: Arguments) -> Reply:
 
 @_command("RAFT MEMBERS", arity=2, admin=True, help="Lists the members with their addresses and roles")
 def _raft_members(connection: Connection, _words: Arguments) -> Reply:
-    """RAFT MEMBERS: a map for each member."""
+    """Return a map for each member."""
     status = connection.server.backend.status()
     return [
         {
@@ -336,7 +353,7 @@ def _raft_members(connection: Connection, _words: Arguments) -> Reply:
 
 
 def _role(status: NodeStatus, member: Member) -> str:
-    """What this node can tell of a member: leader, follower or unknown."""
+    """Return the member's Raft role as this node sees it: "leader", "follower" or "unknown"."""
     if status.leader_id is None or member.id in status.silent:
         return "unknown"
     return "leader" if member.id == status.leader_id else "follower"
@@ -348,12 +365,12 @@ _LAST_SLOT = 16383
 
 
 def cluster_id(cluster_name: str, node_id: int) -> str:
-    """The 40 hex digits by which cluster clients know a node; the same on every node and after a restart."""
+    """Return a node's Redis Cluster id: 40 hex digits that are equal on every node and across restarts."""
     return hashlib.sha1(f"{cluster_name}/{node_id}".encode(), usedforsecurity=False).hexdigest()
 
 
 def _shard(status: NodeStatus) -> list[Member]:
-    """The leader, then the others; empty when no leader is known."""
+    """Return the members with the leader first, or an empty list if no leader is known."""
     leader = status.member(status.leader_id)
     if leader is None:
         return []
@@ -362,14 +379,16 @@ def _shard(status: NodeStatus) -> list[Member]:
 
 @_command("CLUSTER SLOTS", arity=2, help="Returns the slot ranges and their nodes")
 def _cluster_slots(connection: Connection, _words: Arguments) -> Reply:
-    """CLUSTER SLOTS: without silent replicas, as in Redis, since clients connect to every node in it."""
+    """Return the slot range. As in Redis, omit unreachable replicas, since clients connect to every node."""
     status = connection.server.backend.status()
     nodes: list[Reply] = [
         [member.host, member.client_port, cluster_id(status.cluster_name, member.id), []]
         for member in _shard(status)
         if member.id == status.leader_id or member.id not in status.silent
     ]
-    if not nodes and connection.library.startswith(b"node-redis"):  # told of nobody, it never asks again
+
+    # node-redis never asks again after an empty reply.
+    if not nodes and connection.library.startswith(b"node-redis"):
         return Error(f"CLUSTERDOWN node {status.node_id} knows of no leader; ask another node, or again")
     return [[0, _LAST_SLOT, *nodes]] if nodes else []
 
@@ -394,7 +413,7 @@ def _cluster_shards(connection: Connection, _words: Arguments) -> Reply:
 
 
 def _offset(status: NodeStatus, member: Member) -> int:
-    """How far a member's log is known to agree with the leader's."""
+    """Return the index up to which the member's log is known to match the leader's log."""
     if member.id == status.node_id:
         return status.last_log_index
     return dict(status.match).get(member.id, 0)
@@ -402,9 +421,10 @@ def _offset(status: NodeStatus, member: Member) -> int:
 
 @_command("CLUSTER NODES", arity=2, help="Lists the nodes, one per line")
 def _cluster_nodes(connection: Connection, _words: Arguments) -> Reply:
-    """CLUSTER NODES: id address flags master ping-sent pong-received epoch link slots, one node a line."""
+    """Return a line for each node: id, address, flags, master, ping-sent, pong-recv, epoch, link, slots."""
     status = connection.server.backend.status()
     leader = status.member(status.leader_id)
+
     text = []
     for member in status.members:
         leads = leader is not None and member.id == leader.id
@@ -413,6 +433,7 @@ def _cluster_nodes(connection: Connection, _words: Arguments) -> Reply:
         silent = member.id in status.silent
         if silent:
             flags.append("fail?")
+
         master = "-" if leads or leader is None else cluster_id(status.cluster_name, leader.id)
         words = [cluster_id(status.cluster_name, member.id), _node_address(member), ",".join(flags), master]
         words += ["0", "0", str(status.term), "disconnected" if silent else "connected"]
@@ -423,7 +444,7 @@ def _cluster_nodes(connection: Connection, _words: Arguments) -> Reply:
 
 
 def _node_address(member: Member) -> str:
-    """ip:port@bus-port, with the name behind a comma where the host is a name."""
+    """Return ip:port@bus-port. If the host is a name, append a comma and the name."""
     address = f"{member.host}:{member.client_port}@{member.raft_port}"
     try:
         ipaddress.ip_address(member.host)

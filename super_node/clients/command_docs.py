@@ -1,16 +1,16 @@
-"""COMMAND and COMMAND DOCS: the descriptions of commands.py in the fields of Redis 7.
+"""COMMAND and COMMAND DOCS, which present the descriptions from commands.py in the format of Redis 7.
 
-Cluster clients find a command's keys by them, and redis-cli shows its syntax while one types. The arguments
-come from the description's `use`, which is written so:
+Cluster clients use these commands to find a command's keys, and redis-cli uses them for its syntax hints. The
+arguments are parsed from the description's `use`, which has this notation:
 
-    NX                    a token: it is typed as it stands
-    seconds               a value; _TYPES has the names of those that are no plain strings, such as `key`
+    NX                    a token, which is typed literally
+    seconds               a value; _TYPES lists the values that are not plain strings, such as `key`
     EX seconds            a token with its values, up to the next token
-    [GET]                 may be left out
-    NX|XX  all|outside    one of these tokens
-    NX | IFEQ value       one of these, as far as the brackets around them reach, or the whole
-    [channel ...]         any number of them
-    key [key ...]         one or more
+    [GET]                 an optional part
+    NX|XX  all|outside    a choice of tokens
+    NX | IFEQ value       a choice that extends to the enclosing brackets, or else over all arguments
+    [channel ...]         zero or more values
+    key [key ...]         one or more values
 """
 
 from __future__ import annotations
@@ -51,18 +51,18 @@ _TYPES = {
 
 
 class Argument(NamedTuple):
-    """One argument as COMMAND DOCS has it. parts: those of a "block" or a "oneof"."""
+    """One argument in the reply of COMMAND DOCS."""
 
     name: str
     type: str
     token: str = ""
     optional: bool = False
     multiple: bool = False
-    parts: tuple[Argument, ...] = ()
+    parts: tuple[Argument, ...] = ()  # the nested arguments, if the type is "block" or "oneof"
 
 
 def arguments(each: Command) -> tuple[Argument, ...]:
-    """The arguments that a command's `use` names. Raises ValueError if that is not in the notation."""
+    """Return the arguments in a command's `use`. Raise ValueError if `use` does not follow the notation."""
     pieces = deque(re.findall(r"[\[\]]|[^\s\[\]]+", each.use[len(each.name) :]))
     found = _choice(pieces) if pieces else ()
     if pieces:
@@ -71,7 +71,7 @@ def arguments(each: Command) -> tuple[Argument, ...]:
 
 
 def _choice(pieces: deque[str]) -> tuple[Argument, ...]:
-    """Takes all up to the closing bracket."""
+    """Consume alternatives that are separated by "|", up to the closing bracket or the end."""
     choices = [_sequence(pieces)]
     while pieces and pieces[0] == "|":
         pieces.popleft()
@@ -80,7 +80,7 @@ def _choice(pieces: deque[str]) -> tuple[Argument, ...]:
 
 
 def _sequence(pieces: deque[str]) -> tuple[Argument, ...]:
-    """Takes arguments that follow each other."""
+    """Consume consecutive arguments, up to "|", "]", "..." or the end."""
     found: tuple[Argument, ...] = ()
     while pieces and pieces[0] not in ("|", "]", "..."):
         piece = pieces.popleft()
@@ -91,23 +91,26 @@ def _sequence(pieces: deque[str]) -> tuple[Argument, ...]:
         elif not piece.isupper():
             found += (Argument(piece, _TYPES.get(piece, "string")),)
         elif pieces and (pieces[0].islower() or "|" in pieces[0][1:]):
+            # A token with its values, such as "EX seconds".
             found += (_as_one(_sequence(pieces))._replace(token=piece),)
         else:
             found += (_token(piece),)
+
     if not found:
         raise ValueError(f"an argument is missing before {' '.join(pieces) or 'the end'}")
     return found
 
 
 def _with_brackets(before: tuple[Argument, ...], pieces: deque[str]) -> tuple[Argument, ...]:
-    """Takes what stands in brackets, and adds it to the arguments before them."""
+    """Consume the part after an opening bracket, and return `before` with that part added."""
     inside = _choice(pieces)
     multiple = bool(pieces) and pieces[0] == "..."
     if multiple:
         pieces.popleft()
     if not pieces or pieces.popleft() != "]":
         raise ValueError("a closing bracket is missing")
-    if multiple and before[-len(inside) :] == inside:
+
+    if multiple and before[-len(inside) :] == inside:  # "key [key ...]" is a single, repeated argument
         return (*before[: -len(inside)], _as_one(inside)._replace(multiple=True))
     return (*before, _as_one(inside)._replace(optional=True, multiple=multiple or _as_one(inside).multiple))
 
@@ -129,13 +132,13 @@ def _group(kind: str, parts: tuple[Argument, ...]) -> Argument:
 
 @cache
 def _names() -> tuple[bytes, ...]:
-    """Commands of one word, and what commands of two begin with."""
+    """Return the top-level names: one-word commands, and containers of subcommands such as CLIENT."""
     return tuple(dict.fromkeys(each.container or name for name, each in COMMANDS.items()))
 
 
 @_server("COMMAND DOCS [command-name ...]", arity=(2, ANY), help="Returns the documentation of commands")
 def _command_docs(_connection: Connection, words: Arguments) -> Reply:
-    """A map that leaves out what does not exist."""
+    """Return a map from each name to its documentation. Unknown names are omitted."""
     wanted = [word.upper() for word in words[2:]] or _names()
     docs: dict[str, Reply] = {name.decode().lower(): _docs(name) for name in wanted if name in _names()}
     return docs
@@ -149,6 +152,7 @@ def _docs(name: bytes) -> dict[str, Reply]:
     else:
         group = next(iter(subcommands.values())).group
         docs = {"summary": f"The {name.decode()} commands", "since": "1.0.0", "group": group}
+
     if subcommands:
         docs["subcommands"] = {each.shown_name: _doc(each) for each in subcommands.values()}
     return docs
@@ -190,7 +194,7 @@ def _command_count(_connection: Connection, _words: Arguments) -> Reply:
 
 @_server("COMMAND LIST", arity=(2, ANY), help="Lists the command names")
 def _command_list(_connection: Connection, words: Arguments) -> Reply:
-    """Filters are not supported."""
+    """Return all top-level names. Redis' FILTERBY option is not supported."""
     if len(words) > 2:
         return SYNTAX_ERROR
     return [name.decode().lower() for name in _names()]
@@ -200,14 +204,14 @@ def _command_list(_connection: Connection, words: Arguments) -> Reply:
     "COMMAND INFO [command-name ...]", arity=(2, ANY), help="Returns details of the named commands, or of all"
 )
 def _command_info(_connection: Connection, words: Arguments) -> Reply:
-    """Null for what does not exist."""
+    """Return an entry for each name, or null for an unknown name."""
     wanted = [word.upper() for word in words[2:]] or _names()
     return [_entry(name) if name in _names() else None for name in wanted]
 
 
 @cache
 def _entry(name: bytes) -> Reply:
-    """What COMMAND INFO says of one of them: Redis 7's ten fields."""
+    """Return the entry of COMMAND INFO for a top-level name, with the ten fields of Redis 7."""
     subcommands: list[Reply] = [_fields(each, []) for each in CONTAINERS.get(name, {}).values()]
     if name in COMMANDS:
         return _fields(COMMANDS[name], subcommands)

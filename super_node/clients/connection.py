@@ -1,12 +1,15 @@
-"""One client's connection: its socket, what it has said of itself, and what is still to be sent.
+"""A client's connection: its socket, its session state, and the output that has not been sent yet.
 
-The worker owns a connection, but while a batch is with the client-handler thread: then that thread owns what
-the client has said of itself, and calls deliver(). Any thread may call send(), drop() and poke().
+A *batch* is a run of commands from one connection that are executed and replied to together. A connection has
+at most one batch in progress. During a batch, nothing more is read from the socket, so further input stays in
+the kernel and TCP applies back-pressure. Reading also pauses while the client leaves output unread.
 
-At most one batch is under way. While it is, nothing more is read from the socket: input stays in the
-kernel and TCP slows the client down. The same while output waits for a client that does not read.
+The worker, which is the thread that runs the Raft loop, owns a connection. The exception is a batch that the
+worker has passed to the client-handler thread (clients/handler.py). That thread then owns the session state
+until it calls deliver(). Any thread may call send(), drop() and poke().
 
-Behind Connection stand the queue of a transaction, and ServerState, which all connections of the port share.
+This module also defines Queue, which holds a transaction's commands, and ServerState, which all connections
+of the port share.
 """
 
 from __future__ import annotations
@@ -51,10 +54,10 @@ MOST_WRONG_SECRETS = 3  # of one connection
 
 
 class Connection:
-    """See the module's docstring for who may touch what."""
+    """One client's connection. The module's docstring says which thread may use which part."""
 
     def __init__(self, sock: Stream, address: str, server: ServerState) -> None:
-        """Takes over a connected socket. address: the client's, for people."""
+        """Take over a connected socket. `address` is the client's address, formatted for display."""
         sock.setblocking(False)
         self.sock = sock
         self.tls = sock if isinstance(sock, TlsSocket) else None
@@ -86,12 +89,12 @@ class Connection:
         self.closed = False
         self.failure: str | None = None  # why the worker must close it at once
 
-        self.output = bytearray()  # what the kernel has not taken yet
-        self._lock = threading.Lock()  # for one send: answers and published messages must not interleave
+        self.output = bytearray()  # the output that the kernel has not accepted yet
+        self._lock = threading.Lock()  # held for one send, so that replies and messages do not interleave
         self._acquire, self._release = self._lock.acquire, self._lock.release  # compiled, `with` is slow
 
     def forget_session(self) -> None:
-        """Back to how a connection begins (RESET); subscriptions must have been ended before."""
+        """Reset the session state to that of a new connection. The caller must end subscriptions first."""
         named = "" if self.tls is None else self.tls.user(self.server.settings.cluster.name)
         users = self.server.users
         # Whom its certificate names, until the node has caught up with the log; why it could not.
@@ -105,9 +108,9 @@ class Connection:
         self.channels: set[bytes] = set()
         self.patterns: set[bytes] = set()
         self.shards: set[bytes] = set()  # sharded channels
-        self.tracking = False  # CLIENT TRACKING is on: see clients/tracking.py
-        self.queue: Queue | None = None  # MULTI was said: see clients/transactions.py
-        self.watched: dict[bytes, int] = {}  # keys with the index after which they must not change
+        self.tracking = False  # CLIENT TRACKING is on (clients/tracking.py)
+        self.queue: Queue | None = None  # set between MULTI and EXEC (clients/transactions.py)
+        self.watched: dict[bytes, int] = {}  # for each watched key, the applied index at the time of WATCH
 
     @property
     def subscribed(self) -> bool:
@@ -115,20 +118,21 @@ class Connection:
         return bool(self.channels or self.patterns or self.shards)
 
     def poke(self) -> None:
-        """Has the worker serve this connection soon."""
+        """Ask the worker to serve this connection soon."""
         if not self.poked:
             self.poked = True
             self.server.ready.append(self)
             self.server.poller.wake()
 
     def drop(self, why: str) -> None:
-        """Has the worker close this connection; nothing more is sent."""
+        """Ask the worker to close this connection. Nothing more is sent to the client."""
         self.failure = self.failure or why
         self.poke()
 
     def send(self, data: bytes) -> None:
-        """Sends, or keeps what the socket does not take. Never blocks. A client that is gone, or leaves too
-        much unread, is dropped."""
+        """Send data without blocking, and buffer the part that the socket does not accept.
+
+        Drop the connection if sending fails, or if the client leaves too much output unread."""
         self._acquire()
         try:
             if self.closed or self.failure is not None:
@@ -144,7 +148,8 @@ class Connection:
     def _keep(self, data: bytes) -> None:
         self.output += data
         if len(self.output) == len(data):
-            self.poke()  # epoll may have told the worker of new room while nothing was waiting yet
+            self.poke()  # epoll may have reported the socket as writable while the buffer was still empty
+
         limit = MAX_PUSH_BYTES if self.subscribed else MAX_ANSWER_BYTES
         if not self.user.logged_in:
             limit = STRANGER_ANSWER_BYTES
@@ -152,7 +157,7 @@ class Connection:
             self.drop(f"it left {len(self.output)} bytes unread (limit {limit})")
 
     def flush(self) -> None:
-        """Sends what waits, as far as the socket takes it."""
+        """Send as much of the buffered output as the socket accepts."""
         with self._lock:
             try:
                 send_waiting(self.sock, self.output)
@@ -160,15 +165,17 @@ class Connection:
                 self.drop(f"sending failed: {error.strerror or error}")
 
     def deliver(self, answers: list[bytes]) -> None:
-        """Sends a batch's answers and makes the connection free for the next batch.
+        """Send a batch's replies, and free the connection for the next batch.
 
-        No wake-up is lost where the handler calls this: the worker writes `waiting` and then reads `busy`;
-        here `busy` is written and then `waiting` read. So at least one sees the other's write (Dekker).
+        No wake-up is lost when the client-handler thread calls this method. The worker writes `waiting` and
+        then reads `busy`, while this method writes `busy` and then reads `waiting`. So at least one thread
+        sees the other thread's write, as in Dekker's algorithm.
         """
         data = answers[0] if len(answers) == 1 else b"".join(answers)
         self.answered_bytes = len(data)
         self.send(data)
         self.server.note_answers(self, answers)
+
         self.request = None
         self.busy = False
         more = self.waiting or bool(self.backlog) or self.parser.ready
@@ -177,8 +184,8 @@ class Connection:
             self.poke()
 
     def close(self) -> None:
-        """Closes the socket; answers that come later are dropped. Twice is harmless."""
-        with self._lock:  # no other thread may be inside send() when the descriptor's number becomes free
+        """Close the socket, unless it is already closed. Replies that arrive later are discarded."""
+        with self._lock:  # no other thread may be in send() when the descriptor's number becomes reusable
             if self.closed:
                 return
             self.closed = True
@@ -190,40 +197,41 @@ class Connection:
 
 
 def close_gently(sock: Stream) -> None:
-    """Closes without losing what was just sent: unread input would make the kernel send a reset instead."""
+    """Close a socket without losing the data that was just sent.
+
+    The input is drained first, because closing a socket with unread input makes the kernel send a reset."""
     try:
         sock.setblocking(False)
         sock.shutdown(socket.SHUT_WR)
-        for _ in range(16):  # bounded: a client that never stops is cut off
+        for _ in range(16):  # bounded, because a client may never stop sending
             if not sock.recv(65536):
                 break
     except OSError:
-        pass  # it is gone already, or there is nothing (more) to read
+        pass  # the client has already disconnected, or there is nothing more to read
     finally:
         sock.close()
 
 
 # --- Transactions ---
 
+# Commands for the client-handler thread, by their position in a batch or in a transaction.
 LocalCommands = dict[int, tuple[Command, Arguments]]
 
 
 class Queue:
-    """What was queued since MULTI. commands: for the log. local: those that the handler answers, by their
-    place among all. size: bytes. aborted: EXEC will refuse, so nothing more is kept. subscribes: one does.
-    bulk: how many are bulk commands."""
+    """The commands that a client has queued since MULTI."""
 
     __slots__ = ("aborted", "bulk", "commands", "local", "size", "subscribes")
 
     def __init__(self, size: int) -> None:
-        self.commands: list[list[bytes]] = []
-        self.local: LocalCommands = {}
-        self.size = size
-        self.bulk = 0
+        self.commands: list[list[bytes]] = []  # the reads and writes, which go into the log
+        self.local: LocalCommands = {}  # the commands that the client-handler thread executes
+        self.size = size  # the bytes of the commands and of the watched keys
+        self.bulk = 0  # the number of bulk commands (clients/bulk_queue.py)
         self.aborted = self.subscribes = False
 
     def abort(self, error: Error) -> Error:
-        """Something was refused."""
+        """Mark the transaction as failed, discard its commands, and return `error`."""
         self.aborted = True
         self.commands, self.local = [], {}
         return error
@@ -234,34 +242,36 @@ class Queue:
 
     @property
     def length(self) -> int:
-        """How many commands are queued."""
+        """The number of queued commands."""
         return len(self.commands) + len(self.local)
 
 
-# --- What the threads of one ClientServer share, and what they want of the node behind it ---
+# --- The state that the threads of one ClientServer share, and their interface to the node ---
 
 
 class Backend(Protocol):
-    """The node, as commands about it see it."""
+    """The parts of the node that the client port uses."""
 
     mailbox: Mailbox
-    machine: Machine  # only the worker may read it
+    machine: Machine  # the replicated state machine, which only the worker may read
 
     def status(self) -> NodeStatus:
-        """The newest published snapshot."""
+        """Return the status that the node has published most recently."""
 
     def known_rules(self) -> int:
-        """The newest version that the node and all members that are connected to it know."""
+        """Return the newest rules version that this node and all connected members support.
+
+        runtime/rules.py explains rules versions."""
 
     def rules_in_force(self) -> int:
-        """The version as far as the node has applied the log."""
+        """Return the rules version that is active as of the last entry that this node has applied."""
 
     def is_member(self) -> bool:
-        """Whether the cluster has this node, as far as the node knows."""
+        """Return whether this node is a member of the cluster, according to its own state."""
 
 
 class Raw:
-    """An answer that is encoded already (several confirmations in one, say)."""
+    """A reply that is already encoded, such as the several confirmations of one SUBSCRIBE."""
 
     __slots__ = ("encoded",)
 
@@ -270,8 +280,7 @@ class Raw:
 
 
 class ServerState:
-    """One a ClientServer. connections: the acceptor thread adds them, the worker takes them out. ready: those
-    that the worker is to serve. stopping: it takes no more commands, and closes who has none under way."""
+    """The state that all connections and threads of one ClientServer share."""
 
     def __init__(
         self, backend: Backend, settings: Settings, poller: Poller, users: Users, meter: Meter
@@ -282,27 +291,30 @@ class ServerState:
         self.meter = meter
         self.users = users
         self.users.on_change.append(self._end_revoked)
-        self.connections: dict[int, Connection] = {}  # by Connection.number
-        self.ready: deque[Connection] = deque()
+        # By Connection.number. The acceptor thread adds connections, and the worker removes them.
+        self.connections: dict[int, Connection] = {}
+        self.ready: deque[Connection] = deque()  # the connections that the worker should serve next
         self.subscriptions = Subscriptions()
         self.numbers = itertools.count(1)
-        self.stopping = False
+        self.stopping = False  # once set, no commands are accepted and idle connections are closed
         self.host = ""
-        self.port = 0  # 0: not listening
+        self.port = 0  # 0 until the server listens
         self._quiet_log = QuietLog(logging.getLogger(__name__))
 
     def warn(self, cause: str, address: str, text: str) -> None:
-        """Log what a stranger can bring about as often as it likes: once a minute for each host and cause."""
+        """Log a warning that any client can trigger at will, at most once a minute per host and cause."""
         self._quiet_log.warning(cause, f"client {address.rpartition(':')[0]}", text)
 
     def _end_revoked(self) -> None:
-        """Has the worker close the connections of users that have been changed. Any thread."""
+        """Ask the worker to close the connections whose user has changed. Any thread may call this."""
         for connection in list(self.connections.values()):
             if connection.user.revoked:
                 connection.poke()
 
     def note_commands(self, commands: list[Arguments]) -> None:
-        """Counts commands that were taken. Most pipelines repeat one command: a run is counted at once."""
+        """Count the commands by name, for the metrics.
+
+        Most pipelines repeat one command, so a run of commands with the same name is counted in one step."""
         calls, first = self.meter.calls, 0
         for at in range(1, len(commands) + 1):
             name = commands[first][0]
@@ -314,7 +326,7 @@ class ServerState:
             first = at
 
     def note_answers(self, connection: Connection, answers: list[bytes]) -> None:
-        """Counts a batch that was answered. The time of a pipeline counts for its last command."""
+        """Update the metrics with a batch's replies. The batch's time is attributed to its last command."""
         meter, request = self.meter, connection.request
         meter.bytes_out += connection.answered_bytes
         for answer in answers:
@@ -325,7 +337,8 @@ class ServerState:
             return
         took_s, count = monotonic() - connection.last_s, request.count
         if took_s >= SLOW_S and name_of(request.commands[0]) in (b"FLEET TEST", b"FLEET TESTALL"):
-            return  # a service was slow, not this node
+            return  # the probed service was slow, not this node
+
         times = meter.writes if request.writes else meter.reads
         times.add(took_s, count)
         name, seconds = connection.last_command, meter.seconds
@@ -334,8 +347,9 @@ class ServerState:
             self._note_slow(connection, request.commands[0], took_s)
 
     def _note_kinds(self, connection: Connection, answers: list[bytes], reads: bool) -> None:
-        """Counts errors, and of reads how many found something. Logs an unknown script: some libraries hide
-        that error from their users."""
+        """Count the errors among the replies. If the batch only reads, also count its hits and misses.
+
+        Log the error about an unknown script, because some libraries hide that error from their users."""
         meter = self.meter
         for answer in answers:
             if not answer:
@@ -352,7 +366,7 @@ class ServerState:
                     meter.misses += 1
 
     def _note_slow(self, connection: Connection, words: Arguments, took_s: float) -> None:
-        """words: of a pipeline the first command's."""
+        """Add a command to the slow log, without its secrets. For a pipeline, pass the first command."""
         words = unwrapped(words)
         name = name_of(words)
         if name.upper() == b"ONCE":
@@ -361,14 +375,16 @@ class ServerState:
             words = words[:3]  # hashes are for those who may say ACL LIST
         if name in _WITH_SECRETS:
             words = name.split()
-        if not name:  # EXEC asks for ~EXEC, with words that are for nodes only
+        if not name:  # EXEC is submitted as ~EXEC, whose arguments are internal
             name = connection.last_command
             words = [name]
+
         shown = name.decode("ascii").upper()
         self.meter.slow_command(shown, words, took_s, connection.address, connection.name)
 
 
-# An address, a URL or a header can hold a secret, and an owner's account is private.
+# The slow log shows these commands without arguments. An address, a URL or a header can contain a secret, and
+# an owner's account is private.
 _WITH_SECRETS = (
     b"FOLLOWER NOTIFY",
     b"FOLLOWER CHECK",
@@ -384,7 +400,7 @@ _UNKNOWN_SCRIPT: Final = f"-{UNKNOWN} ".encode()
 
 
 def name_of(words: Arguments) -> bytes:
-    """The name of the command, in any case; empty if clients have none like it."""
+    """Return the command's name in upper or lower case, or b"" if it is not a valid client command."""
     if words[0] in PLAIN:
         return words[0]
     found = lookup(words)

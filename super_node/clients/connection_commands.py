@@ -1,6 +1,6 @@
-"""HELLO, AUTH, CLIENT, CONFIG: what a node answers without its log.
+"""Commands that a node executes without the log, such as HELLO, AUTH, CLIENT, SCRIPT and CONFIG GET.
 
-Each function takes the connection and the command's words.
+Each command's function takes the connection and the command's arguments.
 """
 
 from __future__ import annotations
@@ -42,14 +42,16 @@ _connection = partial(command, kind=CONNECTION, group="connection")
 _server = partial(command, kind=CONNECTION, group="server")
 _cluster = partial(command, kind=CONNECTION, group="cluster")
 
-# --- CLIENT: this node's connections, one line each, in Redis' fields ---
+# --- CLIENT: this node's connections ---
 
 
 _TYPES = (b"NORMAL", b"PUBSUB", b"MASTER", b"REPLICA", b"SLAVE")
 
 
 def describe(connection: Connection) -> str:
-    """One connection's line, without its end. Any thread: it may mix two moments of a busy connection."""
+    """Return a connection's line for CLIENT LIST, in Redis' fields and without a line break.
+
+    Any thread may call this. If the connection is busy, the fields may be from different moments."""
     now = time.monotonic()
     queue = connection.queue
     fields = {
@@ -106,6 +108,7 @@ def _client_list(connection: Connection, words: Arguments) -> Reply:
         chosen = [client for client in chosen if client.number in numbers]
     elif option is not None:
         return SYNTAX_ERROR
+
     return "".join(describe(client) + "\n" for client in chosen)
 
 
@@ -147,7 +150,9 @@ def _client_set_info(connection: Connection, words: Arguments) -> Reply:
 
 
 def _checked_name(what: str, name: bytes) -> bytes:
-    """Names stand in CLIENT LIST, where a space or a line end would forge fields. Raises RefusedError."""
+    """Return the name if it is short, printable ASCII without spaces. Otherwise raise RefusedError.
+
+    Names appear in CLIENT LIST, where a space or a line break would let a client forge fields."""
     if all(33 <= letter <= 126 for letter in name) and len(name) <= 1024:
         return name
     raise RefusedError(f"ERR {what} cannot contain spaces, newlines or special characters.")
@@ -207,7 +212,7 @@ def _reset(connection: Connection, _words: Arguments) -> Reply:
 
 
 def _become(connection: Connection, user: User) -> None:
-    """What one user may hear is not for the next."""
+    """Set the connection's user. A change of user ends the subscriptions, which the new user may not have."""
     if user is not connection.user:
         connection.server.subscriptions.remove(connection)
     connection.user = user
@@ -225,14 +230,17 @@ def _auth(connection: Connection, words: Arguments) -> Reply:
             "ERR AUTH <password> called without any password configured for the default user. "
             "Are you sure your configuration is correct?"
         )
+
     name = words[1] if len(words) == 3 else b"default"
     _become(connection, _login(connection, name, words[-1]))
     return OK
 
 
 def _login(connection: Connection, name: bytes, secret: bytes) -> User:
-    """The user with this name and secret. Raises RefusedError. The third wrong secret ends the connection,
-    also inside EXEC."""
+    """Return the user with this name and password, or raise RefusedError.
+
+    The connection is closed after MAX_WRONG_PASSWORDS failures. Later attempts fail without a check, so the
+    limit also holds inside a transaction."""
     if connection.wrong_secrets < MOST_WRONG_SECRETS:
         user = connection.server.users.login(
             *(name.decode("utf-8", "backslashreplace"), secret.decode("utf-8", "surrogateescape")),
@@ -240,6 +248,7 @@ def _login(connection: Connection, name: bytes, secret: bytes) -> User:
         )
         if user is not None:
             return user
+
         connection.wrong_secrets += 1
         if connection.wrong_secrets == MOST_WRONG_SECRETS:
             connection.closing = True
@@ -256,7 +265,7 @@ _HELLO_NEEDS_AUTH = Error("NOAUTH HELLO needs AUTH <user> <secret> behind the ve
     help="Selects RESP2 or RESP3 and returns information about the server",
 )
 def _hello(connection: Connection, words: Arguments) -> Reply:
-    """Nothing changes unless all of it is right. Redis checks in the same order."""
+    """Check the arguments in the same order as Redis. Change the session only if all of them are valid."""
     protocol = connection.protocol
     if len(words) > 1:
         if not words[1].isdigit():
@@ -278,6 +287,7 @@ def _hello(connection: Connection, words: Arguments) -> Reply:
             return Error(f"ERR Syntax error in HELLO option '{shown(words[position])}'")
     if not user.logged_in:
         return _HELLO_NEEDS_AUTH
+
     _become(connection, user)
     connection.tracking = connection.tracking and protocol == 3  # RESP2 has no pushes
     connection.protocol, connection.name = protocol, name
@@ -293,7 +303,7 @@ def _hello(connection: Connection, words: Arguments) -> Reply:
     }
 
 
-# --- SCRIPT: every node has all scripts of machine/script_table.py, and takes no others ---
+# --- SCRIPT: every node has all scripts of machine/script_table.py built in, and accepts no others ---
 
 _scripting = partial(command, kind=CONNECTION, group="scripting")
 
@@ -314,7 +324,7 @@ def _script_flush(_connection: Connection, words: Arguments) -> Reply:
     return OK if b" ".join(words[2:]).upper() in (b"", b"ASYNC", b"SYNC") else SYNTAX_ERROR
 
 
-# --- The node, as Redis tools ask ---
+# --- Information about the node that Redis tools request ---
 
 
 @_server("TIME", arity=1, help="Returns this node's time in seconds and microseconds")
@@ -348,6 +358,7 @@ def _config_get(connection: Connection, words: Arguments) -> Reply:
         "tcp-keepalive": "300",
         "timeout": "0",
     }
+
     matchers = [glob_matcher(pattern.lower()) for pattern in words[2:]]
     found: dict[str, Reply] = {
         key: value for key, value in known.items() if any(matches(key.encode()) for matches in matchers)
@@ -357,7 +368,9 @@ def _config_get(connection: Connection, words: Arguments) -> Reply:
 
 @_cluster("CLUSTER KEYSLOT key-name", arity=3, help="Returns a key's hash slot")
 def _key_slot(_connection: Connection, words: Arguments) -> Reply:
-    """CRC16 (XMODEM) of the key, or of what stands in its first braces if that is not empty."""
+    """Return the slot from the CRC16 (XMODEM) of the key.
+
+    If the key's first pair of braces is not empty, only the hash tag between the braces is hashed."""
     key = words[2]
     _, opening, rest = key.partition(b"{")
     tag, closing, _ = rest.partition(b"}")

@@ -1,9 +1,11 @@
 """Estimates how long bulk commands would take on this node's data, and rejects those that would stall it.
 
-The node that receives a request catches up with the log, and decides before it passes the request on. So the
-estimates are not replicated state, and nodes of different releases may disagree about them.
+A bulk command can work through many keys or rows in one call. The node that receives the command catches up
+with the log, and decides before it passes the command on. So the estimates are not replicated state, and
+nodes of different releases may disagree about them.
 
-Costs are microseconds of uncompiled Python. Owner: the worker.
+Costs are in microseconds of uncompiled Python. Only the worker, the thread that runs the Raft loop, may call
+this module.
 """
 
 from __future__ import annotations
@@ -34,13 +36,14 @@ from super_node.ledger.views.queries import MAX_EXAMINED, MAX_TOP_COUNT
 from super_node.machine.arguments import scan_options
 from super_node.machine.strings import KeyValue
 
-BUDGET_US = 200_000  # below the shortest election timeout of the shipped settings
-FEW_BULK = 16  # so many bulk commands fit into a transaction, whatever the data
-SHORT_NAME_BYTES = 512  # against a key or channel of this length, no pattern is much slower than MOST_EFFORT
+BUDGET_US = 200_000  # below the shortest election timeout of the default settings
+FEW_BULK = 16  # a transaction may have this many bulk commands, however much data the node has
+# Against a key or channel up to this length, no pattern is much slower than a pattern with MOST_EFFORT.
+SHORT_NAME_BYTES = 512
 
 _COMMAND_US, _NAME_US, _MATCH_US, _COMPARISON_US = 10, 0.15, 0.5, 0.006
-_SAMPLE = 32  # names from which the share of matches is estimated
-_BUCKET = 32  # keys that a page of SCAN may have beyond its COUNT
+_SAMPLE = 32  # the number of names from which the fraction of matches is estimated
+_BUCKET = 32  # the number of keys that a page of SCAN may have beyond its COUNT
 
 _TOO_MUCH_WORK = (
     "its bulk commands, such as KEYS and SCAN, would go through too much data in one step: send them outside "
@@ -53,7 +56,9 @@ _SLOW_PATTERN = (
 
 
 def depends_on_data(connection: Connection, found: Command, words: Arguments) -> bool:
-    """Whether the data decides if this command is admitted. A queued command is judged with its EXEC."""
+    """Return whether the command's admission depends on the node's data.
+
+    A command inside a transaction is checked only when EXEC arrives."""
     queue = connection.queue
     if queue is None:
         return _has_slow_pattern(words[3:] if found.reach is Reach.COMMAND else words)
@@ -65,7 +70,7 @@ def _needs_estimate(queue: Queue) -> bool:
 
 
 def why_not_run(connection: Connection, found: Command, words: Arguments) -> Error | None:
-    """Return the error for a command outside a transaction that would stall the node."""
+    """Return an error if a command outside a transaction would stall the node, or else None."""
     if connection.queue is not None or not depends_on_data(connection, found, words):
         return None
     why = _why_too_costly(connection.server, [words[3:] if found.reach is Reach.COMMAND else words], 1)
@@ -73,15 +78,16 @@ def why_not_run(connection: Connection, found: Command, words: Arguments) -> Err
 
 
 def why_not_executed(server: ServerState, queue: Queue) -> Error | None:
-    """Return the error for a transaction that would stall the nodes."""
+    """Return an error if the transaction would stall the nodes, or else None."""
     why = _needs_estimate(queue) and _why_too_costly(server, queue.all_commands(), queue.bulk)
     return Error(f"EXECABORT Transaction discarded because of: {why}") if why else None
 
 
 def _why_too_costly(server: ServerState, commands: list[Arguments], bulk: int) -> str:
+    """Return the reason why the commands exceed BUDGET_US, or "" if they do not."""
     data, total_us = _Data(server), 0.0
     for found, words in _described(commands):
-        with suppress(RefusedError):  # the command will fail as quickly
+        with suppress(RefusedError):  # a command with invalid arguments fails at once, so it costs nothing
             if bulk > FEW_BULK and found.bulk:
                 total_us += _COMMAND_US + COSTS.get(found.name, _unknown)(data, words)
             elif _has_slow_pattern(words):
@@ -98,7 +104,7 @@ def _described(commands: Iterable[Arguments]) -> Iterator[tuple[Command, Argumen
 
 
 def _pattern_in(words: Arguments) -> bytes:
-    """Return the pattern of KEYS, SCAN or PUBSUB, or else "*". Raises RefusedError."""
+    """Return the pattern of KEYS, SCAN or PUBSUB, or else "*". Raise RefusedError for invalid options."""
     match words[0].upper() if words else b"", len(words):
         case (b"KEYS", 2) | (b"PUBSUB", 3):
             return words[-1]
@@ -116,7 +122,7 @@ def _has_slow_pattern(words: Arguments) -> bool:
 
 
 class _Data:
-    """The node's data, and the most that the transaction's writes have added to it so far."""
+    """The node's data, plus an upper bound on what the transaction's earlier writes add to it."""
 
     def __init__(self, server: ServerState) -> None:
         self.server = server
@@ -127,7 +133,9 @@ class _Data:
         self._new_rows = self._new_followers = 0
 
     def note_write(self, found: Command, words: Arguments) -> None:
-        """Assume that a write creates every key that it names, or else a row for every few arguments."""
+        """Add a write's worst-case growth.
+
+        A write on keys creates every key that it names. Any other write creates a row per four arguments."""
         if found.on is KeyValue or found.calls is not None:
             keys = found.keys_in(words) if found.calls is None else words[3:]
             self._new_keys.update((key, None) for key in keys if key not in self._kv.values)
@@ -137,11 +145,11 @@ class _Data:
             self._new_followers += found.container == b"FOLLOWER"
 
     def rows(self, existing: int, most: float = float("inf")) -> float:
-        """Return how many rows of a table one command can reach."""
+        """Return how many rows one command can reach in a table that has `existing` rows now."""
         return min(existing + self._new_rows, most)
 
     def followers(self, most: float = float("inf")) -> float:
-        """Return how many followers one command can reach."""
+        """Return how many followers (scored services) one command can reach."""
         return min(len(self.ledger.followers.in_order) + self._new_followers, most)
 
     def users(self) -> float:
@@ -149,11 +157,12 @@ class _Data:
         return self.rows(len(self.server.users.by_name) + len(self.server.users.of_cluster or ()))
 
     def matching(self, words: Arguments) -> float:
-        """Return the cost of KEYS, SCAN or PUBSUB CHANNELS. Raises RefusedError."""
+        """Return the cost of KEYS, SCAN or PUBSUB CHANNELS. Raise RefusedError for invalid arguments."""
         pattern = _pattern_in(words)
         glob = compile_glob(pattern)
         compile_us = 30 + 15 * pattern.count(b"*") + 2 * len(pattern)
         cost_us = 0.0 if is_prefix_pattern(pattern) else compile_us
+
         for names in self._names(words):
             cost_us += _NAME_US * len(names)
             if glob.effort and cost_us <= BUDGET_US:
@@ -164,13 +173,13 @@ class _Data:
         return cost_us
 
     def matching_long_names(self, words: Arguments) -> float:
-        """Return the part of that cost which only a slow pattern can cause. Raises RefusedError."""
+        """Return the cost of matching only the long names. Raise RefusedError for invalid arguments."""
         lengths = (length for names in self._names(words) for length in map(len, names))
         long_bytes = sum(length for length in lengths if length > SHORT_NAME_BYTES)
         return _COMPARISON_US * compile_glob(_pattern_in(words)).effort * long_bytes
 
     def _names(self, words: Arguments) -> list[Collection[bytes]]:
-        """Return the keys or channels that a command compares with its pattern."""
+        """Return the collections of keys or channels that a command compares with its pattern."""
         if words[0].upper() == b"PUBSUB":  # a copy, because the handler thread owns the subscriptions
             table = self.server.subscriptions
             return [list(table.channels if words[1].upper() == b"CHANNELS" else table.shards)]

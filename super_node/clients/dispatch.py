@@ -1,15 +1,16 @@
-"""Runs commands as a user. Dispatcher.run_as_user is the only way from a user to the log.
+"""Runs commands as a user. Every command of a user reaches the log through Dispatcher.run_as_user.
 
-It serves the clients of the Redis port, and code inside the node that acts for a user (clients/asker.py).
-Each command passes these steps:
+The dispatcher serves the clients of the Redis port, and code inside the node that acts for a user
+(clients/asker.py). Each command passes these steps:
 
 1. permissions (security/users.py), after catching up with the log if necessary (clients/catching_up.py);
 2. validation (clients/validation.py) and the limit on its cost (clients/costs.py);
-3. attribution, which names the user to the ledger (clients/attribution.py).
+3. attribution, which adds the user's name for the ledger (clients/attribution.py).
 
-The reads and writes of a batch then become a Request, which the worker answers. The worker also answers the
-quick commands about the connection. The client-handler thread (clients/handler.py) runs the slow ones, so
-that no client can delay Raft.
+The reads and writes of a batch (clients/connection.py) then become a Request for the worker, the thread that
+runs the Raft loop. Commands of the kind CONNECTION, such as PING and INFO, need no Request. The worker
+executes them if they are marked as `quick`. The client-handler thread (clients/handler.py) executes the
+others, so that no client can delay Raft.
 """
 
 from __future__ import annotations
@@ -54,11 +55,11 @@ from super_node.machine.users import CHANGED, UserTable
 from super_node.raft.request import Request
 from super_node.security.users import permitted
 
-MAX_PLANNED: Final = 256  # reads and writes in a batch that is not plain: those of the ledger take longer
+MAX_PLANNED: Final = 256  # the most commands in a _Plan; it is low because ledger commands take longer
 
 
 class Dispatcher:
-    """Owned by the worker."""
+    """Turns a connection's commands into requests. Only the worker may use it."""
 
     def __init__(
         self, server: ServerState, handler: Handler, repeats: tracking.Repeats, bulk: BulkQueue
@@ -69,10 +70,10 @@ class Dispatcher:
         self._bulk = bulk
 
     def run_as_user(self, connection: Connection, commands: list[Arguments]) -> Request | None:
-        """Begin a batch as the connection's user, and return what the worker must answer, if anything.
+        """Begin a batch as the connection's user. Return the request to submit now, or None if there is none.
 
         The commands in `user.plain`, such as SET and GET, are permitted for every key and need neither
-        validation nor attribution. A batch of only such commands needs no plan."""
+        validation nor attribution. A batch of only such commands takes a fast path without a _Plan."""
         connection.busy = True
         connection.backlog = []
         if connection.queue is not None or connection.subscribed or connection.tracking:
@@ -83,6 +84,7 @@ class Dispatcher:
             if row is None or not row[0] <= len(words) <= row[1]:
                 return _Plan(connection, self._handler, self._repeats, self._bulk).make(commands)
             writes = writes or row[2]
+
         self._server.note_commands(commands)
         connection.last_command = commands[-1][0]
         request = connection.request = ClientRequest(
@@ -92,11 +94,10 @@ class Dispatcher:
 
 
 class _Plan:
-    """A batch in which not every command is plain.
+    """A batch that cannot take the fast path, so that each command is checked on its own.
 
-    answers: one for each command. The request fills the gaps: None as it answers, an AskWorker with what that
-    makes of the answer. asked: the request's commands. local: what ends the batch and is the handler's: one
-    command, or several that publish.
+    A command either gets its reply at once, or joins the batch's request, or is left to the client-handler
+    thread. The plan puts the replies from these three sources back into the order of the commands.
     """
 
     def __init__(
@@ -120,24 +121,30 @@ class _Plan:
         self._invalidation = b""  # of those
 
     def make(self, commands: list[Arguments]) -> Request | None:
-        """Takes commands up to the first that must see everything before it done; the others become the
-        connection's backlog. Returns what the worker has to answer."""
+        """Add commands to the batch until a command has to wait for the earlier commands to finish.
+
+        The remaining commands become the connection's backlog. Return the request to submit now, or None if
+        there is none."""
         connection = self._connection
         for words in commands:
             if self._local and words[0].upper() not in pubsub.PUBLISHING:
                 break
             if not self._take(words) or len(self._asked) + len(self._local) == MAX_PLANNED:
                 break
+
         taken = len(self._answers) + len(self._local)
         connection.backlog = commands[taken:]
         if not taken:
             return catching_up.request(connection, briefly=self._need is Need.BRIEFLY)
-        if commands[taken - 1][0] in PLAIN:  # also with the wrong number of words, as in Redis
+
+        if commands[taken - 1][0] in PLAIN:  # even if the command has the wrong arity, as in Redis
             connection.last_command = commands[taken - 1][0]
         connection.server.note_commands(commands[:taken])
+
         if not self._asked:
             self._answered([])
             return None
+
         if self._keys_read:
             self._invalidation = tracking.invalidate(connection, self._keys_read)
         for at in self._wrapped:
@@ -160,11 +167,14 @@ class _Plan:
         return request
 
     def _take(self, words: Arguments) -> bool:
-        """Answers a command, asks the worker, or leaves it to the next batch. Returns whether more may
-        follow."""
+        """Check a command, and then reject it, queue it in a transaction, begin it, or defer it.
+
+        A deferred command is left for the next batch. Return whether the batch can take more commands."""
         connection = self._connection
+        # Each check that rejects the command replaces `command` with the error.
         found = permitted(connection.user, words)
         connection.last_command = b"" if isinstance(found, Error) else found.name
+
         if connection.not_looked_up is not None and logins.was_in_vain(connection, words):
             found, connection.closing = connection.not_looked_up, True
         elif not isinstance(found, Error) and not self._local:  # once for all that publish in one batch
@@ -175,11 +185,13 @@ class _Plan:
                 found = connection.caught_up
         if connection.caught_up is OK and connection.last_command != b"RAFT BACKUP":
             connection.caught_up = None
+
         if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
             found = pubsub.why_not_published(connection, words) or found
         elif not isinstance(found, Error) and (found.kind is WRITE or found.bulk):
             error = validation.why_not_logged(connection, found, words)
             found = error or costs.why_not_run(connection, found, words) or found
+
         answer: Reply
         if isinstance(found, Error):
             answer = refused(connection, found, words)
@@ -197,7 +209,9 @@ class _Plan:
         return True
 
     def _needs_next_batch(self, found: Command, words: Arguments) -> bool:
-        """Whether the command cannot join those in asked. A write takes the batch's reads into the log."""
+        """Return whether the command cannot join the batch's request.
+
+        A write takes all reads of its request into the log, so a write must not share it with a bulk read."""
         if _goes_alone(found, words):
             return True
         if found.kind is WRITE or found.name == b"EXEC":
@@ -205,11 +219,12 @@ class _Plan:
         return found.kind is READ and found.bulk and self._writes
 
     def _begin(self, found: Command, words: Arguments) -> bool:
-        """As _take, for a command that is to be carried out."""
+        """Begin a command that has passed all checks. Return whether the batch can take more commands."""
         alone = _goes_alone(found, words)
         wraps = attribution.is_wrapped(self._connection, found, words)
         if self._connection.tracking:
             self._keys_read += tracking.keys_read(self._connection, found, words)
+
         if found.kind is not CONNECTION:
             self._past_the_log = found.kind is LEADER or found.kind is NODE
             self._has_bulk |= not self._past_the_log and is_bulk(found, words)
@@ -235,12 +250,16 @@ class _Plan:
         self._writes = self._writes or writes
 
     def _answered_unless_changed(self, given: list[bytes]) -> None:
-        """Reads of one of the cluster's users: the node has applied all that came before them only now."""
+        """Finish the reads of a replicated user, or fail them if the user has changed.
+
+        This check has to wait until now, when the node has applied all entries before the reads."""
         changed = self._user.revoked
         self._answered([encode_reply(CHANGED, 2)] * len(given) if changed else given)
 
     def _answered(self, given: list[bytes]) -> None:
-        """Fills the gaps. If a command is left to the handler, that thread delivers the answers."""
+        """Fill the placeholders with the request's replies, and deliver the batch's replies.
+
+        If commands remain for the client-handler thread, that thread delivers the replies instead."""
         answers: list[bytes] = []
         rest = iter(given)
         for each in self._answers:
@@ -250,6 +269,7 @@ class _Plan:
                 answers.append(each.finish(next(rest)) if isinstance(each, AskWorker) else each)
         if self._invalidation:
             self._repeats.add(self._connection, self._invalidation, monotonic())
+
         last = self._answers[-1] if self._answers else None
         if self._local:
             self._handler.finish(self._connection, answers, self._local)
@@ -263,7 +283,7 @@ class _Plan:
 
 
 def _goes_alone(found: Command, words: Arguments) -> bool:
-    """Whether the command gets a batch of its own, because it bypasses the log or takes long."""
+    """Return whether the command needs a batch of its own, because it bypasses the log or takes long."""
     if found.kind is CONNECTION:
         return found.alone or not found.quick
     if found.kind is READ:
@@ -272,7 +292,9 @@ def _goes_alone(found: Command, words: Arguments) -> bool:
 
 
 def _unfit(connection: Connection, found: Command, words: Arguments) -> Error | None:
-    """Why a command with a `check` cannot go into the log. Else its words are as they will stand there."""
+    """Check a command that has a `check`, and rewrite its arguments in place into the form that is logged.
+
+    Return the error if the command must not be logged, or else None."""
     error = make_fit_for_log(connection.server.users, words) if found.on is UserTable else None
     return error or unfit(connection.user, found, words)
 
@@ -282,7 +304,7 @@ def _is_array(answer: bytes) -> bool:
 
 
 def _not_while_subscribed(found: Command) -> Error:
-    """A RESP2 client that is subscribed could not tell other answers from messages."""
+    """Return the error for a subscribed RESP2 client, which could not tell the reply from a message."""
     return Error(
         f"ERR Can't execute '{found.shown_name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / "
         "QUIT / RESET are allowed in this context"

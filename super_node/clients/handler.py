@@ -1,11 +1,15 @@
-"""The client-handler thread: what a client may make as long as it likes, and the worker must not wait for.
+"""The client-handler thread, which does the work whose duration a client controls.
 
-It carries out the commands about a connection or this node (HELLO, AUTH, INFO, CLIENT LIST, SUBSCRIBE …), and
-sends published messages to their subscribers. It owns the subscriptions. The worker gives it a connection
-with the batch under way; Connection.deliver gives it back.
+The worker, which is the thread that runs the Raft loop, must never wait for such work. So this thread
+executes the commands about a connection or about this node, such as HELLO, AUTH, INFO, CLIENT LIST and
+SUBSCRIBE. It also owns the subscriptions, and sends published messages to the subscribers.
 
-Commands and the program's own messages come first. Clients' messages, from this node's publishers and from
-other nodes, get a short time in each round; whoever publishes faster than that waits.
+The worker passes a connection to this thread together with the batch in progress. Connection.deliver returns
+the connection to the worker.
+
+Commands and events have priority. An *event* is a message that the node itself publishes. The messages that
+clients publish, on this node or on another, get a short time slice in each round. A client that publishes
+faster than its messages can be delivered has to wait.
 """
 
 from __future__ import annotations
@@ -33,7 +37,7 @@ _TOO_MUCH = encode_reply(Error("ERR not carried out: the answers before it are t
 
 
 class Handler:
-    """run() is the body of the thread. Any thread may give it something to do, or end it."""
+    """The client-handler thread, whose body is run(). Any thread may submit work to it or stop it."""
 
     def __init__(self, server: ServerState) -> None:
         self._server = server
@@ -45,23 +49,23 @@ class Handler:
         self._ends = False
 
     def finish(self, connection: Connection, answers: list[bytes], local: LocalCommands) -> None:
-        """Carries out these commands, puts each answer in its place among `answers`, and delivers all."""
+        """Queue a job that executes the `local` commands, adds their replies to `replies` and delivers all."""
         self._post(partial(self._finish, _Batch(connection, answers, local)))
 
     def unsubscribe(self, connection: Connection) -> None:
-        """Ends the subscriptions of a connection that is about to end, those under way too."""
+        """End the subscriptions of a closing connection, including any that its batch is about to add."""
         if connection.busy or connection.subscribed:
             self._post(partial(self._server.subscriptions.remove, connection))
 
     def publish(self, channel: str, payload: str) -> None:
-        """Sends one of the program's own messages to every subscriber of the channel on this node."""
+        """Send an event to every subscriber of the channel on this node."""
         name = channel.encode()
         if self._server.subscriptions.wants(name):  # hardly ever: a close publishes 10,000 outcomes
             self._news.append((name, payload.encode()))
             self._work.set()
 
     def end(self) -> None:
-        """Lets run() return."""
+        """Make run() return."""
         self._ends = True
         self._work.set()
 
@@ -72,11 +76,12 @@ class Handler:
             self.work()
 
     def work(self) -> None:
-        """Does the jobs that wait, then delivers messages for a while."""
+        """Run one round: execute the waiting jobs, and then deliver events and messages for a limited time."""
         for _ in range(len(self._jobs)):
             self._jobs.popleft()()
         if self._news:
             self._deliver_news()
+
         more_incoming = self._deliver_incoming()
         if self._serve_publishers() or more_incoming:
             self._work.set()
@@ -87,6 +92,9 @@ class Handler:
         self._work.set()
 
     def _finish(self, batch: _Batch) -> None:
+        """Execute the batch's remaining commands and deliver its replies.
+
+        Return early if the next command publishes or is slow. This method is called again after it has run."""
         while batch.local and not batch.connection.closed:
             if batch.publishes:
                 self._publishers.append(batch)
@@ -100,14 +108,14 @@ class Handler:
         batch.connection.deliver(batch.answers)
 
     def _aside(self, batch: _Batch) -> None:
-        """The body of a thread for one slow command: only its own connection waits for that."""
+        """Execute one slow command on a thread of its own, so that only its connection has to wait."""
         batch.step()
         self._post(partial(self._finish, batch))
 
     def _deliver_news(self) -> None:
         server = self._server
         if len(self._news) > MAX_NEWS:
-            # Some are lost. A subscriber that is cut off knows it missed something; a silent gap would lie.
+            # Events have been lost. Disconnect the subscribers, because they could not detect the gap.
             self._news.clear()
             for connection in server.subscriptions.subscribers():
                 connection.drop(f"more than {MAX_NEWS} messages wait to be published")
@@ -119,7 +127,7 @@ class Handler:
                 return
 
     def _deliver_incoming(self) -> bool:
-        """Delivers other nodes' messages for a while. Returns whether its time was too short."""
+        """Deliver other nodes' messages for one time slice. Return whether the slice was used up."""
         server, incoming = self._server, self._mailbox.incoming
         until = time.monotonic() + _MESSAGES_S
         while incoming:
@@ -133,7 +141,7 @@ class Handler:
         return False
 
     def _serve_publishers(self) -> bool:
-        """Publishes for a while, as far as the mailbox has room. Returns whether its time was too short."""
+        """Publish until the time slice is used up or the mailbox is full. Return whether it was used up."""
         until = time.monotonic() + _MESSAGES_S
         while self._publishers and not self._mailbox.full:
             batch = self._publishers.popleft()
@@ -145,7 +153,7 @@ class Handler:
 
 
 class _Batch:
-    """local: what is still to be carried out, with the places of its answers. room: bytes left for those."""
+    """A connection's batch while the client-handler thread works on it."""
 
     def __init__(self, connection: Connection, answers: list[bytes], local: LocalCommands) -> None:
         self.connection = connection
@@ -155,11 +163,11 @@ class _Batch:
 
     @property
     def publishes(self) -> bool:
-        """Whether the next command does."""
+        """Whether the next command publishes a message."""
         return self.local[0][1][0].reach is Reach.MESSAGE
 
     def step(self) -> None:
-        """Carries out the next command. An error ends this connection and no other."""
+        """Execute the next command. An exception closes only this connection."""
         place, (found, words) = self.local.popleft()
         try:
             answer = carry_out(self.connection, found, words) if self.room > 0 else _TOO_MUCH
@@ -174,12 +182,13 @@ class _Batch:
 
 
 def carry_out(connection: Connection, found: Command, words: Arguments) -> bytes | AskWorker:
-    """The encoded answer to a command about the connection, or what the worker has to be asked for it."""
+    """Execute a command of the kind CONNECTION. Return its encoded reply, or a DeferredReply."""
     answer: Reply | Raw | AskWorker
     try:
         answer = found.function(connection, words)
     except RefusedError as refused:
         answer = refused.error
+
     if isinstance(answer, AskWorker):
         return answer
     return answer.encoded if isinstance(answer, Raw) else encode_reply(answer, connection.protocol)

@@ -1,7 +1,8 @@
-"""TLS on the client port: new clients until their handshake is done.
+"""Runs the TLS handshakes of new clients.
 
-A handshake takes the processor a millisecond and the client as long as it likes. So the acceptor thread takes
-each one as far as it goes, and the worker gets only clients that are ready.
+A handshake needs little CPU time, but a client can make it last as long as the client likes. So the acceptor
+thread advances all handshakes without blocking. The worker, which is the thread that runs the Raft loop,
+receives only clients whose handshake is complete.
 """
 
 from __future__ import annotations
@@ -34,9 +35,7 @@ class _Client:
 
 
 class Handshakes:
-    """The handshakes under way. on_client(socket, address) gets each client that is ready: without
-    certificates, whoever has connected. room() says for how many clients there is room; beyond that the
-    oldest handshake gives way. warn: ServerState.warn. Acceptor thread."""
+    """The TLS handshakes in progress. Only the acceptor thread may use this class."""
 
     def __init__(
         self,
@@ -47,27 +46,31 @@ class Handshakes:
         warn: Callable[[str, str, str], None],
     ) -> None:
         self._epoll = epoll
-        self._certificates = certificates
-        self._on_client = on_client
-        self._room = room
-        self._warn = warn
-        self._clients: dict[int, _Client] = {}  # by file descriptor, in the order of until_s
+        self._certificates = certificates  # None without TLS; a client is then ready as soon as it connects
+        self._on_client = on_client  # is called with the socket and the address of each client that is ready
+        self._room = room  # returns how many more clients the port can take
+        self._warn = warn  # ServerState.warn
+        self._clients: dict[int, _Client] = {}  # by file descriptor, in the order of their deadlines
 
     def begin(self, sock: socket.socket, address: object) -> None:
-        """A client has connected."""
+        """Take over a newly connected client. If too many handshakes are in progress, drop the oldest one."""
         if self._certificates is None:
             self._on_client(sock, address)
             return
+
         if len(self._clients) >= max(min(LEAST, ports.share()), self._room()):
             text = "broken off, to make room: too many TLS handshakes are under way"
             self._drop(next(iter(self._clients.values())), text)
+
         sock.setblocking(False)
         self._clients[sock.fileno()] = _Client(sock, address, time.monotonic() + DEADLINE_S)
         self._epoll.register(sock, select.EPOLLIN)
 
     def advance(self, events: list[tuple[int, int]]) -> None:
-        """Take those further of whom epoll tells: those that have begun first, and few others. So of a crowd
-        some are ready soon, and not all late together."""
+        """Advance the handshakes that have an epoll event.
+
+        Handshakes that have already started come first, and only a few new handshakes are started. In a burst
+        of connections, some clients then finish early instead of all clients finishing late."""
         clients = [self._clients[fd] for fd, _ in events if fd in self._clients]
         new = [client for client in clients if client.tls is None]
         for client in new[_NEW_A_TURN:]:  # they wait for this node: their time has not begun
@@ -78,7 +81,7 @@ class Handshakes:
             self._advance(client)
 
     def _advance(self, client: _Client) -> None:
-        assert self._certificates is not None  # or begin() would have kept nobody
+        assert self._certificates is not None  # without certificates, begin() keeps no client
         try:
             if client.tls is None:
                 first = client.sock.recv(1, socket.MSG_PEEK)
@@ -97,7 +100,7 @@ class Handshakes:
             self._hand_over(client, client.tls)
 
     def expire(self) -> float:
-        """Close whose time is over. Returns how long to wait for the next one, in seconds; -1: for ever."""
+        """Close the handshakes that are overdue. Return the seconds to the next deadline, or -1 if none."""
         now = time.monotonic()
         for client in tuple(self._clients.values()):
             if client.until_s > now:
@@ -106,12 +109,13 @@ class Handshakes:
         return -1.0
 
     def close(self) -> None:
-        """Break off all."""
+        """Abort all handshakes."""
         for client in self._clients.values():
             client.sock.close()
         self._clients.clear()
 
     def _meet_plain(self, client: _Client, first: bytes, migrating: bool) -> None:
+        """Serve or reject a client that does not use TLS. `first_byte` is empty if it has disconnected."""
         if not first:
             self._drop(client, None)
         elif migrating:
@@ -128,7 +132,10 @@ class Handshakes:
         self._on_client(sock, client.address)
 
     def _drop(self, client: _Client, why: str | None) -> None:
-        """why: None if the client has disconnected. That is no fault: commands keep only the nearest node."""
+        """Close the client's socket, and log the problem.
+
+        `problem` is None if the client has disconnected. That is normal: the program's own commands connect
+        to several nodes, and keep only the connection to the nearest node."""
         self._forget(client)
         close_gently(client.sock)
         if why is not None:

@@ -1,4 +1,7 @@
-"""Which commands the leader may log. A command that a node does not know would stop that node for good."""
+"""Decides which commands the leader may append to the log.
+
+A node stops at a logged command that it does not know, and stops there again after every restart.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +13,10 @@ from super_node.runtime.rules import NEWEST
 
 
 def may_be_logged(words: Arguments, rules: int = NEWEST) -> bool:
-    """Return whether every node that supports this rules version can apply a client's command."""
+    """Return whether every node that supports this rules version (runtime/rules.py) can apply the command."""
     if not words:
         return False
+
     name = words[0]
     row = PLAIN.get(name) if rules == NEWEST else None
     if row is not None and row[0] <= len(words) <= row[1]:  # nearly always
@@ -39,6 +43,7 @@ def may_be_logged(words: Arguments, rules: int = NEWEST) -> bool:
 
 
 def _is_transaction(data: bytes, rules: int) -> bool:
+    """Return whether the data of a ~EXEC is a transaction whose commands may all be logged."""
     try:
         transaction = decode_transaction(data)
     except BatchFormatError:

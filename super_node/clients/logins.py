@@ -1,10 +1,15 @@
-"""What keeps a node that is behind the log from going by old users of the cluster.
+"""Prevents a node that lags behind the log from acting on an outdated copy of a replicated user.
 
-Before such a user logs in, the node catches up (clients/catching_up.py). The user's later reads and writes
-need no such wait (clients/dispatch.py): a read catches up by itself and is refused if that has revoked the
-user, a write is judged in the log (~AS). Users of the file never wait, so they get in without a quorum.
+A replicated user is created with ACL SETUSER and stored in the state machine (machine/users.py). Before such
+a user logs in, the node catches up with the log (clients/catching_up.py). The user's later reads and writes
+need no extra wait (clients/dispatch.py):
 
-Owner: the worker.
+- A linearizable read catches up anyway. It is rejected if the newly applied entries have revoked the user.
+- A write is wrapped in ~AS, which checks the user when the entry is applied.
+
+Users from the users file never wait, so they can log in without a quorum.
+
+Only the worker, the thread that runs the Raft loop, may call this module.
 """
 
 from __future__ import annotations
@@ -22,9 +27,10 @@ _ABOUT_ONE = (b"ACL GETUSER", b"ACL DRYRUN")
 
 
 def wants_latest_users(connection: Connection, found: Command, words: Arguments) -> bool:
-    """Whether the node has to catch up before this command."""
+    """Return whether the command depends on the replicated users, so that the node must catch up first."""
     if found.kind is READ or found.kind is WRITE or connection.server.users.of_cluster is None:
         return False
+
     queue = connection.queue
     if queue is None:
         return _wants(connection, found, words)
@@ -35,14 +41,15 @@ def _wants(connection: Connection, found: Command, words: Arguments) -> bool:
     if found.name in _LOGINS:
         return any(map(connection.server.users.is_up_to_cluster, _names_in(words)))
     if connection.user.mark and (found.admin or found.kind is not CONNECTION):
-        return True  # RAFT REMOVE, RAFT BACKUP, SLOWLOG: neither the log nor a read would stop these
+        # Commands such as RAFT REMOVE, RAFT BACKUP and SLOWLOG pass neither check in the module's docstring.
+        return True
     if found.name in _ABOUT_ONE:
         return connection.server.users.is_up_to_cluster(words[2].decode("latin-1"))
     return found.name in ABOUT_ALL
 
 
 def _names_in(words: Arguments) -> list[str]:
-    """As whom AUTH or HELLO log in; nobody for other commands."""
+    """Return the user names with which AUTH or HELLO logs in, or an empty list for any other command."""
     if words[0].upper() not in _LOGINS:
         return []
     if words[0].upper() == b"AUTH" and len(words) == 2:
@@ -52,7 +59,7 @@ def _names_in(words: Arguments) -> list[str]:
 
 
 def look_up_certificate(connection: Connection) -> Request:
-    """The request after which a connection has the user that its certificate names."""
+    """Return a request that catches up, and then logs in the user named in the client's certificate."""
 
     def log_in(failure: Error | None) -> None:
         users, name, connection.awaited = connection.server.users, connection.awaited, ""
@@ -65,14 +72,16 @@ def look_up_certificate(connection: Connection) -> Request:
 
 
 def was_in_vain(connection: Connection, words: Arguments) -> bool:
-    """Whether a client whose certificate could not be looked up relies on it, instead of giving a secret."""
+    """Return whether the command relies on the client's certificate for its login.
+
+    That is so if the client is not logged in, and the command supplies no password."""
     return not connection.user.logged_in and not _names_in(words)
 
 
 def read_version(
     connection: Connection, then: Callable[[Error | None], None], briefly: bool = False
 ) -> Request:
-    """The request that catches up. then: gets the error, or None."""
+    """Return a request that catches up with the log, and then calls `on_outcome` with an error or None."""
 
     def done(answers: list[bytes]) -> None:
         then(Error(answers[0][1:-2].decode()) if answers[0].startswith(b"-") else None)
@@ -83,6 +92,7 @@ def read_version(
         connection.lookups += 1
         if connection.lookups > STRANGER_LOOKUPS:
             connection.drop(f"it has not logged in after {STRANGER_LOOKUPS} tries")
+
     connection.busy = True
     request = ClientRequest([[b"~VERSION"]], False, connection.protocol, done)
     request.is_brief = briefly

@@ -1,6 +1,8 @@
-"""Clients' published messages on their way between the client-handler thread, which takes them from
-publishers and gives them to subscribers, and the worker, which exchanges them with the other nodes
-(server/relay.py)."""
+"""The queues that carry published messages between two threads.
+
+The client-handler thread receives messages from publishers and delivers them to subscribers. The worker,
+which runs the Raft loop, exchanges the messages with the other nodes (server/relay.py).
+"""
 
 from __future__ import annotations
 
@@ -16,16 +18,16 @@ MAX_PAYLOAD_BYTES = 1024 * 1024  # a heartbeat may have to wait behind one messa
 MAX_OUTGOING = 256 * 1024  # weight; beyond it publishers wait
 _LEAST_WEIGHT = 256
 
-Message: TypeAlias = tuple[bytes, bytes, bool]  # channel, payload, whether the channel is a sharded one
+Message: TypeAlias = tuple[bytes, bytes, bool]  # the channel, the payload, and whether the channel is sharded
 
 
 def weight(message: Message) -> int:
-    """Its bytes, and some more for the work that even an empty one makes."""
+    """Return the message's size in bytes, plus a constant for the work that even an empty message causes."""
     return len(message[0]) + len(message[1]) + _LEAST_WEIGHT
 
 
 def why_unfit(channel: bytes, payload: bytes) -> Error | None:
-    """Why nobody may publish this; None if it is fine."""
+    """Return the error if no client may publish this message, or None if the message is allowed."""
     if is_own_channel(channel):
         return Error(
             f"ERR only the cluster itself publishes on '{shown(channel)}': take another channel than turns, "
@@ -41,29 +43,28 @@ def why_unfit(channel: bytes, payload: bytes) -> Error | None:
 
 
 class Parcel(NamedTuple):
-    """Messages of another node. position: what that node is told once they are delivered."""
+    """A group of messages from another node."""
 
     sender: int
-    position: int
+    position: int  # is sent back to the sender as an acknowledgement once the messages are delivered
     weight: int
     messages: deque[Message]
 
 
 class Mailbox:
-    """One thread appends to each queue and the other takes from it, so they need no lock.
+    """The queues between the client-handler thread and the worker.
 
-    outgoing: for the other nodes. incoming: from them. delivered: those that the handler is done with.
-    work: wakes the handler. lost: how often a message could not be passed on to a member.
+    For each queue, one thread appends and the other thread removes, so the queues need no lock.
     """
 
     def __init__(self) -> None:
-        self.outgoing: deque[Message] = deque()
-        self.incoming: deque[Parcel] = deque()
-        self.delivered: deque[Parcel] = deque()
-        self.work = threading.Event()
-        self.lost = 0
-        self._posted = 0  # the weight of all outgoing messages ever; the handler's
-        self._taken = 0  # the worker's
+        self.outgoing: deque[Message] = deque()  # messages for the other nodes
+        self.incoming: deque[Parcel] = deque()  # messages from the other nodes
+        self.delivered: deque[Parcel] = deque()  # incoming parcels that the handler has delivered
+        self.work = threading.Event()  # wakes the handler
+        self.lost = 0  # how often a message could not be sent to a member
+        self._posted = 0  # the total weight ever added to `outgoing`; only the handler writes it
+        self._taken = 0  # the total weight ever removed from `outgoing`; only the worker writes it
 
     @property
     def full(self) -> bool:
@@ -71,17 +72,20 @@ class Mailbox:
         return self._posted - self._taken >= MAX_OUTGOING
 
     def post(self, message: Message) -> None:
-        """Handler: one more for the other nodes."""
+        """Queue a message for the other nodes. Only the client-handler thread may call this."""
         self._posted += weight(message)
         self.outgoing.append(message)
 
     def take(self, enough: int) -> tuple[list[Message], int]:
-        """Worker: the next outgoing messages until they weigh enough, and their weight."""
+        """Remove outgoing messages until their weight reaches `enough`. Return the messages and their weight.
+
+        Only the worker may call this."""
         messages, total = [], 0
         while self.outgoing and total < enough:
             messages.append(self.outgoing.popleft())
             total += weight(messages[-1])
+
         self._taken += total
-        if self._posted - self._taken + total >= MAX_OUTGOING:  # it was full, so publishers may wait
+        if self._posted - self._taken + total >= MAX_OUTGOING:  # publishers may be waiting for room
             self.work.set()
         return messages, total

@@ -1,8 +1,11 @@
-"""The clients' sockets, as the worker serves them between two turns: bytes in, requests out.
+"""Reads from the clients' sockets, and turns their input into requests.
 
-A connection has one batch of commands under way at a time, which clients/dispatch.py runs as its user.
+The worker, which is the thread that runs the Raft loop, calls this module between two iterations. A
+connection has one batch of commands in progress at a time. clients/dispatch.py runs the batch as the
+connection's user.
 
-epoll is edge-triggered: an event only sets Connection.waiting, and input is read when the connection is free.
+epoll is edge-triggered. An event only sets Connection.waiting, and the input is read once the connection has
+no batch in progress.
 """
 
 from __future__ import annotations
@@ -35,29 +38,31 @@ log = logging.getLogger(__name__)
 
 READ_BYTES: Final = 65536
 MAX_BATCH_COMMANDS: Final = 1024
-SERVE_S: Final = 0.004  # between two turns: heartbeats must not wait for a crowd
+SERVE_S: Final = 0.004  # the time for clients between two iterations, so that they cannot delay heartbeats
 _EVENTS: Final = select.EPOLLIN | select.EPOLLOUT | select.EPOLLRDHUP | select.EPOLLET
 _HANGUP: Final = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
 _TLS: Final = 0x16  # begins whatever is TLS, and no command
 
 
 class ClientPort:
-    """Owned by the worker. Other threads call Connection.poke() to have a connection served."""
+    """The clients' sockets. Only the worker may use this class; other threads call Connection.poke()."""
 
     def __init__(self, server: ServerState, handler: Handler) -> None:
         self._server = server
         self._handler = handler
         self._by_fd: dict[int, Connection] = {}
         self._buffer = Buffer(READ_BYTES)
-        # When to close the refused and those who have not logged in: time.monotonic(), the earliest first.
+        # The deadlines of the connections that have had a protocol error or are not logged in. The values are
+        # in time.monotonic(), and the earliest comes first.
         self._until: dict[Connection, float] = {}
         self._repeats = tracking.Repeats()
         self._bulk = BulkQueue(server.poller.wake)
         self._dispatcher = Dispatcher(server, handler, self._repeats, self._bulk)
 
     def receive(self, events: list[tuple[int, int]]) -> list[Request]:
-        """Serves the connections of which the poller tells, and the poked ones, for SERVE_S at most. Returns
-        what they ask of the worker. A fault in serving one connection ends that connection and no other."""
+        """Serve the connections that have an event or were poked, and return their requests.
+
+        Stop after SERVE_S. An exception while serving a connection closes only that connection."""
         ready = self._server.ready
         for fd, mask in events:
             connection = self._by_fd.get(fd)
@@ -68,11 +73,13 @@ class ClientPort:
                 if not connection.poked:
                     connection.poked = True
                     ready.append(connection)
+
         if self._until:
             self._close_late()
         if self._repeats.size:
             now = monotonic()
             self._repeats.send_due(now, until=now + SERVE_S)
+
         requests: list[Request] = []
         until = 0.0
         for _ in range(len(ready)):
@@ -92,28 +99,31 @@ class ClientPort:
             else:
                 if request is not None:
                     requests.append(request)
+
         if self._bulk.waiting:
             requests += self._bulk.take()
         return requests
 
     def close(self) -> None:
-        """Closes every connection, whatever it has under way."""
+        """Close every connection, even if it has a batch in progress."""
         for connection in list(self._server.connections.values()):
             self._close(connection)
 
     def _serve(self, connection: Connection, now: float) -> Request | None:
-        """Sends what waits. If the connection is free then, takes its next batch."""
+        """Send the connection's buffered output. If the connection is then idle, begin its next batch."""
         if connection.closed:
             return None
-        if not connection.registered or not connection.user.logged_in:  # nor is one that was revoked
+
+        if not connection.registered or not connection.user.logged_in:  # a revoked user is not logged in
             self._watch(connection)
         if connection.output:
             connection.flush()
+
         if connection.failure is not None:
             self._server.warn("dropped", connection.address, f"dropped: {connection.failure}")
             self._close(connection)
         elif connection.busy or connection.output:
-            pass  # its answer, or room in its socket, brings it back
+            pass  # the connection is served again when its batch ends or its socket becomes writable
         elif connection.closing or self._server.stopping:
             self._close(connection)
         elif connection.awaited:
@@ -128,9 +138,13 @@ class ClientPort:
         return None
 
     def _read(self, connection: Connection) -> list[Arguments]:
-        """The next commands: more at a time while answers are small, fewer where values are large. Output is
-        held back only between batches, so a client that does not read costs the answers of one batch."""
-        connection.caught_up = None  # a failure counted for the commands that were read before
+        """Read from the socket if necessary, and return the commands for the next batch.
+
+        Batches grow while their replies are small, and shrink when the replies are large. Back-pressure works
+        only between batches, so the node may have to buffer a whole batch's replies for a client."""
+        connection.caught_up = (
+            None  # a failure to catch up applied only to the commands that were read before
+        )
         parser, data = connection.parser, b""
         if connection.waiting and not parser.ready and (parser.error is None or connection.refused):
             try:
@@ -140,6 +154,7 @@ class ClientPort:
                 return []
             except OSError as error:
                 log.debug("%r: reading failed: %s", connection, error.strerror)
+
             if (
                 data
                 and data[0] == _TLS
@@ -153,25 +168,31 @@ class ClientPort:
             if not data:
                 self._close(connection)
                 return []
+
             self._server.meter.bytes_in += len(data)
-            # Less than asked for: the kernel has no more, and epoll will tell of what comes later.
+            # After a short read the kernel has no more input, and epoll will report any later input.
             more = len(data) == READ_BYTES if connection.tls is None else connection.tls.more
             connection.waiting = connection.hangup or more
+
         if not connection.user.logged_in:
             return _take_from_stranger(connection, data)
+
         limit, size = connection.batch_limit, connection.answered_bytes
         if size > LARGE_ANSWERS:
             connection.answered_bytes = 0
             limit = max(1, connection.batch_size * LARGE_ANSWERS // size)
+
         commands = parser.take(data, limit)
         connection.batch_size = len(commands)
         connection.batch_limit = min(limit * 2, MAX_BATCH_COMMANDS) if len(commands) == limit else limit
         return commands
 
-    # --- the beginning and the end of a connection ---
+    # --- Opening and closing connections ---
 
     def _watch(self, connection: Connection) -> None:
-        """Registers a new connection. One that has no user, or has lost it, gets STRANGER_S to live."""
+        """Register a new connection with epoll, and handle a connection that is not logged in.
+
+        A client has GRACE_S to log in. A connection whose user was revoked is closed."""
         if not connection.registered:
             fd = connection.sock.fileno()
             self._server.poller.epoll.register(fd, _EVENTS)
@@ -186,13 +207,16 @@ class ClientPort:
             self._close_soon(connection)
 
     def _refuse(self, connection: Connection) -> None:
-        """Tells a client what is wrong with its input. The parser drops what still comes, until the client
-        closes or STRANGER_S are over: closed at once, it would see a broken pipe instead of the reason."""
+        """Send the parser's protocol error to the client, and shut down the sending side of the socket.
+
+        The parser discards further input until the client disconnects or GRACE_S has passed. If the socket
+        were closed at once, the client would see a broken pipe instead of the error."""
         if not connection.refused:
             connection.refused = True
             self._close_soon(connection)
             self._handler.unsubscribe(connection)
             connection.send(encode_reply(Error(f"ERR {connection.parser.error}"), connection.protocol))
+
         if not connection.output:
             with suppress(OSError):
                 connection.sock.shutdown(socket.SHUT_WR)
@@ -216,6 +240,7 @@ class ClientPort:
     def _close(self, connection: Connection) -> None:
         if connection.closed:
             return
+
         self._until.pop(connection, None)
         if connection.registered:
             fd = connection.sock.fileno()
@@ -227,8 +252,10 @@ class ClientPort:
 
 
 def _take_from_stranger(connection: Connection, data: bytes) -> list[Arguments]:
-    """The next command alone: what follows AUTH may be longer. So its answer is all that a client costs which
-    does not read."""
+    """Return at most one command from a client that has not logged in, within the PRE_AUTH limits.
+
+    Only one command is parsed, because the command after AUTH may exceed those limits. It also means that the
+    node buffers at most one reply for such a client."""
     commands = connection.parser.take(data, 1, STRANGER_WORDS * STRANGER_WORD_BYTES)
     for words in commands:
         if len(words) > STRANGER_WORDS or max(map(len, words)) > STRANGER_WORD_BYTES:

@@ -1,6 +1,6 @@
-"""Hides the private parts of a check in FOLLOWER INFO from clients that have not logged in.
+"""Hides the private parts of a health check in FOLLOWER INFO from clients that have not logged in.
 
-The ledger cannot do it: its replies are replicated, and what a client may see depends on its connection.
+The ledger cannot hide them. Its replies are replicated, whereas a client's view depends on its connection.
 """
 
 from __future__ import annotations
@@ -20,8 +20,10 @@ def _is_follower_info(words: Arguments) -> bool:
 
 
 def must_hide(connection: Connection, words: Arguments) -> bool:
-    """Whether this is FOLLOWER INFO from a client that has not logged in, and that could not read the
-    check from a backup either. On a node without users, every client can take a backup."""
+    """Return whether the command is FOLLOWER INFO and its reply must be passed through hide().
+
+    The reply is hidden only from the user `default`, and only if that user may not take a backup, which would
+    reveal the health check anyway. On a node without a users file, every client may take a backup."""
     user = connection.user
     if user is not connection.server.users.default or not _is_follower_info(words):
         return False
@@ -29,7 +31,7 @@ def must_hide(connection: Connection, words: Arguments) -> bool:
 
 
 def hide(answer: bytes) -> bytes:
-    """Return an encoded reply of FOLLOWER INFO without the private parts of the check."""
+    """Return an encoded reply of FOLLOWER INFO without the private parts of the health check."""
     return _change_values(answer, {"check": _hide_check})
 
 
@@ -42,6 +44,8 @@ def _for_each(change: Callable[[bytes], bytes]) -> Callable[[bytes], bytes]:
 
 
 def _hider(change: Callable[[str], str]) -> Callable[[bytes], bytes]:
+    """Return a function that applies `change` to the text of an encoded string."""
+
     def hide_value(value: bytes) -> bytes:
         text = value.partition(b"\r\n")[2][:-2]  # empty for a null
         return encode_reply(change(text.decode()), 2) if text else value
@@ -54,9 +58,10 @@ _HIDERS |= {"more_send": _for_each(_HIDERS["send"]), "also": _for_each(_hide_che
 
 
 def _change_values(encoded: bytes, changes: dict[str, Callable[[bytes], bytes]]) -> bytes:
-    """Change the values of some fields in an encoded map, in RESP2 or RESP3. Errors and nulls stay."""
+    """Change the values of some fields in an encoded RESP2 or RESP3 map. Return an error or null as it is."""
     if not encoded.startswith((b"*", b"%")):
         return encoded
+
     items = array_items(encoded)
     for at in range(0, len(items), 2):
         change = changes.get(items[at].split(b"\r\n")[1].decode())

@@ -1,6 +1,6 @@
-"""PUBLISH, SUBSCRIBE, PUBSUB and their kin. Each function takes the connection and the command's words.
+"""The pub/sub commands. Each command's function takes the connection and the command's arguments.
 
-As in a Redis Cluster, a message goes to all nodes, and counts are those of the node that is asked.
+As in a Redis Cluster, a message is sent to all nodes, but a count covers only the node that replies.
 """
 
 from __future__ import annotations
@@ -49,25 +49,28 @@ _stop = partial(_pubsub, arity=(1, ANY), reach=Reach.NOTHING, subscribed=True)
     help="Publishes a message on a shard channel",
 )
 def _publish(connection: Connection, words: Arguments) -> Reply:
-    if connection.user.revoked:  # while the message waited for room in the mailbox
+    if connection.user.revoked:  # the user may have changed while the message waited for room in the mailbox
         return CHANGED
     server, message = connection.server, (words[1], words[2], words[0].upper() == b"SPUBLISH")
     server.backend.mailbox.post(message)
     server.poller.wake()
+
     count, size = server.subscriptions.deliver(*message)
     server.meter.bytes_out += size
     return count
 
 
 def why_not_published(connection: Connection, words: Arguments) -> Error | None:
-    """Asked before a PUBLISH is queued, so that a transaction does not write without its message."""
+    """Return the error if the message cannot be published, or else None.
+
+    This is checked before MULTI queues a PUBLISH, so that a transaction never writes without its message."""
     backend = connection.server.backend
     if backend.known_rules() < Rules.PUBLISH_RELAY:
         return _NOT_YET
     return why_unfit(words[1], words[2]) or (None if backend.is_member() else _NOT_A_MEMBER)
 
 
-# --- Listening ---
+# --- Subscribing ---
 
 
 @_listen("SUBSCRIBE channel [channel ...]", reach=Reach.CHANNELS, help="Subscribes to channels")

@@ -1,4 +1,4 @@
-"""ClientRequest: the Raft's request with our commands in it, and with replies in RESP."""
+"""ClientRequest: a Raft request (raft/request.py) that holds Redis commands and encodes replies in RESP."""
 
 from __future__ import annotations
 
@@ -28,28 +28,28 @@ _TOO_MUCH: Final = encode_reply(
     Error("ERR the command was carried out, but the answers before it are too large: ask for less at a time"),
     2,
 )
-FOLLOWER_WEIGHT: Final = 4  # a follower's command takes much longer to apply than a key's
+FOLLOWER_WEIGHT: Final = 4  # a FOLLOWER command takes much longer to apply than a command on a key
 
 
 class ExpiryBy(Enum):
-    """Whose time decides for a read which keys have expired: see server/key_reads.py."""
+    """The time by which a read decides whether a key has expired. See server/key_reads.py."""
 
-    LOG = 1
-    CLOCK = 2
+    LOG = 1  # the timestamp of the last applied entry
+    CLOCK = 2  # this node's clock
 
 
 class ClientRequest(Request):
-    """`protocol` is the RESP version of the replies."""
+    """A request with Redis commands. Its `protocol` is the RESP version of the replies."""
 
     def __init__(
         self, commands: list[Arguments], writes: bool, protocol: int, on_done: OnDone = ignore_replies
     ) -> None:
         super().__init__(commands, writes, protocol, on_done)
-        self.stays = False  # no other node may answer these reads
-        self.expiry_by: ExpiryBy | None = None  # None until its reads have met an expired key
-        self.command: Command | None = None  # set if the worker executes it, not the machine
+        self.stays = False  # these reads must not be forwarded to another node
+        self.expiry_by: ExpiryBy | None = None  # None until one of the reads finds an expired key
+        self.command: Command | None = None  # set if the worker thread executes it, not the state machine
 
-        # A connection never mixes such a command with others.
+        # A LEADER or NODE command is always the only command of its request.
         if writes and len(commands) == 1 and commands[0][0] not in PLAIN:
             command = INTERNAL.get(commands[0][0]) or lookup(commands[0])
             if isinstance(command, Command) and command.kind in (LEADER, NODE):
@@ -57,7 +57,7 @@ class ClientRequest(Request):
                 self.target = _target_of(command)
 
     def encode(self, replies: list[Reply]) -> list[bytes]:
-        """Return each reply in RESP. Raises TypeError for a value that is no Reply."""
+        """Return each reply in RESP. Raise TypeError for a value that is not a Reply."""
         encoded: list[bytes] = []
         room = MAX_ANSWERS_BYTES
         ok = OK  # compiled code reads a local variable faster
@@ -72,28 +72,32 @@ class ClientRequest(Request):
         return encoded
 
     def weight(self) -> int:
-        """Return for how many commands the request counts in a log entry. The first one stands for all."""
+        """Return how many commands the request counts as in a log entry, judging by its first command."""
         if self.commands[0][0] in (b"FOLLOWER", b"follower"):
             return FOLLOWER_WEIGHT * len(self.commands)
         return len(self.commands)
 
     def is_slow(self) -> bool:
-        """Return whether the request is a read that takes long. A connection sends those alone."""
+        """Return whether the request is a slow read. A slow read always has a request of its own."""
         words = self.commands[0]
         if words[0] in PLAIN or len(self.commands) != 1:
             return False
+
         words = unwrapped(words)
         command = lookup(words)
         return isinstance(command, Command) and command.is_slow(words)
 
     def may_forward_reads(self) -> bool:
-        """A slow read would stall every node. An internal one, such as ~VERSION, would stop them for good."""
+        """Return whether a lagging node may forward these reads to the leader, which then logs them.
+
+        A slow read in the log would stall every node. An internal read, such as ~VERSION, would stop every
+        node permanently."""
         if self.stays or self.is_slow():
             return False
         return all(words[0] not in INTERNAL for words in self.commands)
 
     def may_be_logged(self, rules: int) -> bool:
-        """Return whether every member can apply the commands. New commands come with new rules."""
+        """Return whether every node that supports this rules version can apply the commands."""
         return all(loggable.may_be_logged(words, rules) for words in self.commands)
 
 

@@ -1,8 +1,8 @@
-"""RESP2 and RESP3 as a Redis server speaks them: replies to bytes, and bytes to commands. It does no I/O.
+"""The server side of RESP2 and RESP3: encodes replies and parses commands. This module does no I/O.
 
-runtime/replies.py has the types of replies. bytes and str are encoded as bulk strings, None as null, and a
-dict as a map. Any thread may encode a reply. `encode_reply` is on the hot path, once for each command: the
-common cases come first, and headers and fixed replies are computed once.
+runtime/replies.py defines the types of replies. bytes and str are encoded as bulk strings, None as null, and
+a dict as a map. Any thread may encode a reply. `encode_reply` is on the hot path, once for each command. So
+the common cases come first, and headers and fixed replies are precomputed.
 """
 
 from __future__ import annotations
@@ -16,17 +16,18 @@ from super_node.runtime.sockets import in_c
 
 OK_BYTES: Final = b"+OK\r\n"
 NULL_ARRAY: Final = b"*-1\r\n"
-NULL_BYTES: Final[tuple[bytes, ...]] = (b"", b"", b"$-1\r\n", b"_\r\n")  # by protocol
+NULL_BYTES: Final[tuple[bytes, ...]] = (b"", b"", b"$-1\r\n", b"_\r\n")  # indexed by the RESP version
 _BULK_HEADERS: Final = [b"$%d\r\n" % length for length in range(2048)]
 _SMALL_INTEGERS = tuple(b":%d\r\n" % number for number in range(1024))
 _BREAKS = str.maketrans("\r\n", "  ")
 
 
 def encode_reply(reply: Reply, protocol: int) -> bytes:
-    """The bytes of one reply in RESP version `protocol` (2 or 3).
+    """Return one reply, encoded in the RESP version `protocol` (2 or 3).
 
-    A map becomes a flat field, value array in RESP2; CR and LF in a status or an error become spaces, so that
-    no text can break the framing. Raises TypeError for what is not a Reply: a bug in who made it.
+    In RESP2, a map becomes a flat array of fields and values. CR and LF in a status or an error become
+    spaces, so that no text can break the framing. Raise TypeError if the value is not a Reply, which is a bug
+    in the code that produced it.
     """
     if type(reply) is bytes:
         return _bulk(reply)
@@ -34,16 +35,18 @@ def encode_reply(reply: Reply, protocol: int) -> bytes:
         return OK_BYTES
     if reply is None:
         return NULL_BYTES[protocol]
+
     encoder = _ENCODERS.get(type(reply))
     if encoder is not None:
         return encoder(reply)
+
     parts: list[bytes] = []
     _append(parts, reply, protocol)
     return b"".join(parts)
 
 
 def array_items(data: bytes) -> list[bytes]:
-    """The items of an encoded array, each as it is encoded."""
+    """Split an encoded array or map into its items, which stay encoded."""
     items: list[bytes] = []
     start = position = data.index(b"\r\n") + 2
     missing = 1  # values that belong to the item at `start`
@@ -56,6 +59,7 @@ def array_items(data: bytes) -> list[bytes]:
             position += size + 2
         elif size > 0:
             missing += 2 * size if kind == b"%" else size
+
         if not missing:
             items.append(data[start:position])
             start, missing = position, 1
@@ -63,7 +67,7 @@ def array_items(data: bytes) -> list[bytes]:
 
 
 def encode_push(items: Iterable[Reply], protocol: int) -> bytes:
-    """An out-of-band message: a push in RESP3, an array in RESP2 (as Redis sends pub/sub messages)."""
+    """Encode an out-of-band message as Redis does for pub/sub: as a push in RESP3, or an array in RESP2."""
     parts = [encode_reply(item, protocol) for item in items]
     mark = b">%d\r\n" if protocol == 3 else b"*%d\r\n"
     return mark % len(parts) + b"".join(parts)
@@ -99,11 +103,11 @@ def _one_line(text: str) -> str:
 def _utf8(text: str) -> bytes:
     try:
         return text.encode()
-    except UnicodeEncodeError:  # a lone surrogate: show it rather than fail
+    except UnicodeEncodeError:  # the text has a lone surrogate, which is escaped instead of causing a failure
         return text.encode("utf-8", "backslashreplace")
 
 
-# What encodes without knowing the protocol, by exact type.
+# The encoders of the types that are the same in RESP2 and RESP3, by exact type.
 _ENCODERS: dict[type, Callable[[Any], bytes]] = {
     bytes: _bulk,
     int: _integer,
@@ -114,7 +118,7 @@ _ENCODERS: dict[type, Callable[[Any], bytes]] = {
 
 
 def _append(parts: list[bytes], reply: Reply, protocol: int) -> None:
-    """Appends the encoding of any reply, nested ones too."""
+    """Append the encoding of any reply, including a nested reply, to `parts`."""
     encoder = _ENCODERS.get(type(reply))
     if encoder is not None:
         parts.append(encoder(reply))
@@ -131,7 +135,7 @@ def _append(parts: list[bytes], reply: Reply, protocol: int) -> None:
             _append(parts, value, protocol)
     elif isinstance(reply, (Error, Simple)):
         parts.append(_error(reply) if isinstance(reply, Error) else _simple(reply))
-    elif isinstance(reply, str):  # an enumeration's member, say
+    elif isinstance(reply, str):  # a subclass, such as a member of a StrEnum
         parts.append(_text(reply))
     elif isinstance(reply, int) and not isinstance(reply, bool):
         parts.append(_integer(int(reply)))
@@ -139,17 +143,18 @@ def _append(parts: list[bytes], reply: Reply, protocol: int) -> None:
         raise TypeError(f"{type(reply).__name__} is no reply: {reply!r:.100}")
 
 
-# --- From bytes to commands: RESP arrays of bulk strings, and inline commands ---
+# --- Parsing commands: RESP arrays of bulk strings, and inline commands ---
 #
-# Two ways through the same bytes, with the same result:
+# There are two parsers, which give the same result for the same bytes:
 #
-# * `read_commands` takes the whole, well-formed commands at the beginning of what came. Where setup.py has
-#   compiled the program, it is the function of _speedups.c.
-# * `RequestParser` goes on word by word where that stops. It judges everything unusual, and refuses a size
-#   that is too large before those bytes come. It holds at most max_request_bytes plus one read.
+# * `read_commands` is the fast path. It parses the complete, well-formed commands at the start of the input.
+#   If setup.py has compiled the program, it is the function from _speedups.c.
+# * `RequestParser` continues, one argument at a time, where the fast path stops. It handles all unusual input,
+#   and rejects an oversized command before its bytes arrive. It buffers at most max_request_bytes plus one
+#   read.
 
 
-MAX_INLINE_BYTES = 65536  # as Redis: PROTO_INLINE_MAX_SIZE
+MAX_INLINE_BYTES = 65536  # Redis' PROTO_INLINE_MAX_SIZE
 _MAX_HEADER_BYTES = 32  # "*1048576\r\n" needs 10
 _SMALLEST_ARGUMENT = 6  # "$0\r\n\r\n"
 STEPS_A_TAKE = 2048  # words and lines: the worker parses, and a command may have a million words
@@ -161,18 +166,16 @@ _USUAL_PIECES = 7  # of a command with three words; of longer ones read_commands
 
 
 class ProtocolError(Exception):
-    """The bytes are no RESP: the text is for the client, in Redis' words. The connection must be closed."""
+    """The input is not valid RESP, so the connection must be closed.
+
+    The message is sent to the client, and uses Redis' wording."""
 
 
 class RequestParser:
-    """Turns one connection's bytes into commands.
-
-    buffered: how many bytes wait to be parsed or completed. ready: take() has something new without more
-    input. Once `error` is set, nothing more is parsed; the commands before it have been handed out.
-    """
+    """Turns one connection's bytes into commands."""
 
     def __init__(self, max_request_bytes: int) -> None:
-        """max_request_bytes bounds one command with its framing."""
+        """Create a parser. `max_request_bytes` limits the size of one command, including its framing."""
         self._max_bytes = max_request_bytes
         self._parts: list[bytes] = []  # not parsed yet
         self._size = 0  # their bytes
@@ -186,15 +189,18 @@ class RequestParser:
         self.error: ProtocolError | None = None
 
     def fail(self, problem: str) -> None:
-        """What came breaks a rule: nothing is kept."""
+        """Record a protocol error, and discard all buffered input."""
         self.error = ProtocolError(f"Protocol error: {problem}")
         self._parts, self._words, self.buffered, self.ready = [], [], 0, False
 
     def take(self, data: bytes, limit: int, max_bytes: int = 0) -> list[list[bytes]]:
-        """Adds what was read from the socket, and returns up to `limit` complete commands, each a non-empty
-        list of words. max_bytes: a lower bound than usual for each of them."""
+        """Add data from the socket, and return up to `limit` complete commands.
+
+        Each command is a non-empty list of arguments. If `max_bytes` is not 0, it lowers the size limit of
+        each command."""
         if self.error is not None:
             return []
+
         if self._size:
             self._parts.append(data)
             self._size += len(data)
@@ -212,6 +218,7 @@ class RequestParser:
                 more, used = read_commands(data[position:], limit - len(commands), max_bytes)
                 commands, position, tried = commands + more if commands else more, position + used, True
                 continue
+
             try:
                 position = self._step(data, position, max_bytes)
             except ProtocolError as error:
@@ -229,9 +236,10 @@ class RequestParser:
         return commands
 
     def _step(self, data: bytes, start: int, max_bytes: int) -> int:
-        """Reads an inline command, the header of an array, or one of its words, and returns where that ends.
-        If it is not whole: notes how many bytes it needs at least, and returns `start`. An empty line and an
-        empty array are skipped, as by Redis. Raises ProtocolError."""
+        """Parse an inline command, an array's header or one argument. Return the position after it.
+
+        If the element is incomplete, record how many bytes it needs at least, and return `start`. As in
+        Redis, an empty line and an empty array are skipped. Raise ProtocolError for invalid input."""
         if not self._to_come and data[start] != _ARRAY:
             self._words, end = _parse_inline(data, start, min(max_bytes, MAX_INLINE_BYTES))
         elif not self._to_come:
@@ -260,14 +268,16 @@ class RequestParser:
 
 
 def split_commands(data: bytes, limit: int, max_bytes: int) -> tuple[list[list[bytes]], int]:
-    """read_commands in Python: up to `limit` commands from the start of `data`, and how many bytes they took.
+    """Return up to `limit` commands from the start of `data`, and their length in bytes.
 
-    It cuts at the line breaks, takes the pieces for words, and encodes the commands again. If that gives the
-    bytes that came, they were well-formed. If not, as when a word has a line break in it, it takes none.
+    This is the Python version of read_commands. It splits the data at the line breaks, assumes that every
+    second line is an argument, and encodes the commands again. If the result equals the input, the input was
+    well-formed. Otherwise, such as when an argument contains a line break, it returns no commands.
     """
     commands: list[list[bytes]] = []
     if len(data) > max_bytes or data[:1] != b"*":
         return commands, 0
+
     pieces = data.split(b"\r\n", limit * _USUAL_PIECES)  # no more: the next call would cut them again
     end = len(pieces) - 1  # the last one is what follows the last line break
     begin = 0
@@ -278,6 +288,7 @@ def split_commands(data: bytes, limit: int, max_bytes: int) -> tuple[list[list[b
             break
         commands.append(pieces[begin + 2 : after : 2])
         begin = after
+
     written = b"".join(map(encoded, commands))
     return (commands, len(written)) if data.startswith(written) else ([], 0)
 
@@ -288,7 +299,7 @@ read_commands: Final[Callable[[bytes, int, int], tuple[list[list[bytes]], int]]]
 
 
 def encoded(args: list[bytes]) -> bytes:
-    """A command as an array of bulk strings."""
+    """Return a command, encoded as an array of bulk strings."""
     if len(args) == 3:  # SET and GET: a third of the time of the line below
         first, second, third = args
         return _THREE % (len(first), first, len(second), second, len(third), third)
@@ -299,7 +310,7 @@ def encoded(args: list[bytes]) -> bytes:
 
 
 def encoded_length(args: list[bytes]) -> int:
-    """How many bytes a command takes as an array of bulk strings."""
+    """Return the length of a command that is encoded as an array of bulk strings."""
     total = 3 + len(str(len(args)))
     for word in args:
         length = len(word)
@@ -308,16 +319,18 @@ def encoded_length(args: list[bytes]) -> int:
 
 
 def _read_header(data: bytes, start: int, what: str) -> tuple[int, int]:
-    """The number in a "*3" or "$3" line, and where the next line starts: behind the data if this one is not
-    whole."""
+    """Return the number in a line such as "*3" or "$3", and the position of the next line.
+
+    If the line is incomplete, the position is beyond the end of the data."""
     end = data.find(b"\r\n", start, start + _MAX_HEADER_BYTES)
     if end < 0:
         if len(data) - start >= _MAX_HEADER_BYTES:
             raise ProtocolError(f"invalid {what}")
         return 0, len(data) + 1
+
     number = data[start + 1 : end]
     digits = number.removeprefix(b"-")
-    if digits.isdigit() and (digits[0] != 48 or number == b"0"):
+    if digits.isdigit() and (digits[0] != 48 or number == b"0"):  # 48 is "0": leading zeros are invalid
         return int(number), end + 2
     raise ProtocolError(f"invalid {what}")
 
@@ -331,15 +344,18 @@ def _shown(byte: int) -> str:
 
 
 def _parse_inline(data: bytes, start: int, max_bytes: int) -> tuple[list[bytes], int]:
-    """The words of a line, and where the next one starts: behind the data if this one is not whole."""
+    """Return the arguments of an inline command, and the position of the next line.
+
+    If the line is incomplete, the position is beyond the end of the data."""
     end = data.find(b"\n", start, start + max_bytes)
     if end < 0:
         if len(data) - start >= max_bytes:
             raise ProtocolError("too big inline request")
         return [], len(data) + 1
+
     args = split_inline(data[start:end])
     if args and args[0].lower() in (b"post", b"host:"):
-        # A web page can make a browser send this here: nothing in the body may be taken for commands.
+        # A web page can make a browser send an HTTP request here. Its body must not be executed as commands.
         raise ProtocolError("this port does not speak HTTP")
     return args, end + 1
 
@@ -352,12 +368,13 @@ _ESCAPED = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"b": b"\b", b"a": b"\a"}
 
 
 def split_inline(line: bytes) -> list[bytes]:
-    """The words of an inline command, with quotes as in redis-cli: "a\\x20b\\n" and 'it\\'s'.
+    """Split an inline command into arguments. Quoting works as in redis-cli: "a\\x20b\\n" and 'it\\'s'.
 
-    Raises ProtocolError when a quote is not closed or something sticks to the closing one.
+    Raise ProtocolError if a quote is not closed, or if a closing quote is not followed by whitespace.
     """
     if b'"' not in line and b"'" not in line:
         return line.replace(b"\0", b" ").split()
+
     words: list[bytes] = []
     position = 0
     line = line.rstrip(_SPACE)
@@ -371,6 +388,7 @@ def split_inline(line: bytes) -> list[bytes]:
 
 
 def _read_word(line: bytes, position: int) -> tuple[bytes, int]:
+    """Return the inline argument that begins at `position`, and the position after it."""
     word = b""
     plain = _PLAIN.match(line, position)
     if plain:

@@ -1,6 +1,8 @@
-"""ClientServer: the client port and its two threads.
+"""ClientServer: the client port, with its acceptor thread and its client-handler thread.
 
-acceptor thread ──new socket──▶ ClientPort, on the worker ──Request──▶ the worker's turn, which answers it
+The worker in this diagram is the thread that runs the Raft loop.
+
+acceptor thread ──new socket──▶ ClientPort, on the worker ──Request──▶ the Raft loop, which replies
                                      │ HELLO, INFO, SUBSCRIBE …
                                      ▼
 publish(channel, payload) ────▶ Handler, the client-handler thread ◀──Mailbox──▶ the other nodes' messages
@@ -15,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from super_node.clients import acl_commands, cluster_commands, command_docs, slow_log  # noqa: F401  # their commands
+from super_node.clients import acl_commands, cluster_commands, command_docs, slow_log  # noqa: F401  # register commands
 from super_node.clients.asker import UserAsker
 from super_node.clients.connection import Backend, Connection, ServerState, close_gently
 from super_node.clients.handler import Handler
@@ -42,7 +44,7 @@ _FULL = b"-ERR max number of clients reached\r\n"
 
 
 class ClientServer:
-    """Speaks RESP with clients. Any thread may call its methods; `sockets` is the worker's part."""
+    """The server of the Redis protocol. Any thread may call its methods; only the worker uses `sockets`."""
 
     def __init__(
         self,
@@ -57,9 +59,16 @@ class ClientServer:
         certificates: Certificates | None = None,
         meter: Meter | None = None,
     ) -> None:
-        """poller: the worker's. port 0: any free one. on_fatal(thread name, exception): a thread here died.
-        on_client(socket, address): gets each client that has connected, and gives it to serve(); None: serve
-        does. users: who may say what; None: everything. certificates: for TLS, None is without."""
+        """Create the server. It does not listen until start() is called.
+
+        - `poller` is the worker's poller.
+        - A `port` of 0 selects any free port.
+        - `on_fatal` is called with the thread's name and the exception if one of the two threads dies.
+        - `on_client` is called with each new client's socket and address, and must pass them to serve(). By
+          default, serve() is called directly.
+        - Without `users`, every client may run every command.
+        - Without `certificates`, the port does not use TLS.
+        """
         self._state = ServerState(backend, settings, poller, users or Users(), meter or Meter())
         self._max_clients = settings.limits.max_clients
         self._quiet_log = QuietLog(log)
@@ -72,7 +81,7 @@ class ClientServer:
         self.sockets = ClientPort(self._state, self.handler)
         self._listener: socket.socket | None = None
         self._running = False
-        self._lock = threading.Lock()  # start, stop, and taking one more client
+        self._lock = threading.Lock()  # makes adding a client atomic with respect to finish()
         self._accepting = Poller()
         self._threads = [
             threading.Thread(target=self._run, args=(name, body), name=name, daemon=True)
@@ -81,21 +90,23 @@ class ClientServer:
 
     @property
     def port(self) -> int:
-        """The port that is listened on; 0 before start()."""
+        """The port on which the server listens, or 0 before start()."""
         return self._state.port
 
     @property
     def connected(self) -> int:
-        """How many clients are connected."""
+        """The number of connected clients."""
         return len(self._state.connections)
 
     def start(self) -> None:
-        """Raises the process's limit of descriptors, listens and starts the threads. Raises ListenError when
-        the address is taken or is not ours."""
+        """Raise the process's limit of file descriptors, listen, and start the threads.
+
+        Raise ListenError if the address is in use or does not belong to this host."""
         ports.raise_limit(self._max_clients)
         most = ports.most_clients(self._max_clients)
         if most < self._max_clients:
             log.warning("this node takes only %d clients: %s", most, self._how_to_take_more())
+
         self._listener = listen(self._host, self._wanted_port, "clients", _BACKLOG)
         self._listener.setblocking(False)
         self._state.host, self._state.port = self._host, self._listener.getsockname()[1]
@@ -104,24 +115,28 @@ class ClientServer:
             thread.start()
 
     def finish(self, timeout_s: float) -> None:
-        """Takes no more clients and no more commands, and waits at most so long until the worker has answered
-        what is under way and closed every connection. Commands that it has not read are not executed."""
+        """Stop accepting clients and commands, and wait at most `timeout_s` for the connections to drain.
+
+        The worker replies to the batches in progress and then closes each connection. Commands that the
+        worker has not read yet are not executed."""
         with self._lock:
             self._running = False
         self._accepting.wake()
         self._state.stopping = True
         for connection in list(self._state.connections.values()):
             connection.poke()
+
         deadline = time.monotonic() + timeout_s
         while self.connected and time.monotonic() < deadline:
             time.sleep(0.005)
 
     def close(self) -> None:
-        """Ends the threads and closes every connection. The worker must have ended. Twice is harmless."""
+        """Stop the threads and close every connection. The worker must have exited. This is idempotent."""
         self.finish(0.0)
         if self.connected:
             log.warning("%d clients cut off in mid-request", self.connected)
         self.sockets.close()
+
         self.handler.end()
         for thread in self._threads:
             if thread.is_alive():
@@ -133,13 +148,13 @@ class ClientServer:
     def asker_for(self, user: User, address: str, retry_s: float = 0.0) -> UserAsker:
         """Return an asker that runs commands as a user whom the caller has authenticated. Close it after use.
 
-        address: where the user is, for CLIENT LIST and ACL LOG. retry_s: see UserAsker."""
+        `address` is the user's address, for CLIENT LIST and ACL LOG. UserAsker explains `retry_s`."""
         return UserAsker(user, lambda sock: self.serve(sock, address, user), retry_s)
 
     def serve(self, sock: Stream, address: object, user: User | None = None) -> None:
-        """Take over a connected socket as a client, unless there are too many. Returns at once.
+        """Take over a connected socket as a client, unless there are too many clients. This does not block.
 
-        user: as whom the client is already logged in."""
+        If `user` is given, the client is already logged in as that user."""
         shown = shown_address(address)
         with self._lock:
             full = self._room() <= 0
@@ -151,6 +166,7 @@ class ClientServer:
                 self._state.connections[connection.number] = connection
                 connection.poke()
                 return
+
         if full:
             self._state.meter.clients_rejected += 1
             text = f"{shown} refused: {self.connected} clients are connected; {self._how_to_take_more()}"
@@ -181,7 +197,7 @@ class ClientServer:
             self._on_fatal(name, error)
 
     def _accept_all(self) -> None:
-        assert self._listener is not None  # start() made it
+        assert self._listener is not None  # start() has created it
         epoll = self._accepting.epoll
         with self._listener as listener:
             epoll.register(listener, select.EPOLLIN)
@@ -206,5 +222,5 @@ class ClientServer:
 def _tune(sock: socket.socket) -> None:
     if sock.family in (socket.AF_INET, socket.AF_INET6):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)  # finds clients that vanished
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)  # detects clients that have vanished
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 300)

@@ -1,7 +1,8 @@
-"""SLOWLOG and LATENCY, as Redis' tools ask: what has taken long on this node.
+"""The SLOWLOG and LATENCY commands, with which Redis tools find out what was slow on this node.
 
-Both tell of commands that the worker answers, from taking one to its answer: the log, the disks and the
-network are in it. What a client's own thread answers never comes here: AUTH and HELLO, with their secrets.
+Both cover the commands that become a request for the Raft loop. The time runs from reading a command to
+sending its reply, so it includes the log, the disks and the network. Commands that the client-handler thread
+executes are never recorded, which keeps the passwords of AUTH and HELLO out of the slow log.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from functools import partial
 from super_node.clients.connection import Connection
 from super_node.commands import ANY, CONNECTION, OK, Arguments, Error, RefusedError, Reply, command, integer
 
-_server = partial(command, kind=CONNECTION, group="server", admin=True)  # other clients' data is in it
+# These commands are for admins, because the slow log contains other clients' data.
+_server = partial(command, kind=CONNECTION, group="server", admin=True)
 
 
 @_server(
@@ -20,7 +22,7 @@ _server = partial(command, kind=CONNECTION, group="server", admin=True)  # other
     help="Lists recent slow commands: 10 by default, or all with -1",
 )
 def _slowlog_get(connection: Connection, words: Arguments) -> Reply:
-    """Number, time, microseconds, words, client's address and name of each."""
+    """Return each entry as [id, Unix time, microseconds, arguments, client address, client name]."""
     refusal = Error("ERR count should be greater than or equal to -1")
     try:
         count = integer(words[2]) if len(words) == 3 else 10
@@ -28,6 +30,7 @@ def _slowlog_get(connection: Connection, words: Arguments) -> Reply:
         return refusal
     if count < -1:
         return refusal
+
     newest = list(connection.server.meter.slow_commands)[::-1]
     return [
         [each.number, each.at_s, each.took_us, [*each.words], each.address, each.client_name]
@@ -48,7 +51,7 @@ def _slowlog_reset(connection: Connection, _words: Arguments) -> Reply:
 
 @_server("LATENCY LATEST", arity=2, help="Returns the latest and the highest latency of each event")
 def _latency_latest(connection: Connection, _words: Arguments) -> Reply:
-    """Event, time of the latest, its ms, ms of the longest ever."""
+    """Return each event as [name, Unix time of the latest spike, its ms, ms of the longest spike]."""
     events = connection.server.meter.spikes.copy()
     return [[event, *spikes.latest[-1], spikes.longest_ms] for event, spikes in events.items()]
 
@@ -57,7 +60,7 @@ def _latency_latest(connection: Connection, _words: Arguments) -> Reply:
     "LATENCY HISTORY event", arity=3, help="Lists the latency spikes of an event: command or aof-fsync-always"
 )
 def _latency_history(connection: Connection, words: Arguments) -> Reply:
-    """Time and ms of each."""
+    """Return each spike as [Unix time, ms]."""
     event = words[2].decode("utf-8", "replace").lower()
     spikes = connection.server.meter.spikes.get(event)
     return [] if spikes is None else [[at_s, took_ms] for at_s, took_ms in list(spikes.latest)]
@@ -69,7 +72,7 @@ def _latency_history(connection: Connection, words: Arguments) -> Reply:
     help="Clears the latency history of the named events, or of all",
 )
 def _latency_reset(connection: Connection, words: Arguments) -> Reply:
-    """Answers how many events had any."""
+    """Return how many of the events had a history."""
     meter = connection.server.meter
     events = [word.decode("utf-8", "replace").lower() for word in words[2:]] or list(meter.spikes)
     return sum(meter.spikes.pop(event, None) is not None for event in events)

@@ -1,5 +1,7 @@
-"""Who listens to what on this node. As in Redis, sharded channels are apart from plain ones of the same name,
-and no pattern matches them."""
+"""The pub/sub subscriptions of this node's clients.
+
+As in Redis, a sharded channel is separate from a plain channel of the same name, and no pattern matches it.
+"""
 
 from __future__ import annotations
 
@@ -10,15 +12,15 @@ from super_node.clients.resp import encode_push
 from super_node.commands import LONGEST_PATTERN, Glob, RefusedError, Reply, compile_glob
 from super_node.security.users import User
 
-MAX_SUBSCRIPTIONS = 10_000  # of one connection
-MAX_NAME_BYTES = LONGEST_PATTERN  # of a channel or pattern: they are kept
+MAX_SUBSCRIPTIONS = 10_000  # per connection
+MAX_NAME_BYTES = LONGEST_PATTERN  # limits the name of a channel or a pattern, because names stay in memory
 # Every message is compared with all patterns on the node, so these two limits bound the cost of a PUBLISH.
 MAX_PATTERN_BYTES = 1024 * 1024
 MAX_PATTERN_EFFORT = 16_384  # see commands.Glob
 
 
 class Sort(Enum):
-    """What a client listens to. The value stands before `subscribe` and `message` in what it is sent."""
+    """A kind of subscription. Its value is the prefix of `subscribe` and `message`, as in `psubscribe`."""
 
     CHANNEL = b""
     PATTERN = b"p"
@@ -26,7 +28,7 @@ class Sort(Enum):
 
 
 class Listener(Protocol):
-    """A connection: clients/connection.py says what each of these is."""
+    """The parts of a Connection that subscriptions use. clients/connection.py documents them."""
 
     protocol: int
     user: User
@@ -43,7 +45,7 @@ class Listener(Protocol):
 
 
 class Subscriptions:
-    """Owned by the handler thread. Channels, patterns and sharded channels, each with its subscribers."""
+    """The subscribers of each channel, pattern and sharded channel. The client-handler thread owns them."""
 
     def __init__(self) -> None:
         self.channels: dict[bytes, set[Listener]] = {}
@@ -53,15 +55,19 @@ class Subscriptions:
         self._pattern_bytes = self._pattern_effort = 0
 
     def wants(self, channel: bytes) -> bool:
-        """Whether a message on this channel may have a listener. Any thread: it may be a moment old."""
+        """Return whether a message on this channel may have a subscriber.
+
+        Any thread may call this, but the result may then be slightly out of date."""
         return channel in self.channels or bool(self.patterns)
 
     def of(self, sort: Sort) -> dict[bytes, set[Listener]]:
-        """The names of one sort that have subscribers, with these."""
+        """Return the subscribers of this kind, by channel or pattern."""
         return {Sort.CHANNEL: self.channels, Sort.PATTERN: self.patterns, Sort.SHARD: self.shards}[sort]
 
     def subscribe(self, connection: Listener, names: list[bytes], sort: Sort) -> bytes:
-        """Adds subscriptions: the confirmations, encoded. Raises RefusedError: nothing was done."""
+        """Add subscriptions, and return the encoded confirmations.
+
+        Raise RefusedError if that would exceed a limit. No subscription is added in that case."""
         if sum(len(_held(connection, each)) for each in Sort) + len(names) > MAX_SUBSCRIPTIONS:
             raise RefusedError(f"ERR a client may have at most {MAX_SUBSCRIPTIONS} subscriptions")
         if any(len(name) > MAX_NAME_BYTES for name in names):
@@ -76,23 +82,25 @@ class Subscriptions:
         return b"".join(confirmations)
 
     def _add_patterns(self, new: list[bytes]) -> None:
-        """Compile patterns that have no subscriber yet. Raises RefusedError, and then adds none."""
+        """Compile and store new patterns. Raise RefusedError, and store none, if they exceed a limit."""
         size, effort = self._pattern_bytes + sum(map(len, new)), self._pattern_effort
         if size > MAX_PATTERN_BYTES:
             raise RefusedError(
                 f"ERR the patterns on a node may have at most {MAX_PATTERN_BYTES} bytes in all: use SUBSCRIBE"
             )
+
         globs = {}
         for name in new:
             globs[name] = compile_glob(name)
             effort += globs[name].effort
             if effort > MAX_PATTERN_EFFORT:
                 raise RefusedError("ERR this node has too many patterns with several *: use a single *")
+
         self._globs.update(globs)
         self._pattern_bytes, self._pattern_effort = size, effort
 
     def unsubscribe(self, connection: Listener, names: list[bytes], sort: Sort) -> bytes:
-        """Ends subscriptions, all of this sort when none is named: the confirmations, encoded."""
+        """End the named subscriptions, or all of this kind if `names` is empty. Return the confirmations."""
         held = _held(connection, sort)
         wanted: list[bytes | None] = [*(names or sorted(held))] or [None]
         confirmations = []
@@ -104,7 +112,7 @@ class Subscriptions:
         return b"".join(confirmations)
 
     def remove(self, connection: Listener) -> None:
-        """Ends all of a connection's subscriptions, without a word to it."""
+        """End all of a connection's subscriptions, without sending confirmations."""
         for sort in Sort:
             held = _held(connection, sort)
             for name in held:
@@ -112,7 +120,7 @@ class Subscriptions:
             held.clear()
 
     def subscribers(self) -> set[Listener]:
-        """Every connection that listens to a plain channel or a pattern."""
+        """Return every connection that is subscribed to a plain channel or to a pattern."""
         found: set[Listener] = set()
         return found.union(*self.channels.values(), *self.patterns.values())
 
@@ -126,13 +134,15 @@ class Subscriptions:
                 self._pattern_effort -= self._globs.pop(name).effort
 
     def deliver(self, channel: bytes, payload: bytes, sharded: bool = False) -> tuple[int, int]:
-        """Sends a message to all subscribers of the channel, once for each subscription that matches. Returns
-        how many those are, and how many bytes were sent."""
+        """Send a message once for each subscription that matches the channel.
+
+        Return the number of matching subscriptions and the number of bytes sent."""
         count = size = 0
         listeners = (self.shards if sharded else self.channels).get(channel)
         if listeners:
             count += len(listeners)
             size += _push(listeners, [b"smessage" if sharded else b"message", channel, payload])
+
         if not sharded:
             for pattern, glob in self._globs.items():
                 if glob.matches(channel):
@@ -154,11 +164,12 @@ def _confirm(connection: Listener, sort: Sort, word: bytes, name: bytes | None) 
 
 
 def _push(listeners: set[Listener], message: list[Reply]) -> int:
+    """Send a message to the listeners, encoding it once for each RESP version. Return the bytes sent."""
     encoded: dict[int, bytes] = {}
     size = 0
     for connection in listeners:
         if connection.closing or connection.refused or connection.failure or connection.user.revoked:
-            continue  # the handler has yet to end its subscriptions
+            continue  # the connection is ending, but its subscriptions have not been removed yet
         data = encoded.get(connection.protocol)
         if data is None:
             data = encoded[connection.protocol] = encode_push(message, connection.protocol)

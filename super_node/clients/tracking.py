@@ -1,13 +1,15 @@
-"""CLIENT TRACKING: a client with a cache of its own works, and its cache stays empty.
+"""CLIENT TRACKING: lets a client with client-side caching connect, but keeps its cache empty.
 
-A node tracks no keys. node-redis and redis-py do not connect if the command is refused, so they get OK, and
-each key that they read is invalidated before the answer. Both note a read in their cache before they send it,
-and keep no answer whose note an invalidation has removed. Other libraries may keep it, and node-redis 5 does
-after a connection has failed: only what _LIBRARIES names gets OK.
+A node tracks no keys. However, node-redis and redis-py fail to connect if CLIENT TRACKING is rejected. So the
+node replies OK, and invalidates each key that the client reads before it sends the read's reply. Both
+libraries put a placeholder into their cache before they send a read. They do not cache the reply if an
+invalidation has removed the placeholder. Other libraries may cache the reply anyway, and so does node-redis 5
+after a connection failure. So only the libraries in _LIBRARIES get OK.
 
-A program may use these libraries for a cache of its own making, with node-redis' emitInvalidate, and stores a
-value only when it has it. A node cannot tell that from what it is sent. So it repeats each invalidation
-behind the answer: several times, since one that the client reads together with the answer finds nothing yet.
+A program may also build its own cache on these libraries, for example with emitInvalidate in node-redis. Such
+a cache stores a value only when the reply arrives, and a node cannot detect it from the commands. So the node
+repeats each invalidation after the reply. It does so several times, because an invalidation that the client
+reads together with the reply finds no cached value yet.
 """
 
 from __future__ import annotations
@@ -55,16 +57,20 @@ def _tracking(connection: Connection, words: Arguments) -> Reply:
     for option in words[3:]:
         if option.upper() not in (b"OPTIN", b"OPTOUT"):
             return _refusal(f"with '{shown(option)}'")
+
     if switch == b"ON" and connection.protocol == 2:
         return _refusal("in RESP2")
     if switch == b"ON" and not _keeps_nothing(connection):
         return _refusal("but for node-redis from 6.4 and redis-py from 8.2 on")
+
     connection.tracking = switch == b"ON"
     return OK
 
 
 def _keeps_nothing(connection: Connection) -> bool:
-    """By what CLIENT SETINFO has said. What builds on a library adds its own name in brackets."""
+    """Return whether the library and release that CLIENT SETINFO has reported are in _LIBRARIES.
+
+    A framework that is built on a library appends its own name in parentheses, which is ignored."""
     oldest = _LIBRARIES.get(connection.library.partition(b"(")[0])
     release = [int(number) for number in re.findall(rb"\d+", connection.library_version)]
     return oldest is not None and release >= oldest
@@ -82,7 +88,7 @@ def _caching(connection: Connection, words: Arguments) -> Reply:
 
 
 def keys_read(connection: Connection, found: Command, words: Arguments) -> Arguments:
-    """The keys that a command reads which is about to be carried out."""
+    """Return the keys that the command will read. For EXEC, these are the keys of the queued reads."""
     if found.name == b"EXEC" and connection.queue is not None:
         return [key for queued in connection.queue.commands for key in _keys_read(lookup(queued), queued)]
     return _keys_read(found, words)
@@ -93,7 +99,7 @@ def _keys_read(found: Command | Error, words: Arguments) -> Arguments:
 
 
 def invalidate(connection: Connection, keys: Arguments) -> bytes:
-    """Tells the client to keep none of these keys. Returns the message."""
+    """Send the client an invalidation of these keys, and return the encoded message."""
     message = encode_push([b"invalidate", [*keys]], 3)
     _push(connection, message)
     return message
@@ -106,22 +112,23 @@ def _push(connection: Connection, message: bytes) -> None:
 
 
 class Repeats:
-    """Invalidations that are to be sent again. Owned by the worker. size: the bytes that they take."""
+    """The invalidations that wait to be sent again. Only the thread that runs the Raft loop may use this."""
 
     def __init__(self) -> None:
         self.size = 0
         self._queues: list[deque[tuple[float, Connection, bytes]]] = [deque() for _ in AGAIN_S]
 
     def add(self, connection: Connection, message: bytes, now: float) -> None:
-        """The reads that this message is about are being answered."""
+        """Schedule the repeats of an invalidation. Call this when the replies to its reads are sent."""
         if self.size > MAX_WAITING_BYTES:
             connection.drop(f"more than {MAX_WAITING_BYTES} bytes of invalidations wait: turn its cache off")
             return
+
         self.size += len(message) + _ENTRY_BYTES
         self._queues[0].append((now + AGAIN_S[0], connection, message))
 
     def send_due(self, now: float, until: float) -> None:
-        """Sends those whose time has come, until time.monotonic() has reached `until`."""
+        """Send the repeats that are due. Stop when time.monotonic() reaches `until`."""
         for step, queue in enumerate(self._queues, 1):
             while queue and queue[0][0] <= now and monotonic() < until:
                 _, connection, message = queue.popleft()

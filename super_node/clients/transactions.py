@@ -1,9 +1,12 @@
-"""MULTI, EXEC, DISCARD, WATCH and UNWATCH, and what becomes of commands meanwhile.
+"""MULTI, EXEC, DISCARD, WATCH and UNWATCH, and the queueing of commands inside a transaction.
 
-EXEC hands what was queued to the worker as one command, ~EXEC, which every node carries out in one piece.
-Commands about the connection (PING, INFO) do not go into the log: the handler answers them when ~EXEC is
-done, and puts each answer in its place. WATCH asks the worker for ~VERSION, the index that the keys must not
-change after; ~EXEC compares. EXEC ends a transaction whatever it answers.
+EXEC submits the queued reads and writes as one internal command, ~EXEC, which every node executes atomically.
+Queued commands of the kind CONNECTION, such as PING and INFO, do not go into the log. The client-handler
+thread executes them after ~EXEC, and inserts their replies at the right positions. EXEC always ends the
+transaction, even if it fails.
+
+WATCH reads the applied index with the internal command ~VERSION. ~EXEC executes nothing if a watched key has
+changed after that index.
 """
 
 from __future__ import annotations
@@ -38,8 +41,8 @@ from super_node.security.users import Denied, User
 
 _transactions = partial(command, kind=CONNECTION, group="transactions", quick=True)
 
-MAX_COMMANDS = 16_384  # the worker carries them out in one piece: about 20 ms
-MAX_BYTES = 4 * 1024 * 1024  # of a transaction, watched keys included; it must fit into a frame between nodes
+MAX_COMMANDS = 16_384  # a transaction is applied in one step, which blocks the Raft loop
+MAX_BYTES = 4 * 1024 * 1024  # a transaction, with its watched keys, must fit into a frame between nodes
 
 _QUEUED = Simple("QUEUED")
 _ABORTED = Error("EXECABORT Transaction discarded because of previous errors.")
@@ -49,10 +52,9 @@ _TOO_MANY_WATCHED = Error(f"ERR the watched keys may have at most {MAX_BYTES} by
 
 
 class AskWorker:
-    """A function's answer that means: ask the worker, and answer what `finish` makes of the encoded answer.
+    """The result of a command whose reply depends on a request to the state machine.
 
-    local: what the handler adds to the answer of ~EXEC.
-    bulk: set if ~EXEC holds a bulk command.
+    The dispatcher submits `arguments`, and sends the client the result of `finish`.
     """
 
     __slots__ = ("bulk", "finish", "local", "words", "writes")
@@ -85,11 +87,13 @@ def _exec(connection: Connection, _words: Arguments) -> Reply | AskWorker:
     queue, watched = connection.queue, connection.watched
     if queue is None:
         return Error("ERR EXEC without MULTI")
+
     _end(connection)
     if queue.aborted:
         return _ABORTED
     if not queue.length and not watched:
         return []
+
     words = [b"~EXEC", encode_transaction(watched.items(), queue.commands)]
     hidden = [at for at, each in enumerate(queue.commands) if private_fields.must_hide(connection, each)]
     bulk = partial(costs.why_not_executed, connection.server, queue) if queue.bulk else None
@@ -97,11 +101,14 @@ def _exec(connection: Connection, _words: Arguments) -> Reply | AskWorker:
 
 
 def _executed(hidden: list[int], answer: bytes) -> bytes:
-    """Return EXEC's reply. hidden: the places of the replies that have parts which the client may not see."""
+    """Convert the reply of ~EXEC into EXEC's reply.
+
+    `hidden` has the positions of the replies with private parts, which this client may not see."""
     if answer == NULL_BYTES[2]:
-        return NULL_ARRAY  # RESP3 has only one null
+        return NULL_ARRAY  # a watched key has changed; only RESP2 has a separate null for arrays
     if not hidden or not answer.startswith(b"*"):
         return answer
+
     items = array_items(answer)
     for at in hidden:
         items[at] = private_fields.hide(items[at])
@@ -133,11 +140,13 @@ def _watch(connection: Connection, words: Arguments) -> Reply | AskWorker:
 
 
 def _watched(connection: Connection, keys: Iterable[bytes], answer: bytes) -> bytes:
+    """Record the index that ~VERSION has returned for each key, and return WATCH's reply."""
     if not answer.startswith(b":"):
         return answer
+
     index = int(answer[1:])
     for key in keys:
-        connection.watched.setdefault(key, index)  # of two WATCHes the earlier one counts
+        connection.watched.setdefault(key, index)  # a key that is watched twice keeps its earlier index
     return OK_BYTES
 
 
@@ -148,17 +157,18 @@ def _unwatch(connection: Connection, _words: Arguments) -> Reply:
 
 
 def _end(connection: Connection) -> None:
-    """The transaction is over: nothing is queued or watched any more."""
+    """End the transaction, and stop watching all keys."""
     connection.queue = None
     connection.watched = {}
 
 
 def queue_instead(queue: Queue, found: Command, words: Arguments) -> Reply:
-    """Inside MULTI: queues a command, or refuses it."""
+    """Queue a command inside MULTI and return QUEUED, or abort the transaction and return the error."""
     if not found.nested or found.kind not in (READ, WRITE, CONNECTION):
         return queue.abort(_NOT_INSIDE)
     if found.reach is Reach.MESSAGE and queue.subscribes:  # a message could overtake the confirmation
         return queue.abort(Error("ERR in a transaction, publish before you subscribe"))
+
     queue.subscribes = queue.subscribes or found.reach in (Reach.CHANNELS, Reach.PATTERNS)
     if not queue.aborted:
         queue.size += encoded_length(words)
@@ -173,8 +183,9 @@ def queue_instead(queue: Queue, found: Command, words: Arguments) -> Reply:
 
 
 def unfit(user: User, found: Command, words: Arguments) -> Error | None:
-    """Why a command with a `check` cannot go into the log. Else None, and ONCE's words say whose session it
-    is: machine/sessions.py."""
+    """Run the command's `check`. Return the error if the command must not be logged, or else None.
+
+    For ONCE, also rewrite `arguments` so that the session's name includes the user (machine/sessions.py)."""
     error = found.check(words) if found.check is not None else None
     if error is not None or found.name != b"ONCE":
         return error
@@ -187,11 +198,14 @@ def unfit(user: User, found: Command, words: Arguments) -> Error | None:
 
 
 def refused(connection: Connection, error: Error, words: Arguments) -> Error:
-    """What a command that `permitted` refuses is answered; EXEC that is refused ends the transaction."""
+    """Return the reply to a rejected command, and record a missing permission in the ACL log.
+
+    A rejected EXEC ends the transaction. Any other rejected command inside MULTI aborts the transaction."""
     if isinstance(error, Denied):
         context = "toplevel" if connection.queue is None else "multi"
         log = connection.server.users.log
         log.add(error.reason, error.what, connection.user.name, describe(connection), context)
+
     if words[:1] and words[0].upper() == b"EXEC":
         _end(connection)
         return Error(f"EXECABORT Transaction discarded because of: {error.removeprefix('ERR ')}")

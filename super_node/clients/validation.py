@@ -1,7 +1,10 @@
-"""What the node that receives a command verifies before the command may go into the log.
+"""The checks that the receiving node runs before a command may go into the log.
 
-The ledger cannot do it, because its replies are replicated: whether a JSONPath, an account or a time zone is
-valid depends on the release of a library. Any other fault is left to the state machine.
+The ledger cannot run them, because its replies must be the same on every node. Whether a JSONPath, an account
+or a time zone is valid depends on the release of a library. All other errors are left to the state machine.
+
+Each verifier returns an error, or None if the command may be logged. `known_rules()` is the newest rules
+version (runtime/rules.py) that all connected members support.
 """
 
 from __future__ import annotations
@@ -39,7 +42,7 @@ _NO_PAYEE_DETAILS = Error(
 
 
 def why_not_logged(connection: Connection, found: Command, words: Arguments) -> Error | None:
-    """Return the error for a fault that the ledger cannot detect or explain, also inside ONCE."""
+    """Return an error that the ledger could not detect or explain, or else None. This looks inside ONCE."""
     if found.reach is Reach.COMMAND:
         inner = lookup(words[3:])
         if isinstance(inner, Error):
@@ -61,7 +64,8 @@ def _follower_check(connection: Connection, words: Arguments) -> Error | None:
         return error
     if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(words):
         return _not_upgraded("0.9.0")
-    for warning in check_warnings(check):  # programs expect the reply OK
+
+    for warning in check_warnings(check):  # warnings are only logged, because programs expect the reply OK
         log.warning("FOLLOWER CHECK %s: %s", arguments.follower_id(words[2]), warning)
     return None
 
@@ -74,6 +78,7 @@ def _not_upgraded(release: str) -> Error:
 
 
 def _fits_version_8(words: Arguments) -> bool:
+    """Return whether rules version 8 accepts this FOLLOWER CHECK."""
     try:
         parse_check_8(words[3], words[4:])
     except RefusedError:
@@ -85,6 +90,7 @@ def _follower_set(connection: Connection, words: Arguments) -> Error | None:
     has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, words))
     if not has_paths and connection.server.backend.known_rules() >= Rules.TLS_TEXT:
         return None
+
     settings = roster.parse_settings(words[3:])
     has_url = settings.check and b"/" in settings.check[0]
     return _unusable(connection, settings.parse_check()[0]) if has_url else None
@@ -144,7 +150,9 @@ def _fleet_announce(_connection: Connection, words: Arguments) -> Error | None:
 
 
 def _login(connection: Connection, words: Arguments) -> Error | None:
-    """Whoever hands out logins can become any user, so `+@all -acl` must not permit it."""
+    """Verify a LOGIN command, which also requires the permission for ACL SETUSER.
+
+    A user who can issue logins can become any user, so the rules `+@all -acl` must not permit that."""
     if denied := connection.user.refusal(COMMANDS[b"ACL SETUSER"], words):
         return denied
     if words[5:] and words[2].decode("latin-1") in connection.server.users.by_name:
@@ -160,7 +168,9 @@ def _login(connection: Connection, words: Arguments) -> Error | None:
 
 
 def _settings_set(connection: Connection, words: Arguments) -> Error | None:
-    """Whoever chooses the mail server or the pages' address can receive other users' login links."""
+    """Verify SETTINGS SET, which also requires the permission for PLAN SET or for ACL SETUSER.
+
+    A user who chooses the mail server or the pages' address can receive other users' login links."""
     key = words[2].decode("latin-1")
     equivalent = b"PLAN SET" if key.startswith("payouts.") else b"ACL SETUSER"
     if denied := connection.user.refusal(COMMANDS[equivalent], words):
@@ -172,7 +182,9 @@ def _settings_set(connection: Connection, words: Arguments) -> Error | None:
         value = valid_value(key, given)
         if key == PAYER_IBAN and value:
             return _checksum("".join(value.split()).upper())
-    except RefusedError as refused:  # the deepest nesting that can be decoded differs between nodes
+    except (
+        RefusedError
+    ) as refused:  # rejected here, because the limit on JSON's nesting differs between nodes
         return refused.error
     except ConfigError as error:
         return Error(f"ERR {error}")

@@ -354,7 +354,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Values in the reply of `MGET`", _size(strings.LONGEST_VALUE), "An error replaces the reply"),
         (
             "Replies to the commands of a pipeline that run together",
-            _size(request.MAX_ANSWERS_BYTES),
+            _size(request.MAX_REPLIES_BYTES),
             "The commands are executed, and errors replace the further replies",
         ),
         (
@@ -364,7 +364,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         (
             "Replies that a client has not read",
-            _size(connection.MAX_ANSWER_BYTES),
+            _size(connection.MAX_UNREAD_BYTES),
             "The client is disconnected",
         ),
         ("Pattern of `KEYS`, `SCAN` or an ACL rule", _size(commands.LONGEST_PATTERN), _REJECTED),
@@ -433,7 +433,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         (
             "Events of the cluster that a node has not sent yet",
-            handler.MAX_NEWS,
+            handler.MAX_EVENTS,
             "Subscribers are disconnected",
         ),
         ("Messages in flight to one node", f"About {_size(relay.WINDOW)}", "Publishers wait"),
@@ -449,20 +449,20 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Password", f"At least {users_file.SHORTEST_SECRET} characters", _REJECTED),
         ("Rules of a cluster user, as `ACL LIST` prints them", _size(users.MAX_USER_BYTES), _REJECTED),
         ("Rules in one `ACL SETUSER`; names in one `ACL DELUSER`", users.MAX_WORDS, _REJECTED),
-        ("Reply of `ACL LIST`", _size(connection.MAX_ANSWER_BYTES), "Rejected. Use `ACL USERS`"),
+        ("Reply of `ACL LIST`", _size(connection.MAX_UNREAD_BYTES), "Rejected. Use `ACL USERS`"),
         ("Users file", _size(users_file.MAX_FILE_BYTES), "The file is rejected"),
         ("Line of the users file", f"{users_file.MAX_LINE:,} characters", "The file is rejected"),
         ("Mistakes reported for the users file", users_file._MOST_PROBLEMS, "The node stops reading"),
-        ("Time to log in", _time(connection.STRANGER_S), "The client is disconnected"),
+        ("Time to log in", _time(connection.GRACE_S), "The client is disconnected"),
         (
             "Request before the login",
-            f"{connection.STRANGER_WORDS} arguments of {_size(connection.STRANGER_WORD_BYTES)}",
+            f"{connection.PRE_AUTH_ARGUMENTS} arguments of {_size(connection.PRE_AUTH_ARGUMENT_BYTES)}",
             "The client is disconnected",
         ),
-        ("Wrong passwords on one connection", connection.MOST_WRONG_SECRETS, "The last one closes it"),
+        ("Wrong passwords on one connection", connection.MAX_WRONG_PASSWORDS, "The last one closes it"),
         (
             "Login attempts on one connection with names that are not in the users file",
-            connection.STRANGER_LOOKUPS,
+            connection.PRE_AUTH_LOOKUPS,
             "The client is disconnected",
         ),
     ],

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from super_node.ledger.enrollment.account_syntax import ETHEREUM, IBAN, OTHER
 
-_CHECK = "compare it with the owner's own record"
+_ADVICE = "compare it with the owner's own record"
 
 
 def verify(account: str) -> None:
@@ -24,7 +24,7 @@ def email_warning(address: str) -> str:
     if address.startswith(OTHER):
         return ""
     if address.startswith(".") or ".." in address or ".@" in address:
-        return f"the address {address} has a misplaced dot, so most mail servers reject it: {_CHECK}"
+        return f"the address {address} has a misplaced dot, so most mail servers reject it: {_ADVICE}"
     return ""
 
 
@@ -48,10 +48,10 @@ def _verify_iban(account: str) -> None:
     try:
         iban.validate(account, check_country=False)  # national checks need bank lists, which go out of date
     except InvalidChecksum:
-        raise ValueError(f"the IBAN has a wrong checksum: {_CHECK}") from None
+        raise ValueError(f"the IBAN has a wrong checksum: {_ADVICE}") from None
     except ValidationError:
         raise ValueError(
-            f"the IBAN does not have the format of the country {account[:2]}: {_CHECK}"
+            f"the IBAN does not have the format of the country {account[:2]}: {_ADVICE}"
         ) from None
 
 
@@ -62,10 +62,14 @@ def _verify_ethereum(digits: str) -> None:
     from Crypto.Hash import keccak
 
     if not digits.strip("0"):
-        raise ValueError(f"nobody can spend what is sent to the zero address: {_CHECK}")
+        raise ValueError(f"nobody can spend what is sent to the zero address: {_ADVICE}")
     if digits in (digits.lower(), digits.upper()):
         return
 
     hashed = keccak.new(digest_bits=256, data=digits.lower().encode()).hexdigest()
-    if digits != "".join(d.upper() if h >= "8" else d.lower() for d, h in zip(digits, hashed, strict=False)):
-        raise ValueError(f"the Ethereum address has a wrong EIP-55 checksum: {_CHECK}")
+    expected = "".join(
+        digit.upper() if hash_digit >= "8" else digit.lower()
+        for digit, hash_digit in zip(digits, hashed, strict=False)
+    )
+    if digits != expected:
+        raise ValueError(f"the Ethereum address has a wrong EIP-55 checksum: {_ADVICE}")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import secrets
 from functools import partial
 
-from super_node.clients.connection import MAX_ANSWER_BYTES, Connection
+from super_node.clients.connection import MAX_UNREAD_BYTES, Connection
 from super_node.commands import ANY, CONNECTION, OK, Arguments, Error, Reply, command, integer, shown
 from super_node.machine.users import MAX_WORDS, TOO_LONG, wrong_rule
 from super_node.security.users import Denied, User, Users, categories, checked_rule, permitted
@@ -17,78 +17,90 @@ from super_node.security.users import Denied, User, Users, categories, checked_r
 _acl = partial(command, kind=CONNECTION, group="server")
 _admin = partial(_acl, admin=True)
 
-_MOST_BITS = 4096
-_LOGGED = 10  # entries that ACL LOG answers if none are asked for
+_MAX_BITS = 4096
+_DEFAULT_LOG_COUNT = 10  # the number of entries that ACL LOG returns without a count
 _NO_FILE = Error(
     "ERR this node has no users file, so everybody may do everything and no user would protect anything: set "
     "security.users_file in config.yaml first"
 )
 
 
-def make_fit_for_log(users: Users, words: Arguments) -> Error | None:
+def prepare_for_log(users: Users, arguments: Arguments) -> Error | None:
     """Validate ACL SETUSER or ACL DELUSER, and replace each password in `arguments` with its hash.
 
     Return the error if this node rejects the command, or else None."""
     if users.of_cluster is None:
         return _NO_FILE
-    if len(words) > 3 + MAX_WORDS:
+    if len(arguments) > 3 + MAX_WORDS:
         return TOO_LONG
-    sets = words[1].upper() == b"SETUSER"
-    for name in words[2:3] if sets else words[2:]:
+
+    is_set_user = arguments[1].upper() == b"SETUSER"
+    names = arguments[2:3] if is_set_user else arguments[2:]
+    for name in names:
         if name.decode("latin-1") in users.by_name:
             return Error(f"ERR user {shown(name)} stands in this node's users file: change it there")
-    for place in range(3, len(words) if sets else 0):
+    if not is_set_user:
+        return None
+
+    for position in range(3, len(arguments)):
         try:
-            if words[place]:
-                rule = checked_rule(words[place].decode("utf-8", "surrogateescape"))
-                words[place] = rule.encode("utf-8", "surrogateescape")
+            if arguments[position]:
+                rule = checked_rule(arguments[position].decode("utf-8", "surrogateescape"))
+                arguments[position] = rule.encode("utf-8", "surrogateescape")
         except ValueError as problem:
-            return wrong_rule(place, problem)
+            return wrong_rule(position, problem)
     return None
 
 
 @_acl("ACL WHOAMI", arity=2, help="Returns the name of this connection's user")
-def _who_am_i(connection: Connection, _words: Arguments) -> Reply:
+def _who_am_i(connection: Connection, _arguments: Arguments) -> Reply:
     return connection.user.name
 
 
 @_acl("ACL CAT [category]", arity=(2, 3), help="Lists the ACL categories, or the commands in a category")
-def _cat(_connection: Connection, words: Arguments) -> Reply:
-    found = categories()
-    if len(words) == 2:
-        return [*found]
-    named = found.get(words[2].decode("utf-8", "replace").lower())
-    return Error(f"ERR Unknown category '{shown(words[2])}'") if named is None else [*named]
+def _cat(_connection: Connection, arguments: Arguments) -> Reply:
+    commands_by_category = categories()
+    if len(arguments) == 2:
+        return [*commands_by_category]
+
+    category = arguments[2]
+    names = commands_by_category.get(category.decode("utf-8", "replace").lower())
+    if names is None:
+        return Error(f"ERR Unknown category '{shown(category)}'")
+    return [*names]
 
 
 @_acl("ACL GENPASS [bits]", arity=(2, 3), help="Generates a random password; the default is 256 bits")
-def _generate(_connection: Connection, words: Arguments) -> Reply:
-    bits = integer(words[2]) if len(words) == 3 else 256
-    if not 0 < bits <= _MOST_BITS:
-        return Error(f"ERR ACL GENPASS wants a number of bits from 1 to {_MOST_BITS}")
+def _generate(_connection: Connection, arguments: Arguments) -> Reply:
+    bits = integer(arguments[2]) if len(arguments) == 3 else 256
+    if not 0 < bits <= _MAX_BITS:
+        return Error(f"ERR ACL GENPASS wants a number of bits from 1 to {_MAX_BITS}")
     return secrets.token_hex((bits + 7) // 8)[: (bits + 3) // 4]
 
 
 @_admin("ACL USERS", arity=2, bulk=True, help="Lists the user names")
-def _users(connection: Connection, _words: Arguments) -> Reply:
+def _users(connection: Connection, _arguments: Arguments) -> Reply:
     users = connection.server.users
-    return [*users.by_name, *[name for name in list(users.of_cluster or ()) if name not in users.by_name]]
+    replicated = [name for name in list(users.of_cluster or ()) if name not in users.by_name]
+    return [*users.by_name, *replicated]
 
 
 @_admin("ACL LIST", arity=2, bulk=True, help="Lists the users and their permissions in ACL file format")
-def _list(connection: Connection, _words: Arguments) -> Reply:
+def _list(connection: Connection, _arguments: Arguments) -> Reply:
     users = connection.server.users
-    of_cluster = dict(users.of_cluster or {})  # in one step: the worker may change it
+    replicated = dict(users.of_cluster or {})  # copied in one step, because the worker thread may change it
     lines = [user.acl for user in users.by_name.values()]
-    lines += [f"user {name} {line}" for name, line in of_cluster.items() if name not in users.by_name]
-    if sum(len(line) + 16 for line in lines) > MAX_ANSWER_BYTES:
+    lines += [f"user {name} {rules}" for name, rules in replicated.items() if name not in users.by_name]
+
+    if sum(len(line) + 16 for line in lines) > MAX_UNREAD_BYTES:
         return Error("ERR the list would be too large: ask ACL USERS, and ACL GETUSER for each")
     return [*lines]
 
 
 @_admin("ACL GETUSER username", arity=3, help="Returns a user's permissions")
-def _get_user(connection: Connection, words: Arguments) -> Reply:
-    user = _named(connection, words[2])
+def _get_user(connection: Connection, arguments: Arguments) -> Reply:
+    name = arguments[2]
+    user = _named(connection, name)
     return None if user is None else user.describe()
 
 
@@ -101,14 +113,16 @@ def _named(connection: Connection, name: bytes) -> User | None:
     arity=(4, ANY),
     help="Checks whether a user may run a command, without executing it",
 )
-def _dry_run(connection: Connection, words: Arguments) -> Reply:
-    user = _named(connection, words[2])
+def _dry_run(connection: Connection, arguments: Arguments) -> Reply:
+    name = arguments[2]
+    user = _named(connection, name)
     if user is None:
-        return Error(f"ERR User '{shown(words[2])}' not found")
-    found = permitted(user, words[3:])
-    if isinstance(found, Denied):
-        return found.detail
-    return found if isinstance(found, Error) else OK
+        return Error(f"ERR User '{shown(name)}' not found")
+
+    verdict = permitted(user, arguments[3:])
+    if isinstance(verdict, Denied):
+        return verdict.detail
+    return verdict if isinstance(verdict, Error) else OK
 
 
 @_admin(
@@ -116,16 +130,21 @@ def _dry_run(connection: Connection, words: Arguments) -> Reply:
     arity=(2, 3),
     help="Lists recently rejected commands and logins; RESET clears the list",
 )
-def _log(connection: Connection, words: Arguments) -> Reply:
+def _log(connection: Connection, arguments: Arguments) -> Reply:
     log = connection.server.users.log
-    if len(words) == 3 and words[2].upper() == b"RESET":
+    if len(arguments) == 2:
+        return [*log.latest(_DEFAULT_LOG_COUNT)]
+
+    option = arguments[2]
+    if option.upper() == b"RESET":
         log.clear()
         return OK
-    return [*log.latest(max(0, integer(words[2])) if len(words) == 3 else _LOGGED)]
+    count = max(0, integer(option))
+    return [*log.latest(count)]
 
 
 @_admin("ACL LOAD", arity=2, slow=True, help="Reloads the users file and disconnects users that have changed")
-def _load(connection: Connection, _words: Arguments) -> Reply:
+def _load(connection: Connection, _arguments: Arguments) -> Reply:
     try:
         connection.server.users.load()
     except ValueError as error:

@@ -38,7 +38,9 @@ class UserAsker:
 
         While the cluster is unavailable, commands are retried for `retry_s` seconds. If `retry_s` is not 0,
         send only idempotent commands."""
-        self._user, self._serve, self._retry_s = user, serve, retry_s
+        self._user = user
+        self._serve = serve
+        self._retry_s = retry_s
         self._sock: socket.socket | None = None
 
     def __enter__(self) -> UserAsker:
@@ -61,15 +63,17 @@ class UserAsker:
         deadline = time.monotonic() + self._retry_s
         while True:
             replies = self._exchange(commands)
-            unsettled = [each for each in replies if isinstance(each, Error) and each.startswith(TRY_AGAIN)]
-            if not unsettled:
+            retryable = [
+                reply for reply in replies if isinstance(reply, Error) and reply.startswith(TRY_AGAIN)
+            ]
+            if not retryable:
                 return [
-                    cluster_error(each.removeprefix("ERR ")) if isinstance(each, Error) else each
-                    for each in replies
+                    cluster_error(reply.removeprefix("ERR ")) if isinstance(reply, Error) else reply
+                    for reply in replies
                 ]
 
             if time.monotonic() >= deadline:
-                raise ClusterError(unsettled[0])
+                raise ClusterError(retryable[0])
             time.sleep(_RETRY_PAUSE_S)
 
     def try_once(self, *command: str) -> None:
@@ -86,7 +90,8 @@ class UserAsker:
     def _exchange(self, commands: Sequence[Sequence[str]]) -> list[Any]:
         """Send the commands, and return one decoded reply for each command."""
         reader = hiredis.Reader(encoding="utf-8", errors="replace", replyError=Error)  # type: ignore[arg-type]
-        unsent = memoryview(b"".join(encode_reply([*each], 2) for each in commands))  # arrays of strings
+        # A command is an array of bulk strings, so the encoder for replies can encode it.
+        unsent = memoryview(b"".join(encode_reply([*command], 2) for command in commands))
         replies: list[Any] = []
 
         try:
@@ -111,9 +116,9 @@ class UserAsker:
 
     def _connected(self) -> socket.socket:
         if self._sock is None:
-            self._sock, theirs = socket.socketpair()
+            self._sock, server_side = socket.socketpair()
             self._sock.settimeout(_REPLY_TIMEOUT_S)
-            self._serve(theirs)
+            self._serve(server_side)
         return self._sock
 
 

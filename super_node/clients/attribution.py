@@ -3,7 +3,7 @@
 The ledger needs the user for the audit trail, to record that an admin removed a follower (a scored service),
 and to restrict an owner's login to the owner's own followers.
 
-The node wraps such a command as `~BY user role COMMAND…`. In a request that only reads, the wrapper is `~FOR`.
+The node wraps such a command as `~BY user role COMMAND…`. A request that only reads uses `~FOR` instead.
 A node without a users file wraps only the commands from its web pages. The ledger attributes an unwrapped
 command to the user `default`.
 
@@ -21,28 +21,31 @@ from super_node.runtime.rules import Rules
 from super_node.security.users import User
 
 
-def concerns_ledger(connection: Connection, found: Command, words: Arguments) -> bool:
+def concerns_ledger(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether the ledger needs the user of this command, or of a command inside it."""
     if not connection.server.users.digest and not connection.is_page:
         return False
-    if connection.queue is not None:
-        inner = [lookup(each) for each in connection.queue.commands] if found.name == b"EXEC" else []
+
+    if connection.queue is None:
+        inner_commands = [lookup(arguments[3:]) if command.reach is Reach.COMMAND else command]
+    elif command.name == b"EXEC":
+        inner_commands = [lookup(queued) for queued in connection.queue.commands]
     else:
-        inner = [lookup(words[3:]) if found.reach is Reach.COMMAND else found]
-    return any(isinstance(each, Command) and _needs_user(connection.user, each) for each in inner)
+        return False
+    return any(isinstance(inner, Command) and _needs_user(connection.user, inner) for inner in inner_commands)
 
 
-def _needs_user(user: User, found: Command) -> bool:
-    if user.owner and found.on is Ledger and found.kind in (READ, WRITE):
+def _needs_user(user: User, command: Command) -> bool:
+    if user.owner and command.on is Ledger and command.kind in (READ, WRITE):
         return True
     return (
-        found.kind is WRITE
-        and found.on in (Ledger, UserTable, Directory)
-        and found.name != b"FOLLOWER REPORT"
+        command.kind is WRITE
+        and command.on in (Ledger, UserTable, Directory)
+        and command.name != b"FOLLOWER REPORT"
     )
 
 
-def may_be_behind(connection: Connection, found: Command, words: Arguments) -> bool:
+def may_be_behind(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether this node must catch up with the log before it can decide to wrap the command.
 
     Wrapping requires the rules version Rules.OWNERS (runtime/rules.py). The leader may have activated that
@@ -50,18 +53,18 @@ def may_be_behind(connection: Connection, found: Command, words: Arguments) -> b
     user. FOLLOWER JOIN does not wait, because it needs its user only to reverse a removal."""
     backend = connection.server.backend
     return (
-        found.name != b"FOLLOWER JOIN"
+        command.name != b"FOLLOWER JOIN"
         and backend.rules_in_force() < Rules.OWNERS <= backend.known_rules()
-        and concerns_ledger(connection, found, words)
+        and concerns_ledger(connection, command, arguments)
     )
 
 
-def is_wrapped(connection: Connection, found: Command, words: Arguments) -> bool:
+def is_wrapped(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether to wrap this command.
 
     An owner's command is wrapped under any rules version, because only the ledger restricts an owner."""
     can_wrap = connection.user.owner or connection.server.backend.rules_in_force() >= Rules.OWNERS
-    return bool(can_wrap) and concerns_ledger(connection, found, words)
+    return bool(can_wrap) and concerns_ledger(connection, command, arguments)
 
 
 def is_in_browser(connection: Connection) -> bool:
@@ -69,13 +72,14 @@ def is_in_browser(connection: Connection) -> bool:
     return connection.is_page and connection.server.backend.rules_in_force() >= Rules.BROWSER_EDITS
 
 
-def wrapped(user: User, words: Arguments, *, logged: bool, in_browser: bool = False) -> Arguments:
+def wrapped(user: User, arguments: Arguments, *, logged: bool, in_browser: bool = False) -> Arguments:
     """Return the command inside ~BY if it is `logged`, or else inside ~FOR.
 
     A user has the role of an admin if the user may run FOLLOWER RETIRE."""
     role = ADMIN if user.may_run(COMMANDS[b"FOLLOWER RETIRE"]) else USER
-    role = f"{OWNER}{user.owner}" if user.owner else role
+    if user.owner:
+        role = f"{OWNER}{user.owner}"
     if in_browser:
         role = IN_BROWSER + role
 
-    return [b"~BY" if logged else b"~FOR", user.name.encode(), role.encode(), *words]
+    return [b"~BY" if logged else b"~FOR", user.name.encode(), role.encode(), *arguments]

@@ -35,23 +35,23 @@ class BulkQueue:
 
         request, admission = self.waiting.popleft()
         self._running = request
-        request.on_done = partial(self._answered, request.on_done)
+        request.on_done = partial(self._on_replies, request.on_done)
 
         if admission is not None and (error := admission()) is not None:
             request.fail(error)
             return []
         return [request]
 
-    def _answered(self, on_done: OnDone, answers: list[bytes]) -> None:
+    def _on_replies(self, on_done: OnDone, replies: list[bytes]) -> None:
         """Pass on the replies of the running request, and wake the worker for the next request.
 
         If the cluster has no leader, fail all waiting requests with the same error. Otherwise they would time
         out one after another."""
-        on_done(answers)
+        on_done(replies)
 
-        while self.waiting and answers[-1].startswith(b"-CLUSTERDOWN"):
+        while self.waiting and replies[-1].startswith(b"-CLUSTERDOWN"):
             request, _ = self.waiting.popleft()
-            request.end(answers[-1:] * len(request.commands))
+            request.end(replies[-1:] * len(request.commands))
 
         if self.waiting:
             self._wake()

@@ -20,7 +20,7 @@ from super_node.clients.connection import Connection
 from super_node.commands import OK, Arguments, Command, Error, Reach
 from super_node.raft.request import Request
 
-_SEND_CLIENTS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
+_TOPOLOGY_COMMANDS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
 
 
 class Need(Enum):
@@ -31,28 +31,31 @@ class Need(Enum):
     BRIEFLY = auto()  # like TRY, but the node does not wait for an election (Request.is_brief)
 
 
-def need_of(connection: Connection, found: Command, words: Arguments) -> Need | None:
+def need_of(connection: Connection, command: Command, arguments: Arguments) -> Need | None:
     """Return how much the command needs the node to catch up, or None if the command does not wait."""
     queued = connection.queue is not None
-    if found.reach is Reach.MESSAGE:  # the user may have been changed; in MULTI the log judges that
+    if command.reach is Reach.MESSAGE:
+        # A replicated user may have changed. Inside MULTI, the transaction's log entry checks that.
         return Need.MUST if connection.user.mark and not queued else None
-    if found.name == b"INFO":
-        return Need.BRIEFLY if not queued and counts_keys(words) else None
-    if found.name in _SEND_CLIENTS:
+    if command.name == b"INFO":
+        return Need.BRIEFLY if not queued and counts_keys(arguments) else None
+    if command.name in _TOPOLOGY_COMMANDS:
         # Cluster clients request the topology as soon as their node fails, and cache the reply for a while.
         return None if queued else Need.TRY
 
-    if attribution.may_be_behind(connection, found, words) or costs.depends_on_data(connection, found, words):
+    if attribution.may_be_behind(connection, command, arguments) or costs.depends_on_data(
+        connection, command, arguments
+    ):
         return Need.MUST
-    if not logins.wants_latest_users(connection, found, words):
+    if not logins.depends_on_users(connection, command, arguments):
         return None
-    return Need.TRY if found.name in logins.ABOUT_ALL and not connection.user.mark else Need.MUST
+    return Need.TRY if command.name in logins.ABOUT_ALL_USERS and not connection.user.mark else Need.MUST
 
 
 def request(connection: Connection, briefly: bool) -> Request:
     """Return a request that catches up, and stores the outcome in `connection.caught_up`."""
 
-    def note(failure: Error | None) -> None:
+    def store_outcome(failure: Error | None) -> None:
         connection.caught_up = OK if failure is None or briefly else failure
 
-    return logins.read_version(connection, note, briefly)
+    return logins.read_version(connection, store_outcome, briefly)

@@ -103,7 +103,7 @@ def _persistence(status: NodeStatus, _server: ServerState) -> _Fields:
 
 
 def _stats(status: NodeStatus, server: ServerState) -> _Fields:
-    """Return the Stats section. A hit is a read that returned a value, and a miss is one that returned null."""
+    """Return the Stats section. A read is a hit if it returned a value, and a miss if it returned null."""
     meter = server.meter
     return {
         "total_connections_received": meter.clients_accepted,
@@ -130,7 +130,9 @@ def _command_stats(_status: NodeStatus, server: ServerState) -> _Fields:
     `usec` is measured only for commands that become a request for the Raft loop. It is the time until the
     reply, so it includes the log, the disks and the network."""
     meter = server.meter
-    calls, seconds = by_shown_name(meter.calls), by_shown_name(meter.seconds)
+    calls = by_shown_name(meter.calls)
+    seconds = by_shown_name(meter.seconds)
+
     fields: _Fields = {}
     for name, count in calls.items():
         usec = int(seconds.get(name, 0) * 1e6)
@@ -145,22 +147,23 @@ def _error_stats(_status: NodeStatus, server: ServerState) -> _Fields:
 def _replication(status: NodeStatus, _server: ServerState) -> _Fields:
     """Return the Replication section, which describes Raft in Redis' terms.
 
-    The leader is the master, and a log index is an offset. `lag` is the seconds since a member's last reply."""
-    leads = status.role == "leader"
+    The leader is the master, and a log index is an offset. `lag` is the number of seconds since the member's
+    last reply."""
+    is_leader = status.role == "leader"
     fields: _Fields = {
-        "role": "master" if leads else "slave",
-        "connected_slaves": len(status.members) - 1 - len(status.silent) if leads else 0,
+        "role": "master" if is_leader else "slave",
+        "connected_slaves": len(status.members) - 1 - len(status.silent) if is_leader else 0,
         "master_repl_offset": status.last_log_index,
     }
 
     leader = status.member(status.leader_id)
-    if not leads:
+    if not is_leader:
         fields["master_host"] = leader.host if leader is not None else ""
         fields["master_port"] = leader.client_port if leader is not None else 0
         fields["master_link_status"] = "up" if leader is not None else "down"
     else:
         others = (member for member in status.members if member.id != status.node_id)
-        heard_s = {each.peer: each.heard_monotonic_s for each in status.heard}
+        heard_s = {contact.peer: contact.heard_monotonic_s for contact in status.heard}
         for number, member in enumerate(others):
             state = "down" if member.id in status.silent else "online"
             offset = _offset(status, member)
@@ -173,8 +176,8 @@ def _replication(status: NodeStatus, _server: ServerState) -> _Fields:
 
 def _cpu(_status: NodeStatus, _server: ServerState) -> _Fields:
     """Return the CPU section, with the CPU time of this process in seconds."""
-    used = resource.getrusage(resource.RUSAGE_SELF)
-    return {"used_cpu_sys": f"{used.ru_stime:.6f}", "used_cpu_user": f"{used.ru_utime:.6f}"}
+    usage = resource.getrusage(resource.RUSAGE_SELF)
+    return {"used_cpu_sys": f"{usage.ru_stime:.6f}", "used_cpu_user": f"{usage.ru_utime:.6f}"}
 
 
 def _raft(status: NodeStatus, _server: ServerState) -> _Fields:
@@ -228,8 +231,8 @@ _SECTIONS: dict[str, Callable[[NodeStatus, ServerState], _Fields]] = {
     group="server",
     help="Returns information and statistics about this node",
 )
-def _info(connection: Connection, words: Arguments) -> Reply:
-    wanted = _wanted_sections(words)
+def _info(connection: Connection, arguments: Arguments) -> Reply:
+    wanted = _wanted_sections(arguments)
     status = connection.server.backend.status()
 
     sections = []
@@ -239,23 +242,23 @@ def _info(connection: Connection, words: Arguments) -> Reply:
     return "\r\n".join(sections)
 
 
-def _wanted_sections(words: Arguments) -> set[str]:
+def _wanted_sections(arguments: Arguments) -> set[str]:
     """Return the lower-case names of the sections that an INFO command requests.
 
     As in Redis, the default sections do not include Commandstats. Unknown names match no section."""
-    wanted = {word.decode("utf-8", "replace").lower() for word in words[1:]}
+    wanted = {argument.decode("utf-8", "replace").lower() for argument in arguments[1:]}
     if not wanted or wanted & {"default", "all", "everything"}:
-        long = set() if wanted & {"all", "everything"} else {"commandstats"}
-        wanted |= {title.lower() for title in _SECTIONS} - long
+        excluded = set() if wanted & {"all", "everything"} else {"commandstats"}
+        wanted |= {title.lower() for title in _SECTIONS} - excluded
     return wanted
 
 
-def counts_keys(words: Arguments) -> bool:
+def counts_keys(arguments: Arguments) -> bool:
     """Return whether the reply to this INFO command may include the Keyspace section.
 
     If so, the node first tries to catch up with the log, because the leader acknowledges a write before the
     other nodes have applied it. This function runs in the Raft loop, so it does not parse long commands."""
-    return len(words) > len(_SECTIONS) or "keyspace" in _wanted_sections(words)
+    return len(arguments) > len(_SECTIONS) or "keyspace" in _wanted_sections(arguments)
 
 
 # --- RAFT ---
@@ -266,7 +269,7 @@ def _ids(numbers: tuple[int, ...]) -> str:
 
 
 @_command("RAFT INFO", arity=2, help="Returns this node's Raft state and status")
-def _raft_info(connection: Connection, _words: Arguments) -> Reply:
+def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
     """Return `key:value` lines. Lists are separated by commas, and a node id of 0 means none.
 
     `threads` names all live threads of this process, so that a missing thread is noticed."""
@@ -318,16 +321,16 @@ def _raft_info(connection: Connection, _words: Arguments) -> Reply:
     }
 
     fields.update({f"match_{peer}": index for peer, index in status.match})
-    answering = sorted(
-        (each.peer, each.round_trip_ms) for each in status.heard if each.peer not in status.silent
+    round_trips = sorted(
+        (contact.peer, contact.round_trip_ms) for contact in status.heard if contact.peer not in status.silent
     )
-    fields.update({f"round_trip_ms_{peer}": round(ms) for peer, ms in answering})
+    fields.update({f"round_trip_ms_{peer}": round(ms) for peer, ms in round_trips})
     fields.update({f"clock_ahead_s_{node}": seconds for node, seconds in status.clocks_ahead_s})
     return lines(fields)
 
 
 @_command("RAFT LEADER", arity=2, admin=True, help="Returns the leader's id, host and client port")
-def _raft_leader(connection: Connection, _words: Arguments) -> Reply:
+def _raft_leader(connection: Connection, _arguments: Arguments) -> Reply:
     """Return [id, host, client_port], or null if no leader is known."""
     status = connection.server.backend.status()
     leader = status.member(status.leader_id)
@@ -335,7 +338,7 @@ def _raft_leader(connection: Connection, _words: Arguments) -> Reply:
 
 
 @_command("RAFT MEMBERS", arity=2, admin=True, help="Lists the members with their addresses and roles")
-def _raft_members(connection: Connection, _words: Arguments) -> Reply:
+def _raft_members(connection: Connection, _arguments: Arguments) -> Reply:
     """Return a map for each member."""
     status = connection.server.backend.status()
     return [
@@ -378,7 +381,7 @@ def _shard(status: NodeStatus) -> list[Member]:
 
 
 @_command("CLUSTER SLOTS", arity=2, help="Returns the slot ranges and their nodes")
-def _cluster_slots(connection: Connection, _words: Arguments) -> Reply:
+def _cluster_slots(connection: Connection, _arguments: Arguments) -> Reply:
     """Return the slot range. As in Redis, omit unreachable replicas, since clients connect to every node."""
     status = connection.server.backend.status()
     nodes: list[Reply] = [
@@ -394,7 +397,7 @@ def _cluster_slots(connection: Connection, _words: Arguments) -> Reply:
 
 
 @_command("CLUSTER SHARDS", arity=2, help="Returns the shards and their nodes")
-def _cluster_shards(connection: Connection, _words: Arguments) -> Reply:
+def _cluster_shards(connection: Connection, _arguments: Arguments) -> Reply:
     status = connection.server.backend.status()
     leader_known = status.leader_id is not None
     nodes: list[Reply] = [
@@ -420,27 +423,27 @@ def _offset(status: NodeStatus, member: Member) -> int:
 
 
 @_command("CLUSTER NODES", arity=2, help="Lists the nodes, one per line")
-def _cluster_nodes(connection: Connection, _words: Arguments) -> Reply:
+def _cluster_nodes(connection: Connection, _arguments: Arguments) -> Reply:
     """Return a line for each node: id, address, flags, master, ping-sent, pong-recv, epoch, link, slots."""
     status = connection.server.backend.status()
     leader = status.member(status.leader_id)
 
-    text = []
+    node_lines = []
     for member in status.members:
-        leads = leader is not None and member.id == leader.id
+        is_leader = leader is not None and member.id == leader.id
         flags = ["myself"] if member.id == status.node_id else []
-        flags.append("master" if leads or leader is None else "slave")
+        flags.append("master" if is_leader or leader is None else "slave")
         silent = member.id in status.silent
         if silent:
             flags.append("fail?")
 
-        master = "-" if leads or leader is None else cluster_id(status.cluster_name, leader.id)
-        words = [cluster_id(status.cluster_name, member.id), _node_address(member), ",".join(flags), master]
-        words += ["0", "0", str(status.term), "disconnected" if silent else "connected"]
-        if leads:
-            words.append(f"0-{_LAST_SLOT}")
-        text.append(" ".join(words) + "\n")
-    return "".join(text)
+        master = "-" if is_leader or leader is None else cluster_id(status.cluster_name, leader.id)
+        columns = [cluster_id(status.cluster_name, member.id), _node_address(member), ",".join(flags), master]
+        columns += ["0", "0", str(status.term), "disconnected" if silent else "connected"]
+        if is_leader:
+            columns.append(f"0-{_LAST_SLOT}")
+        node_lines.append(" ".join(columns) + "\n")
+    return "".join(node_lines)
 
 
 def _node_address(member: Member) -> str:
@@ -454,7 +457,7 @@ def _node_address(member: Member) -> str:
 
 
 @_command("CLUSTER INFO", arity=2, help="Returns the cluster's state in Redis Cluster format")
-def _cluster_info(connection: Connection, _words: Arguments) -> Reply:
+def _cluster_info(connection: Connection, _arguments: Arguments) -> Reply:
     status = connection.server.backend.status()
     usable = status.leader_id is not None and status.has_quorum
     slots = _LAST_SLOT + 1
@@ -477,6 +480,6 @@ def _cluster_info(connection: Connection, _words: Arguments) -> Reply:
 
 
 @_command("CLUSTER MYID", arity=2, help="Returns this node's Redis Cluster id")
-def _cluster_my_id(connection: Connection, _words: Arguments) -> Reply:
+def _cluster_my_id(connection: Connection, _arguments: Arguments) -> Reply:
     status = connection.server.backend.status()
     return cluster_id(status.cluster_name, status.node_id)

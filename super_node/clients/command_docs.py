@@ -61,13 +61,13 @@ class Argument(NamedTuple):
     parts: tuple[Argument, ...] = ()  # the nested arguments, if the type is "block" or "oneof"
 
 
-def arguments(each: Command) -> tuple[Argument, ...]:
+def parse_arguments(description: Command) -> tuple[Argument, ...]:
     """Return the arguments in a command's `use`. Raise ValueError if `use` does not follow the notation."""
-    pieces = deque(re.findall(r"[\[\]]|[^\s\[\]]+", each.use[len(each.name) :]))
-    found = _choice(pieces) if pieces else ()
+    pieces = deque(re.findall(r"[\[\]]|[^\s\[\]]+", description.use[len(description.name) :]))
+    parsed = _choice(pieces) if pieces else ()
     if pieces:
-        raise ValueError(f"{each.use}: {pieces[0]} stands where it cannot")
-    return found
+        raise ValueError(f"{description.use}: {pieces[0]} stands where it cannot")
+    return parsed
 
 
 def _choice(pieces: deque[str]) -> tuple[Argument, ...]:
@@ -76,29 +76,32 @@ def _choice(pieces: deque[str]) -> tuple[Argument, ...]:
     while pieces and pieces[0] == "|":
         pieces.popleft()
         choices.append(_sequence(pieces))
-    return choices[0] if len(choices) == 1 else (_group("oneof", tuple(map(_as_one, choices))),)
+
+    if len(choices) == 1:
+        return choices[0]
+    return (_group("oneof", tuple(map(_as_one, choices))),)
 
 
 def _sequence(pieces: deque[str]) -> tuple[Argument, ...]:
     """Consume consecutive arguments, up to "|", "]", "..." or the end."""
-    found: tuple[Argument, ...] = ()
+    parsed: tuple[Argument, ...] = ()
     while pieces and pieces[0] not in ("|", "]", "..."):
         piece = pieces.popleft()
         if piece == "[":
-            found = _with_brackets(found, pieces)
+            parsed = _with_brackets(parsed, pieces)
         elif "|" in piece:
-            found += (_group("oneof", tuple(map(_token, piece.split("|")))),)
+            parsed += (_group("oneof", tuple(map(_token, piece.split("|")))),)
         elif not piece.isupper():
-            found += (Argument(piece, _TYPES.get(piece, "string")),)
+            parsed += (Argument(piece, _TYPES.get(piece, "string")),)
         elif pieces and (pieces[0].islower() or "|" in pieces[0][1:]):
             # A token with its values, such as "EX seconds".
-            found += (_as_one(_sequence(pieces))._replace(token=piece),)
+            parsed += (_as_one(_sequence(pieces))._replace(token=piece),)
         else:
-            found += (_token(piece),)
+            parsed += (_token(piece),)
 
-    if not found:
+    if not parsed:
         raise ValueError(f"an argument is missing before {' '.join(pieces) or 'the end'}")
-    return found
+    return parsed
 
 
 def _with_brackets(before: tuple[Argument, ...], pieces: deque[str]) -> tuple[Argument, ...]:
@@ -115,8 +118,8 @@ def _with_brackets(before: tuple[Argument, ...], pieces: deque[str]) -> tuple[Ar
     return (*before, _as_one(inside)._replace(optional=True, multiple=multiple or _as_one(inside).multiple))
 
 
-def _token(word: str) -> Argument:
-    return Argument(word.lower(), "pure-token", word.upper())
+def _token(text: str) -> Argument:
+    return Argument(text.lower(), "pure-token", text.upper())
 
 
 def _as_one(parts: tuple[Argument, ...]) -> Argument:
@@ -133,13 +136,13 @@ def _group(kind: str, parts: tuple[Argument, ...]) -> Argument:
 @cache
 def _names() -> tuple[bytes, ...]:
     """Return the top-level names: one-word commands, and containers of subcommands such as CLIENT."""
-    return tuple(dict.fromkeys(each.container or name for name, each in COMMANDS.items()))
+    return tuple(dict.fromkeys(description.container or name for name, description in COMMANDS.items()))
 
 
 @_server("COMMAND DOCS [command-name ...]", arity=(2, ANY), help="Returns the documentation of commands")
-def _command_docs(_connection: Connection, words: Arguments) -> Reply:
+def _command_docs(_connection: Connection, arguments: Arguments) -> Reply:
     """Return a map from each name to its documentation. Unknown names are omitted."""
-    wanted = [word.upper() for word in words[2:]] or _names()
+    wanted = [argument.upper() for argument in arguments[2:]] or _names()
     docs: dict[str, Reply] = {name.decode().lower(): _docs(name) for name in wanted if name in _names()}
     return docs
 
@@ -154,14 +157,16 @@ def _docs(name: bytes) -> dict[str, Reply]:
         docs = {"summary": f"The {name.decode()} commands", "since": "1.0.0", "group": group}
 
     if subcommands:
-        docs["subcommands"] = {each.shown_name: _doc(each) for each in subcommands.values()}
+        docs["subcommands"] = {
+            description.shown_name: _doc(description) for description in subcommands.values()
+        }
     return docs
 
 
-def _doc(each: Command) -> dict[str, Reply]:
-    doc: dict[str, Reply] = {"summary": each.help, "since": "1.0.0", "group": each.group}
-    if found := arguments(each):
-        doc["arguments"] = [_argument_doc(argument) for argument in found]
+def _doc(description: Command) -> dict[str, Reply]:
+    doc: dict[str, Reply] = {"summary": description.help, "since": "1.0.0", "group": description.group}
+    if parsed := parse_arguments(description):
+        doc["arguments"] = [_argument_doc(argument) for argument in parsed]
     return doc
 
 
@@ -183,19 +188,19 @@ _FLAGS = {READ: "readonly", WRITE: "write"}
 
 
 @_server("COMMAND", arity=(1, ANY), help="Returns details of all commands")
-def _command(_connection: Connection, _words: Arguments) -> Reply:
+def _command(_connection: Connection, _arguments: Arguments) -> Reply:
     return [_entry(name) for name in _names()]
 
 
 @_server("COMMAND COUNT", arity=2, help="Returns the number of commands")
-def _command_count(_connection: Connection, _words: Arguments) -> Reply:
+def _command_count(_connection: Connection, _arguments: Arguments) -> Reply:
     return len(_names())
 
 
 @_server("COMMAND LIST", arity=(2, ANY), help="Lists the command names")
-def _command_list(_connection: Connection, words: Arguments) -> Reply:
+def _command_list(_connection: Connection, arguments: Arguments) -> Reply:
     """Return all top-level names. Redis' FILTERBY option is not supported."""
-    if len(words) > 2:
+    if len(arguments) > 2:
         return SYNTAX_ERROR
     return [name.decode().lower() for name in _names()]
 
@@ -203,23 +208,23 @@ def _command_list(_connection: Connection, words: Arguments) -> Reply:
 @_server(
     "COMMAND INFO [command-name ...]", arity=(2, ANY), help="Returns details of the named commands, or of all"
 )
-def _command_info(_connection: Connection, words: Arguments) -> Reply:
+def _command_info(_connection: Connection, arguments: Arguments) -> Reply:
     """Return an entry for each name, or null for an unknown name."""
-    wanted = [word.upper() for word in words[2:]] or _names()
+    wanted = [argument.upper() for argument in arguments[2:]] or _names()
     return [_entry(name) if name in _names() else None for name in wanted]
 
 
 @cache
 def _entry(name: bytes) -> Reply:
     """Return the entry of COMMAND INFO for a top-level name, with the ten fields of Redis 7."""
-    subcommands: list[Reply] = [_fields(each, []) for each in CONTAINERS.get(name, {}).values()]
+    subcommands: list[Reply] = [_fields(description, []) for description in CONTAINERS.get(name, {}).values()]
     if name in COMMANDS:
         return _fields(COMMANDS[name], subcommands)
     return [name.decode().lower(), -2, [], 0, 0, 0, [], [], [], subcommands]
 
 
-def _fields(each: Command, subcommands: list[Reply]) -> Reply:
-    flags: list[Reply] = [Simple(_FLAGS[each.kind])] if each.kind in _FLAGS else []
-    if each.group == "pubsub":
+def _fields(description: Command, subcommands: list[Reply]) -> Reply:
+    flags: list[Reply] = [Simple(_FLAGS[description.kind])] if description.kind in _FLAGS else []
+    if description.group == "pubsub":
         flags.append(Simple("pubsub"))
-    return [each.shown_name, each.arity, flags, *each.keys, [], [], [], subcommands]
+    return [description.shown_name, description.arity, flags, *description.keys, [], [], [], subcommands]

@@ -39,18 +39,20 @@ from super_node.settings import Settings
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter
 
-REDIS_VERSION = "7.4.0"  # whose behaviour clients may rely on; redis-py with a cache takes no older one
+# The Redis version whose behaviour clients may rely on. With its cache on, redis-py rejects older versions.
+REDIS_VERSION = "7.4.0"
 
-LARGE_ANSWERS: Final = 4 * 1024 * 1024  # bytes that one batch's answers should about stay below
-MAX_ANSWER_BYTES = 64 * 1024 * 1024  # output waiting for a client that asks faster than it reads
-MAX_PUSH_BYTES = 8 * 1024 * 1024  # the same for a subscriber, to whom more keeps coming
+TARGET_REPLY_BYTES: Final = 4 * 1024 * 1024  # batches are sized so that their replies stay roughly below this
+MAX_UNREAD_BYTES = 64 * 1024 * 1024  # a client that leaves more output unread is disconnected
+MAX_PUSH_BYTES = 8 * 1024 * 1024  # replaces MAX_UNREAD_BYTES for a subscriber, whose messages keep arriving
 
-# Before AUTH a client may take up little: it may be anybody.
-STRANGER_WORDS, STRANGER_WORD_BYTES = 10, 16 * 1024  # in one request
-STRANGER_ANSWER_BYTES = 64 * 1024
-STRANGER_S = 10.0  # until it has logged in; as long a client may go on sending after it was refused
-STRANGER_LOOKUPS = 8  # of users of the cluster: for each the leader asks a majority
-MOST_WRONG_SECRETS = 3  # of one connection
+# A client that has not logged in could be anybody, so it gets tight limits.
+PRE_AUTH_ARGUMENTS = 10  # the most arguments in one command
+PRE_AUTH_ARGUMENT_BYTES = 16 * 1024  # the longest argument
+PRE_AUTH_UNREAD_BYTES = 64 * 1024  # replaces MAX_UNREAD_BYTES
+GRACE_S = 10.0  # how long a client has to log in, and how long it may keep sending after a protocol error
+PRE_AUTH_LOOKUPS = 8  # the most lookups of replicated users; each costs the leader a round trip to a quorum
+MAX_WRONG_PASSWORDS = 3  # a connection is closed after this many failed logins
 
 
 class Connection:
@@ -66,41 +68,47 @@ class Connection:
         self.number = next(server.numbers)
         self.server = server
         self.parser = RequestParser(server.settings.limits.max_request_bytes)
-        self.created_s = self.last_s = monotonic()
-        self.last_command = b""  # its name in the command table, in any case; empty: none, or an unknown one
-        self.is_page = False  # a page of this node sends the commands: see clients/asker.py
-        self.wrong_secrets = 0
-        self.lookups = 0  # how often the node has caught up for it since it last had a user
-        self.caught_up: Reply = None  # OK or an error: see clients/catching_up.py
-        self.forget_session()
+        self.created_s = monotonic()
+        self.last_s = self.created_s  # when the latest batch began
+        # The latest command's name, in upper or lower case. Empty if it was unknown or not permitted.
+        self.last_command = b""
+        self.is_page = False  # the client is one of this node's web pages (clients/asker.py)
+        self.wrong_passwords = 0
+        self.lookups = 0  # how often the node has caught up with the log while the client was not logged in
+        self.caught_up: Reply = None  # the outcome of catching up: OK or an error (clients/catching_up.py)
+        self.reset_session()
 
-        self.backlog: list[Arguments] = []  # parsed commands that wait for the batch before them
-        self.batch_limit = 32  # most commands in the next batch
-        self.batch_size = 0  # commands in the last one
-        self.answered_bytes = 0  # size of the last batch's answers
-        self.busy = False  # a batch is under way
-        self.request: Request | None = None  # its reads and writes, taken at last_s
-        self.registered = False  # with the worker's poller
-        self.poked = False  # it is among the server's ready ones
-        self.waiting = False  # the kernel may have input
-        self.hangup = False  # the client has closed its side: read on until that shows
-        self.refused = False  # it was told that its bytes are no commands
-        self.closing = False  # close as soon as all output is gone
+        self.backlog: list[Arguments] = []  # parsed commands that wait for the current batch to end
+        self.batch_limit = 32  # the most commands that the next batch may have
+        self.batch_size = 0  # the number of commands in the latest batch
+        self.reply_bytes = 0  # the size of the latest batch's replies
+        self.busy = False  # a batch is in progress
+        self.request: Request | None = None  # the reads and writes of the batch in progress
+        self.registered = False  # the socket is registered with the worker's poller
+        self.poked = False  # the connection is in ServerState.ready
+        self.waiting = False  # the kernel may have unread input
+        self.hangup = False  # the client has closed its side, so the socket must be read to its end
+        self.refused = False  # the client has been sent a protocol error
+        self.closing = False  # the connection is to be closed once all output has been sent
         self.closed = False
-        self.failure: str | None = None  # why the worker must close it at once
+        self.failure: str | None = None  # if set, the reason why the worker must close the connection at once
 
         self.output = bytearray()  # the output that the kernel has not accepted yet
         self._lock = threading.Lock()  # held for one send, so that replies and messages do not interleave
-        self._acquire, self._release = self._lock.acquire, self._lock.release  # compiled, `with` is slow
+        # send() calls these methods directly, because `with` is slow in compiled code.
+        self._acquire = self._lock.acquire
+        self._release = self._lock.release
 
-    def forget_session(self) -> None:
+    def reset_session(self) -> None:
         """Reset the session state to that of a new connection. The caller must end subscriptions first."""
-        named = "" if self.tls is None else self.tls.user(self.server.settings.cluster.name)
+        name = "" if self.tls is None else self.tls.user(self.server.settings.cluster.name)
         users = self.server.users
-        # Whom its certificate names, until the node has caught up with the log; why it could not.
-        self.awaited = named if users.is_up_to_cluster(named) else ""
-        self.not_looked_up: Error | None = None
-        self.user: User = users.default if self.awaited else users.at_first(named)
+        # The replicated user that the client's certificate names. It is set only until the node has caught up
+        # with the log and looked the user up (clients/logins.py).
+        self.certificate_user = name if users.is_up_to_cluster(name) else ""
+        self.lookup_error: Error | None = None  # set if that lookup has failed
+        self.user: User = users.default if self.certificate_user else users.at_first(name)
+
         self.protocol = 2
         self.name = b""
         self.library = b""
@@ -124,9 +132,9 @@ class Connection:
             self.server.ready.append(self)
             self.server.poller.wake()
 
-    def drop(self, why: str) -> None:
+    def drop(self, reason: str) -> None:
         """Ask the worker to close this connection. Nothing more is sent to the client."""
-        self.failure = self.failure or why
+        self.failure = self.failure or reason
         self.poke()
 
     def send(self, data: bytes) -> None:
@@ -139,20 +147,20 @@ class Connection:
                 return
             sent = 0 if self.output else send(self.sock, data)
             if sent < len(data):
-                self._keep(data[sent:])
+                self._buffer_output(data[sent:])
         except OSError as error:
             self.drop(f"sending failed: {error.strerror or error}")
         finally:
             self._release()
 
-    def _keep(self, data: bytes) -> None:
+    def _buffer_output(self, data: bytes) -> None:
         self.output += data
         if len(self.output) == len(data):
             self.poke()  # epoll may have reported the socket as writable while the buffer was still empty
 
-        limit = MAX_PUSH_BYTES if self.subscribed else MAX_ANSWER_BYTES
+        limit = MAX_PUSH_BYTES if self.subscribed else MAX_UNREAD_BYTES
         if not self.user.logged_in:
-            limit = STRANGER_ANSWER_BYTES
+            limit = PRE_AUTH_UNREAD_BYTES
         if len(self.output) > limit:
             self.drop(f"it left {len(self.output)} bytes unread (limit {limit})")
 
@@ -164,23 +172,23 @@ class Connection:
             except OSError as error:
                 self.drop(f"sending failed: {error.strerror or error}")
 
-    def deliver(self, answers: list[bytes]) -> None:
+    def deliver(self, replies: list[bytes]) -> None:
         """Send a batch's replies, and free the connection for the next batch.
 
         No wake-up is lost when the client-handler thread calls this method. The worker writes `waiting` and
         then reads `busy`, while this method writes `busy` and then reads `waiting`. So at least one thread
         sees the other thread's write, as in Dekker's algorithm.
         """
-        data = answers[0] if len(answers) == 1 else b"".join(answers)
-        self.answered_bytes = len(data)
+        data = replies[0] if len(replies) == 1 else b"".join(replies)
+        self.reply_bytes = len(data)
         self.send(data)
-        self.server.note_answers(self, answers)
+        self.server.record_replies(self, replies)
 
         self.request = None
         self.busy = False
-        more = self.waiting or bool(self.backlog) or self.parser.ready
-        ends = self.closing or self.server.stopping or self.parser.error is not None
-        if more or ends or not self.user.logged_in:
+        has_input = self.waiting or bool(self.backlog) or self.parser.ready
+        must_close = self.closing or self.server.stopping or self.parser.error is not None
+        if has_input or must_close or not self.user.logged_in:
             self.poke()
 
     def close(self) -> None:
@@ -228,17 +236,19 @@ class Queue:
         self.local: LocalCommands = {}  # the commands that the client-handler thread executes
         self.size = size  # the bytes of the commands and of the watched keys
         self.bulk = 0  # the number of bulk commands (clients/bulk_queue.py)
-        self.aborted = self.subscribes = False
+        self.aborted = False  # EXEC will fail, so no more commands are stored
+        self.subscribes = False  # one of the commands subscribes to a channel or a pattern
 
     def abort(self, error: Error) -> Error:
         """Mark the transaction as failed, discard its commands, and return `error`."""
         self.aborted = True
-        self.commands, self.local = [], {}
+        self.commands = []
+        self.local = {}
         return error
 
     def all_commands(self) -> list[Arguments]:
         """Return the commands in the order in which they run."""
-        return [*self.commands, *[words for _, words in self.local.values()]]
+        return [*self.commands, *[arguments for _, arguments in self.local.values()]]
 
     @property
     def length(self) -> int:
@@ -290,7 +300,7 @@ class ServerState:
         self.poller = poller
         self.meter = meter
         self.users = users
-        self.users.on_change.append(self._end_revoked)
+        self.users.on_change.append(self._close_revoked)
         # By Connection.number. The acceptor thread adds connections, and the worker removes them.
         self.connections: dict[int, Connection] = {}
         self.ready: deque[Connection] = deque()  # the connections that the worker should serve next
@@ -305,82 +315,88 @@ class ServerState:
         """Log a warning that any client can trigger at will, at most once a minute per host and cause."""
         self._quiet_log.warning(cause, f"client {address.rpartition(':')[0]}", text)
 
-    def _end_revoked(self) -> None:
+    def _close_revoked(self) -> None:
         """Ask the worker to close the connections whose user has changed. Any thread may call this."""
         for connection in list(self.connections.values()):
             if connection.user.revoked:
                 connection.poke()
 
-    def note_commands(self, commands: list[Arguments]) -> None:
+    def record_commands(self, commands: list[Arguments]) -> None:
         """Count the commands by name, for the metrics.
 
         Most pipelines repeat one command, so a run of commands with the same name is counted in one step."""
-        calls, first = self.meter.calls, 0
-        for at in range(1, len(commands) + 1):
-            name = commands[first][0]
+        calls = self.meter.calls
+        run_start = 0
+        for run_end in range(1, len(commands) + 1):
+            name = commands[run_start][0]
             if name not in PLAIN:
-                name = name_of(commands[first])
-            elif at < len(commands) and commands[at][0] == name:
+                name = name_of(commands[run_start])
+            elif run_end < len(commands) and commands[run_end][0] == name:
                 continue
-            calls[name] = calls.get(name, 0) + at - first
-            first = at
+            calls[name] = calls.get(name, 0) + run_end - run_start
+            run_start = run_end
 
-    def note_answers(self, connection: Connection, answers: list[bytes]) -> None:
+    def record_replies(self, connection: Connection, replies: list[bytes]) -> None:
         """Update the metrics with a batch's replies. The batch's time is attributed to its last command."""
-        meter, request = self.meter, connection.request
-        meter.bytes_out += connection.answered_bytes
-        for answer in answers:
-            if answer is not OK_BYTES:
-                self._note_kinds(connection, answers, reads=request is not None and not request.writes)
+        meter = self.meter
+        request = connection.request
+        meter.bytes_out += connection.reply_bytes
+        for reply in replies:
+            if reply is not OK_BYTES:
+                self._record_outcomes(connection, replies, reads=request is not None and not request.writes)
                 break
         if request is None:
             return
-        took_s, count = monotonic() - connection.last_s, request.count
+
+        took_s = monotonic() - connection.last_s
+        count = request.count
         if took_s >= SLOW_S and name_of(request.commands[0]) in (b"FLEET TEST", b"FLEET TESTALL"):
             return  # the probed service was slow, not this node
 
         times = meter.writes if request.writes else meter.reads
         times.add(took_s, count)
-        name, seconds = connection.last_command, meter.seconds
+        name = connection.last_command
+        seconds = meter.seconds
         seconds[name] = seconds.get(name, 0.0) + took_s * count
         if took_s >= SLOW_S * meter.slow_factor:
-            self._note_slow(connection, request.commands[0], took_s)
+            self._record_slow(connection, request.commands[0], took_s)
 
-    def _note_kinds(self, connection: Connection, answers: list[bytes], reads: bool) -> None:
+    def _record_outcomes(self, connection: Connection, replies: list[bytes], reads: bool) -> None:
         """Count the errors among the replies. If the batch only reads, also count its hits and misses.
 
         Log the error about an unknown script, because some libraries hide that error from their users."""
         meter = self.meter
-        for answer in answers:
-            if not answer:
+        for reply in replies:
+            if not reply:
                 continue
-            kind = answer[0]
+            kind = reply[0]
             if kind == _MINUS:
-                meter.failed(answer)
-                if answer.startswith(_UNKNOWN_SCRIPT):  # a library that hears NOSCRIPT sends the text next
-                    self.warn("script", connection.address, f"was answered: {answer[1:].decode().strip()}")
+                meter.failed(reply)
+                # NOSCRIPT is not logged, because a library then sends the script's text.
+                if reply.startswith(_UNKNOWN_SCRIPT):
+                    self.warn("script", connection.address, f"was answered: {reply[1:].decode().strip()}")
             elif reads and kind in (_DOLLAR, _UNDERSCORE):
-                if kind == _DOLLAR and answer[1] != _MINUS:
+                if kind == _DOLLAR and reply[1] != _MINUS:
                     meter.hits += 1
                 else:
                     meter.misses += 1
 
-    def _note_slow(self, connection: Connection, words: Arguments, took_s: float) -> None:
+    def _record_slow(self, connection: Connection, arguments: Arguments, took_s: float) -> None:
         """Add a command to the slow log, without its secrets. For a pipeline, pass the first command."""
-        words = unwrapped(words)
-        name = name_of(words)
+        arguments = unwrapped(arguments)
+        name = name_of(arguments)
         if name.upper() == b"ONCE":
-            name = name_of(words[3:])  # what it carries out
+            name = name_of(arguments[3:])  # the command inside ONCE
         elif name == b"ACL SETUSER":
-            words = words[:3]  # hashes are for those who may say ACL LIST
+            arguments = arguments[:3]  # only users who may run ACL LIST may see password hashes
         if name in _WITH_SECRETS:
-            words = name.split()
+            arguments = name.split()
         if not name:  # EXEC is submitted as ~EXEC, whose arguments are internal
             name = connection.last_command
-            words = [name]
+            arguments = [name]
 
-        shown = name.decode("ascii").upper()
-        self.meter.slow_command(shown, words, took_s, connection.address, connection.name)
+        shown_name = name.decode("ascii").upper()
+        self.meter.slow_command(shown_name, arguments, took_s, connection.address, connection.name)
 
 
 # The slow log shows these commands without arguments. An address, a URL or a header can contain a secret, and
@@ -399,9 +415,9 @@ _UNDERSCORE: Final = ord("_")
 _UNKNOWN_SCRIPT: Final = f"-{UNKNOWN} ".encode()
 
 
-def name_of(words: Arguments) -> bytes:
+def name_of(arguments: Arguments) -> bytes:
     """Return the command's name in upper or lower case, or b"" if it is not a valid client command."""
-    if words[0] in PLAIN:
-        return words[0]
-    found = lookup(words)
-    return b"" if isinstance(found, Error) else found.name
+    if arguments[0] in PLAIN:
+        return arguments[0]
+    command = lookup(arguments)
+    return b"" if isinstance(command, Error) else command.name

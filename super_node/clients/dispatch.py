@@ -28,14 +28,14 @@ from super_node.clients import (
     tracking,
     validation,
 )
-from super_node.clients.acl_commands import make_fit_for_log
+from super_node.clients.acl_commands import prepare_for_log
 from super_node.clients.bulk_queue import Admission, BulkQueue
 from super_node.clients.catching_up import Need
 from super_node.clients.connection import Connection, LocalCommands, ServerState
-from super_node.clients.handler import Handler, carry_out
+from super_node.clients.handler import Handler, execute_locally
 from super_node.clients.request import ClientRequest
 from super_node.clients.resp import NULL_ARRAY, array_items, encode_reply
-from super_node.clients.transactions import AskWorker, queue_instead, refused, unfit
+from super_node.clients.transactions import DeferredReply, check_and_name_session, queue_command, refused
 from super_node.commands import (
     CONNECTION,
     LEADER,
@@ -77,19 +77,20 @@ class Dispatcher:
         connection.busy = True
         connection.backlog = []
         if connection.queue is not None or connection.subscribed or connection.tracking:
-            return _Plan(connection, self._handler, self._repeats, self._bulk).make(commands)
-        plain, writes = connection.user.plain, False
-        for words in commands:
-            row = plain.get(words[0])
-            if row is None or not row[0] <= len(words) <= row[1]:
-                return _Plan(connection, self._handler, self._repeats, self._bulk).make(commands)
+            return _Plan(connection, self._handler, self._repeats, self._bulk).build(commands)
+
+        plain = connection.user.plain
+        writes = False
+        for arguments in commands:
+            row = plain.get(arguments[0])  # the minimum arity, the maximum arity, and whether it writes
+            if row is None or not row[0] <= len(arguments) <= row[1]:
+                return _Plan(connection, self._handler, self._repeats, self._bulk).build(commands)
             writes = writes or row[2]
 
-        self._server.note_commands(commands)
+        self._server.record_commands(commands)
         connection.last_command = commands[-1][0]
-        request = connection.request = ClientRequest(
-            commands, writes, connection.protocol, connection.deliver
-        )
+        request = ClientRequest(commands, writes, connection.protocol, connection.deliver)
+        connection.request = request
         return request
 
 
@@ -107,205 +108,225 @@ class _Plan:
         self._handler = handler
         self._repeats = repeats
         self._bulk = bulk
-        self._has_bulk = False  # one of asked is, or holds, a bulk command
-        self._admission: Admission | None = None  # of a transaction among them
+        self._has_bulk = False  # the request has a bulk command, possibly inside ONCE or a transaction
+        self._admission: Admission | None = None  # checks the cost of a transaction with bulk commands
         self._user = connection.user
-        self._answers: list[bytes | AskWorker | None] = []
-        self._asked: list[Arguments] = []
-        self._wrapped: list[int] = []  # the places in asked of the commands that name their user
+        # One item for each command that is not in `_local`. Bytes are a finished reply. None is a placeholder
+        # for the request's reply. A DeferredReply is a placeholder that also converts the request's reply.
+        self._replies: list[bytes | DeferredReply | None] = []
+        self._request_commands: list[Arguments] = []
+        self._wrapped: list[int] = []  # the positions in `_request_commands` that need attribution
         self._writes = False
-        self._past_the_log = False  # asked is a command for the worker itself
+        self._bypasses_log = False  # the request is a LEADER or NODE command, which the worker executes
+        # The end of the batch, for the client-handler thread: one command, or several commands that publish.
         self._local: LocalCommands = {}
-        self._need: Need | None = None  # of the command that was looked at last
-        self._keys_read: Arguments = []  # by a client with CLIENT TRACKING
-        self._invalidation = b""  # of those
+        self._need: Need | None = None  # whether the command that was checked last needs the node to catch up
+        self._keys_read: Arguments = []  # the keys that the batch reads, if CLIENT TRACKING is on
+        self._invalidation = b""  # the message that invalidates those keys
 
-    def make(self, commands: list[Arguments]) -> Request | None:
+    def build(self, commands: list[Arguments]) -> Request | None:
         """Add commands to the batch until a command has to wait for the earlier commands to finish.
 
         The remaining commands become the connection's backlog. Return the request to submit now, or None if
         there is none."""
         connection = self._connection
-        for words in commands:
-            if self._local and words[0].upper() not in pubsub.PUBLISHING:
+        for arguments in commands:
+            if self._local and arguments[0].upper() not in pubsub.PUBLISHING:
                 break
-            if not self._take(words) or len(self._asked) + len(self._local) == MAX_PLANNED:
+            if not self._take(arguments) or len(self._request_commands) + len(self._local) == MAX_PLANNED:
                 break
 
-        taken = len(self._answers) + len(self._local)
+        taken = len(self._replies) + len(self._local)
         connection.backlog = commands[taken:]
         if not taken:
             return catching_up.request(connection, briefly=self._need is Need.BRIEFLY)
 
         if commands[taken - 1][0] in PLAIN:  # even if the command has the wrong arity, as in Redis
             connection.last_command = commands[taken - 1][0]
-        connection.server.note_commands(commands[:taken])
+        connection.server.record_commands(commands[:taken])
 
-        if not self._asked:
-            self._answered([])
+        if not self._request_commands:
+            self._on_replies([])
             return None
 
         if self._keys_read:
             self._invalidation = tracking.invalidate(connection, self._keys_read)
-        for at in self._wrapped:
-            self._asked[at] = attribution.wrapped(
+        for position in self._wrapped:
+            self._request_commands[position] = attribution.wrapped(
                 self._user,
-                self._asked[at],
+                self._request_commands[position],
                 logged=self._writes,
                 in_browser=attribution.is_in_browser(connection),
             )
-        request = connection.request = ClientRequest(
-            self._asked, self._writes, connection.protocol, self._answered
-        )
+
+        request = ClientRequest(self._request_commands, self._writes, connection.protocol, self._on_replies)
+        connection.request = request
+        # Only a replicated user has a mark. clients/logins.py explains the two checks for such a user.
         if self._user.mark and not self._writes:
-            request.stays, request.on_done = True, self._answered_unless_changed
-        elif self._user.mark and not self._past_the_log:
-            request.commands = [[b"~AS", self._user.name.encode(), self._user.mark, *a] for a in self._asked]
+            request.stays = True
+            request.on_done = self._on_replies_unless_revoked
+        elif self._user.mark and not self._bypasses_log:
+            request.commands = [
+                [b"~AS", self._user.name.encode(), self._user.mark, *inner]
+                for inner in self._request_commands
+            ]
+
         if self._has_bulk and self._writes:
             self._bulk.waiting.append((request, self._admission))
             return None
         return request
 
-    def _take(self, words: Arguments) -> bool:
+    def _take(self, arguments: Arguments) -> bool:
         """Check a command, and then reject it, queue it in a transaction, begin it, or defer it.
 
         A deferred command is left for the next batch. Return whether the batch can take more commands."""
         connection = self._connection
         # Each check that rejects the command replaces `command` with the error.
-        found = permitted(connection.user, words)
-        connection.last_command = b"" if isinstance(found, Error) else found.name
+        command = permitted(connection.user, arguments)
+        connection.last_command = b"" if isinstance(command, Error) else command.name
 
-        if connection.not_looked_up is not None and logins.was_in_vain(connection, words):
-            found, connection.closing = connection.not_looked_up, True
-        elif not isinstance(found, Error) and not self._local:  # once for all that publish in one batch
-            self._need = catching_up.need_of(connection, found, words)
+        if connection.lookup_error is not None and logins.relies_on_certificate(connection, arguments):
+            command = connection.lookup_error
+            connection.closing = True
+        elif not isinstance(command, Error) and not self._local:  # a run of PUBLISH catches up only once
+            self._need = catching_up.need_of(connection, command, arguments)
             if self._need is not None and connection.caught_up is None:
                 return False
             if self._need is Need.MUST and isinstance(connection.caught_up, Error):
-                found = connection.caught_up
+                command = connection.caught_up
         if connection.caught_up is OK and connection.last_command != b"RAFT BACKUP":
             connection.caught_up = None
 
-        if not isinstance(found, Error) and found.reach is Reach.MESSAGE:
-            found = pubsub.why_not_published(connection, words) or found
-        elif not isinstance(found, Error) and (found.kind is WRITE or found.bulk):
-            error = validation.why_not_logged(connection, found, words)
-            found = error or costs.why_not_run(connection, found, words) or found
+        if not isinstance(command, Error) and command.reach is Reach.MESSAGE:
+            command = pubsub.why_not_published(connection, arguments) or command
+        elif not isinstance(command, Error) and (command.kind is WRITE or command.bulk):
+            error = validation.why_not_logged(connection, command, arguments)
+            command = error or costs.why_not_run(connection, command, arguments) or command
 
-        answer: Reply
-        if isinstance(found, Error):
-            answer = refused(connection, found, words)
-        elif connection.queue is not None and not found.at_once:
-            answer = queue_instead(connection.queue, found, words)
-        elif connection.protocol == 2 and connection.subscribed and not found.subscribed:
-            answer = _not_while_subscribed(found)
-        elif self._asked and self._needs_next_batch(found, words):  # before _unfit changes the words
-            return False
-        elif found.check is not None and (error := _unfit(connection, found, words)) is not None:
-            answer = error
+        reply: Reply
+        if isinstance(command, Error):
+            reply = refused(connection, command, arguments)
+        elif connection.queue is not None and not command.at_once:
+            reply = queue_command(connection.queue, command, arguments)
+        elif connection.protocol == 2 and connection.subscribed and not command.subscribed:
+            reply = _not_while_subscribed(command)
+        elif self._request_commands and self._needs_next_batch(command, arguments):
+            return False  # this must come before _prepare, which changes the arguments
+        elif command.check is not None and (error := _prepare(connection, command, arguments)) is not None:
+            reply = error
         else:
-            return self._begin(found, words)
-        self._answers.append(encode_reply(answer, connection.protocol))
+            return self._begin(command, arguments)
+        self._replies.append(encode_reply(reply, connection.protocol))
         return True
 
-    def _needs_next_batch(self, found: Command, words: Arguments) -> bool:
+    def _needs_next_batch(self, command: Command, arguments: Arguments) -> bool:
         """Return whether the command cannot join the batch's request.
 
         A write takes all reads of its request into the log, so a write must not share it with a bulk read."""
-        if _goes_alone(found, words):
+        if _needs_own_batch(command, arguments):
             return True
-        if found.kind is WRITE or found.name == b"EXEC":
+        if command.kind is WRITE or command.name == b"EXEC":
             return self._has_bulk
-        return found.kind is READ and found.bulk and self._writes
+        return command.kind is READ and command.bulk and self._writes
 
-    def _begin(self, found: Command, words: Arguments) -> bool:
+    def _begin(self, command: Command, arguments: Arguments) -> bool:
         """Begin a command that has passed all checks. Return whether the batch can take more commands."""
-        alone = _goes_alone(found, words)
-        wraps = attribution.is_wrapped(self._connection, found, words)
+        alone = _needs_own_batch(command, arguments)
+        wraps = attribution.is_wrapped(self._connection, command, arguments)
         if self._connection.tracking:
-            self._keys_read += tracking.keys_read(self._connection, found, words)
+            self._keys_read += tracking.keys_read(self._connection, command, arguments)
 
-        if found.kind is not CONNECTION:
-            self._past_the_log = found.kind is LEADER or found.kind is NODE
-            self._has_bulk |= not self._past_the_log and is_bulk(found, words)
-            writes, hides = found.kind is not READ, private_fields.must_hide(self._connection, words)
-            self._ask(words, writes, AskWorker(words, writes, private_fields.hide) if hides else None, wraps)
-        elif not found.quick:
-            self._local[len(self._answers) + len(self._local)] = (found, words)
-            return found.reach is Reach.MESSAGE
-        elif isinstance(answer := carry_out(self._connection, found, words), AskWorker):
-            self._ask(answer.words, answer.writes, answer, wraps)
-            if answer.bulk is not None:
-                self._has_bulk, self._admission = True, answer.bulk
-            return not (alone or answer.local or answer.bulk)
+        if command.kind is not CONNECTION:
+            self._bypasses_log = command.kind is LEADER or command.kind is NODE
+            if not self._bypasses_log and is_bulk(command, arguments):
+                self._has_bulk = True
+            writes = command.kind is not READ
+            hides = private_fields.must_hide(self._connection, arguments)
+            placeholder = DeferredReply(arguments, writes, private_fields.hide) if hides else None
+            self._add_to_request(arguments, writes, placeholder, wraps)
+        elif not command.quick:
+            self._local[len(self._replies) + len(self._local)] = (command, arguments)
+            return command.reach is Reach.MESSAGE
+        elif isinstance(reply := execute_locally(self._connection, command, arguments), DeferredReply):
+            self._add_to_request(reply.arguments, reply.writes, reply, wraps)
+            if reply.admission is not None:
+                self._has_bulk = True
+                self._admission = reply.admission
+            return not (alone or reply.local or reply.admission)
         else:
-            self._answers.append(answer)
+            self._replies.append(reply)
         return not alone
 
-    def _ask(self, words: Arguments, writes: bool, gap: AskWorker | None, wraps: bool) -> None:
+    def _add_to_request(
+        self, arguments: Arguments, writes: bool, placeholder: DeferredReply | None, wraps: bool
+    ) -> None:
         if wraps:
-            self._wrapped.append(len(self._asked))
-        self._asked.append(words)
-        self._answers.append(gap)
+            self._wrapped.append(len(self._request_commands))
+        self._request_commands.append(arguments)
+        self._replies.append(placeholder)
         self._writes = self._writes or writes
 
-    def _answered_unless_changed(self, given: list[bytes]) -> None:
+    def _on_replies_unless_revoked(self, request_replies: list[bytes]) -> None:
         """Finish the reads of a replicated user, or fail them if the user has changed.
 
         This check has to wait until now, when the node has applied all entries before the reads."""
         changed = self._user.revoked
-        self._answered([encode_reply(CHANGED, 2)] * len(given) if changed else given)
+        self._on_replies([encode_reply(CHANGED, 2)] * len(request_replies) if changed else request_replies)
 
-    def _answered(self, given: list[bytes]) -> None:
+    def _on_replies(self, request_replies: list[bytes]) -> None:
         """Fill the placeholders with the request's replies, and deliver the batch's replies.
 
         If commands remain for the client-handler thread, that thread delivers the replies instead."""
-        answers: list[bytes] = []
-        rest = iter(given)
-        for each in self._answers:
-            if each is None:
-                answers.append(next(rest))
+        replies: list[bytes] = []
+        remaining = iter(request_replies)
+        for planned in self._replies:
+            if planned is None:
+                replies.append(next(remaining))
+            elif isinstance(planned, DeferredReply):
+                replies.append(planned.finish(next(remaining)))
             else:
-                answers.append(each.finish(next(rest)) if isinstance(each, AskWorker) else each)
+                replies.append(planned)
+
         if self._invalidation:
             self._repeats.add(self._connection, self._invalidation, monotonic())
 
-        last = self._answers[-1] if self._answers else None
+        last = self._replies[-1] if self._replies else None
         if self._local:
-            self._handler.finish(self._connection, answers, self._local)
-        elif isinstance(last, AskWorker) and last.local and _is_array(answers[-1]):  # EXEC was carried out
-            items = array_items(answers.pop())
-            answers.append(b"*%d\r\n" % (len(items) + len(last.local)))
-            local = {len(answers) + place: each for place, each in last.local.items()}
-            self._handler.finish(self._connection, answers + items, local)
+            self._handler.finish(self._connection, replies, self._local)
+        elif isinstance(last, DeferredReply) and last.local and _is_array(replies[-1]):
+            # EXEC has succeeded. The handler inserts the replies of the local commands into EXEC's array.
+            items = array_items(replies.pop())
+            replies.append(b"*%d\r\n" % (len(items) + len(last.local)))
+            local = {len(replies) + position: queued for position, queued in last.local.items()}
+            self._handler.finish(self._connection, replies + items, local)
         else:
-            self._connection.deliver(answers)
+            self._connection.deliver(replies)
 
 
-def _goes_alone(found: Command, words: Arguments) -> bool:
+def _needs_own_batch(command: Command, arguments: Arguments) -> bool:
     """Return whether the command needs a batch of its own, because it bypasses the log or takes long."""
-    if found.kind is CONNECTION:
-        return found.alone or not found.quick
-    if found.kind is READ:
-        return found.is_slow(words)
-    return found.kind is not WRITE or is_bulk(found, words)
+    if command.kind is CONNECTION:
+        return command.alone or not command.quick
+    if command.kind is READ:
+        return command.is_slow(arguments)
+    return command.kind is not WRITE or is_bulk(command, arguments)
 
 
-def _unfit(connection: Connection, found: Command, words: Arguments) -> Error | None:
+def _prepare(connection: Connection, command: Command, arguments: Arguments) -> Error | None:
     """Check a command that has a `check`, and rewrite its arguments in place into the form that is logged.
 
     Return the error if the command must not be logged, or else None."""
-    error = make_fit_for_log(connection.server.users, words) if found.on is UserTable else None
-    return error or unfit(connection.user, found, words)
+    error = prepare_for_log(connection.server.users, arguments) if command.on is UserTable else None
+    return error or check_and_name_session(connection.user, command, arguments)
 
 
-def _is_array(answer: bytes) -> bool:
-    return answer.startswith(b"*") and answer != NULL_ARRAY
+def _is_array(reply: bytes) -> bool:
+    return reply.startswith(b"*") and reply != NULL_ARRAY
 
 
-def _not_while_subscribed(found: Command) -> Error:
+def _not_while_subscribed(command: Command) -> Error:
     """Return the error for a subscribed RESP2 client, which could not tell the reply from a message."""
     return Error(
-        f"ERR Can't execute '{found.shown_name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / "
+        f"ERR Can't execute '{command.shown_name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / "
         "QUIT / RESET are allowed in this context"
     )

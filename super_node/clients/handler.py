@@ -22,17 +22,18 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from super_node.clients.connection import MAX_ANSWER_BYTES, Connection, LocalCommands, Raw, ServerState
+from super_node.clients.connection import MAX_UNREAD_BYTES, Connection, LocalCommands, Raw, ServerState
 from super_node.clients.resp import encode_reply
-from super_node.clients.transactions import AskWorker
+from super_node.clients.transactions import DeferredReply
 from super_node.commands import Arguments, Command, Error, Reach, RefusedError, Reply
 
 log = logging.getLogger(__name__)
 
-MAX_NEWS = 100_000  # of the program's own messages that wait for this thread
-_NEWS_S = 0.005  # how long it delivers them before commands come between
-_MESSAGES_S = 0.0005  # the same for the other nodes' messages, and again for this node's publishers
-_PAUSE_S = 0.0001  # then; else the worker waits 5 ms for the interpreter's lock after each system call
+MAX_EVENTS = 100_000  # the most events that may wait for this thread
+_EVENTS_S = 0.005  # the time slice for events in each round
+_MESSAGES_S = 0.0005  # the time slice for other nodes' messages, and the one for this node's publishers
+# The pause after a full slice of messages. Without it, the worker waits 5 ms for the GIL after each syscall.
+_PAUSE_S = 0.0001
 _TOO_MUCH = encode_reply(Error("ERR not carried out: the answers before it are too large"), 2)
 
 
@@ -41,16 +42,18 @@ class Handler:
 
     def __init__(self, server: ServerState) -> None:
         self._server = server
-        self._jobs: deque[Callable[[], None]] = deque()  # a connection has one at most, and its last
-        self._news: deque[tuple[bytes, bytes]] = deque(maxlen=MAX_NEWS + 1)  # channel, payload
-        self._publishers: deque[_Batch] = deque()  # whose next command publishes; they take turns
+        # A connection has at most one batch here, and one final job that ends its subscriptions.
+        self._jobs: deque[Callable[[], None]] = deque()
+        self._events: deque[tuple[bytes, bytes]] = deque(maxlen=MAX_EVENTS + 1)  # channel, payload
+        self._publishers: deque[_Batch] = deque()  # batches whose next command publishes, served round-robin
         self._mailbox = server.backend.mailbox
         self._work = self._mailbox.work
-        self._ends = False
+        self._stopping = False
 
-    def finish(self, connection: Connection, answers: list[bytes], local: LocalCommands) -> None:
-        """Queue a job that executes the `local` commands, adds their replies to `replies` and delivers all."""
-        self._post(partial(self._finish, _Batch(connection, answers, local)))
+    def finish(self, connection: Connection, replies: list[bytes], local: LocalCommands) -> None:
+        """Queue a job that executes the `local` commands, merges their replies into `replies`, and
+        delivers the result."""
+        self._post(partial(self._finish, _Batch(connection, replies, local)))
 
     def unsubscribe(self, connection: Connection) -> None:
         """End the subscriptions of a closing connection, including any that its batch is about to add."""
@@ -60,27 +63,28 @@ class Handler:
     def publish(self, channel: str, payload: str) -> None:
         """Send an event to every subscriber of the channel on this node."""
         name = channel.encode()
-        if self._server.subscriptions.wants(name):  # hardly ever: a close publishes 10,000 outcomes
-            self._news.append((name, payload.encode()))
+        # Events rarely have a subscriber, and closing an interval of scoring can publish 10,000 of them.
+        if self._server.subscriptions.may_have_subscriber(name):
+            self._events.append((name, payload.encode()))
             self._work.set()
 
     def end(self) -> None:
         """Make run() return."""
-        self._ends = True
+        self._stopping = True
         self._work.set()
 
     def run(self) -> None:
-        while not self._ends:
+        while not self._stopping:
             self._work.wait()
             self._work.clear()
             self.work()
 
     def work(self) -> None:
-        """Run one round: execute the waiting jobs, and then deliver events and messages for a limited time."""
+        """Run one round: execute the waiting jobs, then deliver events and messages for a limited time."""
         for _ in range(len(self._jobs)):
             self._jobs.popleft()()
-        if self._news:
-            self._deliver_news()
+        if self._events:
+            self._deliver_events()
 
         more_incoming = self._deliver_incoming()
         if self._serve_publishers() or more_incoming:
@@ -94,60 +98,68 @@ class Handler:
     def _finish(self, batch: _Batch) -> None:
         """Execute the batch's remaining commands and deliver its replies.
 
-        Return early if the next command publishes or is slow. This method is called again after it has run."""
+        Return early if the next command publishes or is slow. Once that command has run, this method is
+        called again."""
         while batch.local and not batch.connection.closed:
             if batch.publishes:
                 self._publishers.append(batch)
                 return
-            if batch.local[0][1][0].slow:
-                thread = threading.Thread(target=self._aside, args=(batch,), name="clients-job", daemon=True)
-                with suppress(RuntimeError):  # no thread can be had: then this one does it
+            if batch.next_command.slow:
+                thread = threading.Thread(
+                    target=self._run_slow_command, args=(batch,), name="clients-job", daemon=True
+                )
+                with suppress(RuntimeError):  # if no thread can be started, this thread executes the command
                     thread.start()
                     return
             batch.step()
         batch.connection.deliver(batch.answers)
 
-    def _aside(self, batch: _Batch) -> None:
+    def _run_slow_command(self, batch: _Batch) -> None:
         """Execute one slow command on a thread of its own, so that only its connection has to wait."""
         batch.step()
         self._post(partial(self._finish, batch))
 
-    def _deliver_news(self) -> None:
+    def _deliver_events(self) -> None:
         server = self._server
-        if len(self._news) > MAX_NEWS:
+        if len(self._events) > MAX_EVENTS:
             # Events have been lost. Disconnect the subscribers, because they could not detect the gap.
-            self._news.clear()
+            self._events.clear()
             for connection in server.subscriptions.subscribers():
-                connection.drop(f"more than {MAX_NEWS} messages wait to be published")
-        until = time.monotonic() + _NEWS_S
-        while self._news:
-            server.meter.bytes_out += server.subscriptions.deliver(*self._news.popleft())[1]
-            if time.monotonic() >= until:  # a client may have 10,000 patterns, a close as many messages
+                connection.drop(f"more than {MAX_EVENTS} messages wait to be published")
+
+        deadline = time.monotonic() + _EVENTS_S
+        while self._events:
+            _, sent_bytes = server.subscriptions.deliver(*self._events.popleft())
+            server.meter.bytes_out += sent_bytes
+            if time.monotonic() >= deadline:  # 10,000 events may each be compared with 10,000 patterns
                 self._work.set()
                 return
 
     def _deliver_incoming(self) -> bool:
         """Deliver other nodes' messages for one time slice. Return whether the slice was used up."""
-        server, incoming = self._server, self._mailbox.incoming
-        until = time.monotonic() + _MESSAGES_S
+        server = self._server
+        incoming = self._mailbox.incoming
+        deadline = time.monotonic() + _MESSAGES_S
         while incoming:
-            if incoming[0].messages:
-                server.meter.bytes_out += server.subscriptions.deliver(*incoming[0].messages.popleft())[1]
-            if not incoming[0].messages:
+            messages = incoming[0].messages
+            if messages:
+                _, sent_bytes = server.subscriptions.deliver(*messages.popleft())
+                server.meter.bytes_out += sent_bytes
+            if not messages:
                 self._mailbox.delivered.append(incoming.popleft())
                 server.poller.wake()
-            if time.monotonic() >= until:
+            if time.monotonic() >= deadline:
                 return True
         return False
 
     def _serve_publishers(self) -> bool:
         """Publish until the time slice is used up or the mailbox is full. Return whether it was used up."""
-        until = time.monotonic() + _MESSAGES_S
+        deadline = time.monotonic() + _MESSAGES_S
         while self._publishers and not self._mailbox.full:
             batch = self._publishers.popleft()
             batch.step()
             self._finish(batch)
-            if time.monotonic() >= until:
+            if time.monotonic() >= deadline:
                 return True
         return False
 
@@ -155,40 +167,46 @@ class Handler:
 class _Batch:
     """A connection's batch while the client-handler thread works on it."""
 
-    def __init__(self, connection: Connection, answers: list[bytes], local: LocalCommands) -> None:
+    def __init__(self, connection: Connection, replies: list[bytes], local: LocalCommands) -> None:
         self.connection = connection
-        self.answers = answers
-        self.local = deque(local.items())
-        self.room = MAX_ANSWER_BYTES
+        self.answers = replies
+        self.local = deque(local.items())  # the remaining commands, each with the position of its reply
+        self.room = MAX_UNREAD_BYTES  # the bytes that are left for their replies
+
+    @property
+    def next_command(self) -> Command:
+        """The description of the command that step() will execute next."""
+        _, (command, _) = self.local[0]
+        return command
 
     @property
     def publishes(self) -> bool:
         """Whether the next command publishes a message."""
-        return self.local[0][1][0].reach is Reach.MESSAGE
+        return self.next_command.reach is Reach.MESSAGE
 
     def step(self) -> None:
         """Execute the next command. An exception closes only this connection."""
-        place, (found, words) = self.local.popleft()
+        position, (command, arguments) = self.local.popleft()
         try:
-            answer = carry_out(self.connection, found, words) if self.room > 0 else _TOO_MUCH
-            assert isinstance(answer, bytes)  # what asks the worker is quick, and never queued
+            reply = execute_locally(self.connection, command, arguments) if self.room > 0 else _TOO_MUCH
+            assert isinstance(reply, bytes)  # only quick commands defer their reply, and MULTI queues none
         except Exception:
             log.exception("%r: closed after an error", self.connection)
             self.connection.drop("its command failed")
             self.local.clear()
         else:
-            self.answers.insert(place, answer)
-            self.room -= len(answer)
+            self.answers.insert(position, reply)
+            self.room -= len(reply)
 
 
-def carry_out(connection: Connection, found: Command, words: Arguments) -> bytes | AskWorker:
+def execute_locally(connection: Connection, command: Command, arguments: Arguments) -> bytes | DeferredReply:
     """Execute a command of the kind CONNECTION. Return its encoded reply, or a DeferredReply."""
-    answer: Reply | Raw | AskWorker
+    reply: Reply | Raw | DeferredReply
     try:
-        answer = found.function(connection, words)
+        reply = command.function(connection, arguments)
     except RefusedError as refused:
-        answer = refused.error
+        reply = refused.error
 
-    if isinstance(answer, AskWorker):
-        return answer
-    return answer.encoded if isinstance(answer, Raw) else encode_reply(answer, connection.protocol)
+    if isinstance(reply, DeferredReply):
+        return reply
+    return reply.encoded if isinstance(reply, Raw) else encode_reply(reply, connection.protocol)

@@ -21,8 +21,8 @@ from super_node.runtime.sockets import Stream
 from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
 
 DEADLINE_S = 10.0
-LEAST = 100  # handshakes for which there is room, however many clients are connected, if descriptors allow
-_NEW_A_TURN = 32
+MIN_HANDSHAKES = 100  # the room for handshakes even on a full port, provided that descriptors are available
+_NEW_PER_ROUND = 32  # the most handshakes that one call of advance() starts
 _SPEAK_TLS = b"-ERR this port speaks TLS: use redis-cli --tls\r\n"
 
 
@@ -30,8 +30,8 @@ _SPEAK_TLS = b"-ERR this port speaks TLS: use redis-cli --tls\r\n"
 class _Client:
     sock: socket.socket
     address: object
-    until_s: float  # time.monotonic()
-    tls: TlsSocket | None = None  # once it has begun to speak TLS
+    deadline_s: float  # in time.monotonic()
+    tls: TlsSocket | None = None  # None until the handshake has started
 
 
 class Handshakes:
@@ -58,7 +58,7 @@ class Handshakes:
             self._on_client(sock, address)
             return
 
-        if len(self._clients) >= max(min(LEAST, ports.share()), self._room()):
+        if len(self._clients) >= max(min(MIN_HANDSHAKES, ports.share()), self._room()):
             text = "broken off, to make room: too many TLS handshakes are under way"
             self._drop(next(iter(self._clients.values())), text)
 
@@ -73,20 +73,23 @@ class Handshakes:
         of connections, some clients then finish early instead of all clients finishing late."""
         clients = [self._clients[fd] for fd, _ in events if fd in self._clients]
         new = [client for client in clients if client.tls is None]
-        for client in new[_NEW_A_TURN:]:  # they wait for this node: their time has not begun
+
+        for client in new[_NEW_PER_ROUND:]:  # this node delays these clients, so their deadline is renewed
             fd = client.sock.fileno()
-            client.until_s = time.monotonic() + DEADLINE_S
+            client.deadline_s = time.monotonic() + DEADLINE_S
             self._clients[fd] = self._clients.pop(fd)
-        for client in (*(client for client in clients if client.tls is not None), *new[:_NEW_A_TURN]):
+
+        started = [client for client in clients if client.tls is not None]
+        for client in started + new[:_NEW_PER_ROUND]:
             self._advance(client)
 
     def _advance(self, client: _Client) -> None:
         assert self._certificates is not None  # without certificates, begin() keeps no client
         try:
             if client.tls is None:
-                first = client.sock.recv(1, socket.MSG_PEEK)
-                if first != FIRST_BYTE:
-                    self._meet_plain(client, first, self._certificates.migrating)
+                first_byte = client.sock.recv(1, socket.MSG_PEEK)
+                if first_byte != FIRST_BYTE:
+                    self._handle_plaintext(client, first_byte, self._certificates.migrating)
                     return
                 client.tls = TlsSocket(client.sock, self._certificates.current.clients, server=True)
             client.tls.handshake()
@@ -103,8 +106,8 @@ class Handshakes:
         """Close the handshakes that are overdue. Return the seconds to the next deadline, or -1 if none."""
         now = time.monotonic()
         for client in tuple(self._clients.values()):
-            if client.until_s > now:
-                return client.until_s - now
+            if client.deadline_s > now:
+                return client.deadline_s - now
             self._drop(client, f"has not finished the TLS handshake in {DEADLINE_S:g} s")
         return -1.0
 
@@ -114,9 +117,9 @@ class Handshakes:
             client.sock.close()
         self._clients.clear()
 
-    def _meet_plain(self, client: _Client, first: bytes, migrating: bool) -> None:
+    def _handle_plaintext(self, client: _Client, first_byte: bytes, migrating: bool) -> None:
         """Serve or reject a client that does not use TLS. `first_byte` is empty if it has disconnected."""
-        if not first:
+        if not first_byte:
             self._drop(client, None)
         elif migrating:
             text = "is served without TLS, which security.tls.migrating allows"
@@ -131,15 +134,15 @@ class Handshakes:
         self._forget(client)
         self._on_client(sock, client.address)
 
-    def _drop(self, client: _Client, why: str | None) -> None:
+    def _drop(self, client: _Client, problem: str | None) -> None:
         """Close the client's socket, and log the problem.
 
         `problem` is None if the client has disconnected. That is normal: the program's own commands connect
         to several nodes, and keep only the connection to the nearest node."""
         self._forget(client)
         close_gently(client.sock)
-        if why is not None:
-            self._warn(why, shown_address(client.address), why)
+        if problem is not None:
+            self._warn(problem, shown_address(client.address), problem)
 
     def _forget(self, client: _Client) -> None:
         self._epoll.unregister(client.sock)

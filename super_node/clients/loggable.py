@@ -12,34 +12,38 @@ from super_node.raft.batch import BatchFormatError
 from super_node.runtime.rules import NEWEST
 
 
-def may_be_logged(words: Arguments, rules: int = NEWEST) -> bool:
+def may_be_logged(arguments: Arguments, rules: int = NEWEST) -> bool:
     """Return whether every node that supports this rules version (runtime/rules.py) can apply the command."""
-    if not words:
+    if not arguments:
         return False
 
-    name = words[0]
-    row = PLAIN.get(name) if rules == NEWEST else None
-    if row is not None and row[0] <= len(words) <= row[1]:  # nearly always
+    name = arguments[0]
+    row = PLAIN.get(name) if rules == NEWEST else None  # begins with the minimum and the maximum arity
+    if row is not None and row[0] <= len(arguments) <= row[1]:  # the common case
         return True
 
     if name == b"~EXEC":
-        return len(words) == 2 and _is_transaction(words[1], rules)
+        return len(arguments) == 2 and _is_transaction(arguments[1], rules)
     if name == b"~AS":
-        return rules >= INTERNAL[name].rules and words[3:4] != [b"~AS"] and may_be_logged(words[3:], rules)
+        return (
+            rules >= INTERNAL[name].rules
+            and arguments[3:4] != [b"~AS"]
+            and may_be_logged(arguments[3:], rules)
+        )
     if name == b"~BY":
-        is_plain = words[3:4] not in ([b"~AS"], [b"~BY"])
-        return rules >= INTERNAL[name].rules and is_plain and may_be_logged(words[3:], rules)
+        is_plain = arguments[3:4] not in ([b"~AS"], [b"~BY"])
+        return rules >= INTERNAL[name].rules and is_plain and may_be_logged(arguments[3:], rules)
     if name in FROM_PAGES:
         return rules >= INTERNAL[name].rules
 
-    command = lookup(words)
+    command = lookup(arguments)
     if not isinstance(command, Command) or command.kind not in (READ, WRITE) or command.rules > rules:
         return False
     if command.kind is READ and not command.nested:
         return False
-    if command.reach is Reach.COMMAND and not may_be_logged(words[3:], rules):
+    if command.reach is Reach.COMMAND and not may_be_logged(arguments[3:], rules):
         return False
-    return command.check is None or command.check(words) is None
+    return command.check is None or command.check(arguments) is None
 
 
 def _is_transaction(data: bytes, rules: int) -> bool:
@@ -49,8 +53,8 @@ def _is_transaction(data: bytes, rules: int) -> bool:
     except BatchFormatError:
         return False
 
-    for words in transaction.commands:
-        command = lookup(words)
+    for arguments in transaction.commands:
+        command = lookup(arguments)
         if not isinstance(command, Command) or command.kind not in (READ, WRITE):
             return False
         if not command.nested or command.rules > rules:

@@ -16,84 +16,94 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from super_node.clients.connection import STRANGER_LOOKUPS, Connection
+from super_node.clients.connection import PRE_AUTH_LOOKUPS, Connection
 from super_node.clients.request import ClientRequest
 from super_node.commands import CONNECTION, READ, WRITE, Arguments, Command, Error
 from super_node.raft.request import Request
 
 _LOGINS = (b"AUTH", b"HELLO")
-ABOUT_ALL = (b"ACL USERS", b"ACL LIST")
-_ABOUT_ONE = (b"ACL GETUSER", b"ACL DRYRUN")
+ABOUT_ALL_USERS = (b"ACL USERS", b"ACL LIST")
+_ABOUT_ONE_USER = (b"ACL GETUSER", b"ACL DRYRUN")
 
 
-def wants_latest_users(connection: Connection, found: Command, words: Arguments) -> bool:
+def depends_on_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether the command depends on the replicated users, so that the node must catch up first."""
-    if found.kind is READ or found.kind is WRITE or connection.server.users.of_cluster is None:
+    if command.kind is READ or command.kind is WRITE or connection.server.users.of_cluster is None:
         return False
 
     queue = connection.queue
     if queue is None:
-        return _wants(connection, found, words)
-    return found.name == b"EXEC" and any(_wants(connection, *each) for each in queue.local.values())
+        return _needs_latest_users(connection, command, arguments)
+    return command.name == b"EXEC" and any(
+        _needs_latest_users(connection, *queued) for queued in queue.local.values()
+    )
 
 
-def _wants(connection: Connection, found: Command, words: Arguments) -> bool:
-    if found.name in _LOGINS:
-        return any(map(connection.server.users.is_up_to_cluster, _names_in(words)))
-    if connection.user.mark and (found.admin or found.kind is not CONNECTION):
+def _needs_latest_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
+    if command.name in _LOGINS:
+        return any(map(connection.server.users.is_up_to_cluster, _names_in(arguments)))
+    if connection.user.mark and (command.admin or command.kind is not CONNECTION):
         # Commands such as RAFT REMOVE, RAFT BACKUP and SLOWLOG pass neither check in the module's docstring.
         return True
-    if found.name in _ABOUT_ONE:
-        return connection.server.users.is_up_to_cluster(words[2].decode("latin-1"))
-    return found.name in ABOUT_ALL
+    if command.name in _ABOUT_ONE_USER:
+        name = arguments[2].decode("latin-1")
+        return connection.server.users.is_up_to_cluster(name)
+    return command.name in ABOUT_ALL_USERS
 
 
-def _names_in(words: Arguments) -> list[str]:
+def _names_in(arguments: Arguments) -> list[str]:
     """Return the user names with which AUTH or HELLO logs in, or an empty list for any other command."""
-    if words[0].upper() not in _LOGINS:
+    command_name = arguments[0].upper()
+    if command_name not in _LOGINS:
         return []
-    if words[0].upper() == b"AUTH" and len(words) == 2:
+    if command_name == b"AUTH" and len(arguments) == 2:
         return ["default"]
-    places = [at + 1 for at in range(len(words) - 2) if words[at].upper() == b"AUTH"]
-    return [words[at].decode("latin-1") for at in places]
+
+    positions = [at + 1 for at in range(len(arguments) - 2) if arguments[at].upper() == b"AUTH"]
+    return [arguments[position].decode("latin-1") for position in positions]
 
 
 def look_up_certificate(connection: Connection) -> Request:
     """Return a request that catches up, and then logs in the user named in the client's certificate."""
 
     def log_in(failure: Error | None) -> None:
-        users, name, connection.awaited = connection.server.users, connection.awaited, ""
+        users = connection.server.users
+        name = connection.certificate_user
+        connection.certificate_user = ""
+
         if failure is None:
             connection.user = users.at_first(name)
         elif not users.is_default_anyway(name):
-            connection.user, connection.not_looked_up = users.stranger, failure
+            connection.user = users.stranger
+            connection.lookup_error = failure
 
     return read_version(connection, log_in)
 
 
-def was_in_vain(connection: Connection, words: Arguments) -> bool:
+def relies_on_certificate(connection: Connection, arguments: Arguments) -> bool:
     """Return whether the command relies on the client's certificate for its login.
 
     That is so if the client is not logged in, and the command supplies no password."""
-    return not connection.user.logged_in and not _names_in(words)
+    return not connection.user.logged_in and not _names_in(arguments)
 
 
 def read_version(
-    connection: Connection, then: Callable[[Error | None], None], briefly: bool = False
+    connection: Connection, on_outcome: Callable[[Error | None], None], briefly: bool = False
 ) -> Request:
     """Return a request that catches up with the log, and then calls `on_outcome` with an error or None."""
 
-    def done(answers: list[bytes]) -> None:
-        then(Error(answers[0][1:-2].decode()) if answers[0].startswith(b"-") else None)
+    def on_done(replies: list[bytes]) -> None:
+        reply = replies[0]
+        on_outcome(Error(reply[1:-2].decode()) if reply.startswith(b"-") else None)
         connection.busy = False
         connection.poke()
 
     if not connection.user.logged_in:
         connection.lookups += 1
-        if connection.lookups > STRANGER_LOOKUPS:
-            connection.drop(f"it has not logged in after {STRANGER_LOOKUPS} tries")
+        if connection.lookups > PRE_AUTH_LOOKUPS:
+            connection.drop(f"it has not logged in after {PRE_AUTH_LOOKUPS} tries")
 
     connection.busy = True
-    request = ClientRequest([[b"~VERSION"]], False, connection.protocol, done)
+    request = ClientRequest([[b"~VERSION"]], False, connection.protocol, on_done)
     request.is_brief = briefly
     return request

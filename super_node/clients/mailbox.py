@@ -15,15 +15,15 @@ from super_node.commands import Error, shown
 from super_node.ledger.events import is_own_channel
 
 MAX_PAYLOAD_BYTES = 1024 * 1024  # a heartbeat may have to wait behind one message
-MAX_OUTGOING = 256 * 1024  # weight; beyond it publishers wait
-_LEAST_WEIGHT = 256
+MAX_OUTGOING = 256 * 1024  # publishers wait once the outgoing messages have this total weight()
+_MESSAGE_OVERHEAD = 256
 
 Message: TypeAlias = tuple[bytes, bytes, bool]  # the channel, the payload, and whether the channel is sharded
 
 
 def weight(message: Message) -> int:
     """Return the message's size in bytes, plus a constant for the work that even an empty message causes."""
-    return len(message[0]) + len(message[1]) + _LEAST_WEIGHT
+    return len(message[0]) + len(message[1]) + _MESSAGE_OVERHEAD
 
 
 def why_unfit(channel: bytes, payload: bytes) -> Error | None:
@@ -80,7 +80,8 @@ class Mailbox:
         """Remove outgoing messages until their weight reaches `enough`. Return the messages and their weight.
 
         Only the worker may call this."""
-        messages, total = [], 0
+        messages = []
+        total = 0
         while self.outgoing and total < enough:
             messages.append(self.outgoing.popleft())
             total += weight(messages[-1])

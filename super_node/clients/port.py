@@ -20,10 +20,10 @@ from typing import Final
 from super_node.clients import logins, tracking
 from super_node.clients.bulk_queue import BulkQueue
 from super_node.clients.connection import (
-    LARGE_ANSWERS,
-    STRANGER_S,
-    STRANGER_WORD_BYTES,
-    STRANGER_WORDS,
+    GRACE_S,
+    PRE_AUTH_ARGUMENT_BYTES,
+    PRE_AUTH_ARGUMENTS,
+    TARGET_REPLY_BYTES,
     Connection,
     ServerState,
 )
@@ -41,7 +41,7 @@ MAX_BATCH_COMMANDS: Final = 1024
 SERVE_S: Final = 0.004  # the time for clients between two iterations, so that they cannot delay heartbeats
 _EVENTS: Final = select.EPOLLIN | select.EPOLLOUT | select.EPOLLRDHUP | select.EPOLLET
 _HANGUP: Final = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
-_TLS: Final = 0x16  # begins whatever is TLS, and no command
+_TLS_HANDSHAKE: Final = 0x16  # the first byte of every TLS connection; no command begins with it
 
 
 class ClientPort:
@@ -54,7 +54,7 @@ class ClientPort:
         self._buffer = Buffer(READ_BYTES)
         # The deadlines of the connections that have had a protocol error or are not logged in. The values are
         # in time.monotonic(), and the earliest comes first.
-        self._until: dict[Connection, float] = {}
+        self._close_at: dict[Connection, float] = {}
         self._repeats = tracking.Repeats()
         self._bulk = BulkQueue(server.poller.wake)
         self._dispatcher = Dispatcher(server, handler, self._repeats, self._bulk)
@@ -74,19 +74,19 @@ class ClientPort:
                     connection.poked = True
                     ready.append(connection)
 
-        if self._until:
-            self._close_late()
+        if self._close_at:
+            self._close_overdue()
         if self._repeats.size:
             now = monotonic()
             self._repeats.send_due(now, until=now + SERVE_S)
 
         requests: list[Request] = []
-        until = 0.0
+        deadline = 0.0
         for _ in range(len(ready)):
             now = monotonic()
-            if not until:
-                until = now + SERVE_S
-            elif now >= until:
+            if not deadline:
+                deadline = now + SERVE_S
+            elif now >= deadline:
                 self._server.poller.wake()
                 break
             connection = ready.popleft()
@@ -126,7 +126,7 @@ class ClientPort:
             pass  # the connection is served again when its batch ends or its socket becomes writable
         elif connection.closing or self._server.stopping:
             self._close(connection)
-        elif connection.awaited:
+        elif connection.certificate_user:
             return logins.look_up_certificate(connection)
         elif commands := connection.backlog or self._read(connection):
             connection.last_s = now
@@ -145,7 +145,8 @@ class ClientPort:
         connection.caught_up = (
             None  # a failure to catch up applied only to the commands that were read before
         )
-        parser, data = connection.parser, b""
+        parser = connection.parser
+        data = b""
         if connection.waiting and not parser.ready and (parser.error is None or connection.refused):
             try:
                 data = receive_bytes(connection.sock, self._buffer)
@@ -157,7 +158,7 @@ class ClientPort:
 
             if (
                 data
-                and data[0] == _TLS
+                and data[0] == _TLS_HANDSHAKE
                 and connection.tls is None
                 and not parser.buffered
                 and not parser.error
@@ -171,16 +172,17 @@ class ClientPort:
 
             self._server.meter.bytes_in += len(data)
             # After a short read the kernel has no more input, and epoll will report any later input.
-            more = len(data) == READ_BYTES if connection.tls is None else connection.tls.more
-            connection.waiting = connection.hangup or more
+            has_more = len(data) == READ_BYTES if connection.tls is None else connection.tls.more
+            connection.waiting = connection.hangup or has_more
 
         if not connection.user.logged_in:
-            return _take_from_stranger(connection, data)
+            return _take_before_login(connection, data)
 
-        limit, size = connection.batch_limit, connection.answered_bytes
-        if size > LARGE_ANSWERS:
-            connection.answered_bytes = 0
-            limit = max(1, connection.batch_size * LARGE_ANSWERS // size)
+        limit = connection.batch_limit
+        reply_bytes = connection.reply_bytes
+        if reply_bytes > TARGET_REPLY_BYTES:
+            connection.reply_bytes = 0
+            limit = max(1, connection.batch_size * TARGET_REPLY_BYTES // reply_bytes)
 
         commands = parser.take(data, limit)
         connection.batch_size = len(commands)
@@ -197,14 +199,16 @@ class ClientPort:
             fd = connection.sock.fileno()
             self._server.poller.epoll.register(fd, _EVENTS)
             self._by_fd[fd] = connection
-            connection.registered = connection.waiting = True
+            connection.registered = True
+            connection.waiting = True
+
         if connection.user.revoked and not connection.closing:
             log.warning("%r: closed: the rights of user %s have changed", connection, connection.user.name)
             self._handler.unsubscribe(connection)
             connection.closing = True
-            self._close_soon(connection)  # should it not read its last answers
-        elif not connection.user.logged_in and connection not in self._until:
-            self._close_soon(connection)
+            self._start_grace_period(connection)  # in case the client never reads its last replies
+        elif not connection.user.logged_in and connection not in self._close_at:
+            self._start_grace_period(connection)
 
     def _refuse(self, connection: Connection) -> None:
         """Send the parser's protocol error to the client, and shut down the sending side of the socket.
@@ -213,7 +217,7 @@ class ClientPort:
         were closed at once, the client would see a broken pipe instead of the error."""
         if not connection.refused:
             connection.refused = True
-            self._close_soon(connection)
+            self._start_grace_period(connection)
             self._handler.unsubscribe(connection)
             connection.send(encode_reply(Error(f"ERR {connection.parser.error}"), connection.protocol))
 
@@ -223,17 +227,17 @@ class ClientPort:
             if connection.waiting:
                 connection.poke()
 
-    def _close_soon(self, connection: Connection) -> None:
-        self._until.pop(connection, None)
-        self._until[connection] = monotonic() + STRANGER_S
+    def _start_grace_period(self, connection: Connection) -> None:
+        self._close_at.pop(connection, None)
+        self._close_at[connection] = monotonic() + GRACE_S
 
-    def _close_late(self) -> None:
+    def _close_overdue(self) -> None:
         now = monotonic()
-        while self._until:
-            connection = next(iter(self._until))
-            if self._until[connection] > now:
+        while self._close_at:
+            connection = next(iter(self._close_at))
+            if self._close_at[connection] > now:
                 return
-            del self._until[connection]
+            del self._close_at[connection]
             if connection.refused or not connection.user.logged_in:
                 self._close(connection)
 
@@ -241,7 +245,7 @@ class ClientPort:
         if connection.closed:
             return
 
-        self._until.pop(connection, None)
+        self._close_at.pop(connection, None)
         if connection.registered:
             fd = connection.sock.fileno()
             del self._by_fd[fd]
@@ -251,14 +255,14 @@ class ClientPort:
         del self._server.connections[connection.number]
 
 
-def _take_from_stranger(connection: Connection, data: bytes) -> list[Arguments]:
+def _take_before_login(connection: Connection, data: bytes) -> list[Arguments]:
     """Return at most one command from a client that has not logged in, within the PRE_AUTH limits.
 
     Only one command is parsed, because the command after AUTH may exceed those limits. It also means that the
     node buffers at most one reply for such a client."""
-    commands = connection.parser.take(data, 1, STRANGER_WORDS * STRANGER_WORD_BYTES)
-    for words in commands:
-        if len(words) > STRANGER_WORDS or max(map(len, words)) > STRANGER_WORD_BYTES:
+    commands = connection.parser.take(data, 1, PRE_AUTH_ARGUMENTS * PRE_AUTH_ARGUMENT_BYTES)
+    for arguments in commands:
+        if len(arguments) > PRE_AUTH_ARGUMENTS or max(map(len, arguments)) > PRE_AUTH_ARGUMENT_BYTES:
             connection.parser.fail("too long a request before AUTH")
             return []
     return commands

@@ -14,25 +14,25 @@ from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
 from super_node.security.users import Denied, permitted
 
 
-def _is_follower_info(words: Arguments) -> bool:
-    inner = words[3:] if words[0].upper() == b"ONCE" else words
+def _is_follower_info(arguments: Arguments) -> bool:
+    inner = arguments[3:] if arguments[0].upper() == b"ONCE" else arguments
     return len(inner) > 2 and inner[0].upper() == b"FOLLOWER" and inner[1].upper() == b"INFO"
 
 
-def must_hide(connection: Connection, words: Arguments) -> bool:
+def must_hide(connection: Connection, arguments: Arguments) -> bool:
     """Return whether the command is FOLLOWER INFO and its reply must be passed through hide().
 
     The reply is hidden only from the user `default`, and only if that user may not take a backup, which would
     reveal the health check anyway. On a node without a users file, every client may take a backup."""
     user = connection.user
-    if user is not connection.server.users.default or not _is_follower_info(words):
+    if user is not connection.server.users.default or not _is_follower_info(arguments):
         return False
     return isinstance(permitted(user, [b"RAFT", b"BACKUP", b"OPEN"]), Denied)
 
 
-def hide(answer: bytes) -> bytes:
+def hide(reply: bytes) -> bytes:
     """Return an encoded reply of FOLLOWER INFO without the private parts of the health check."""
-    return _change_values(answer, {"check": _hide_check})
+    return _change_values(reply, {"check": _hide_check})
 
 
 def _hide_check(check: bytes) -> bytes:
@@ -40,7 +40,17 @@ def _hide_check(check: bytes) -> bytes:
 
 
 def _for_each(change: Callable[[bytes], bytes]) -> Callable[[bytes], bytes]:
-    return lambda array: array[: array.index(b"\n") + 1] + b"".join(map(change, array_items(array)))
+    """Return a function that applies `change` to each item of an encoded array."""
+
+    def change_items(array: bytes) -> bytes:
+        return _header(array) + b"".join(map(change, array_items(array)))
+
+    return change_items
+
+
+def _header(encoded: bytes) -> bytes:
+    """Return the first line of an encoded array or map."""
+    return encoded[: encoded.index(b"\n") + 1]
 
 
 def _hider(change: Callable[[str], str]) -> Callable[[bytes], bytes]:
@@ -63,8 +73,9 @@ def _change_values(encoded: bytes, changes: dict[str, Callable[[bytes], bytes]])
         return encoded
 
     items = array_items(encoded)
-    for at in range(0, len(items), 2):
-        change = changes.get(items[at].split(b"\r\n")[1].decode())
+    for position in range(0, len(items), 2):
+        field = items[position].split(b"\r\n")[1].decode()
+        change = changes.get(field)
         if change is not None:
-            items[at + 1] = change(items[at + 1])
-    return encoded[: encoded.index(b"\n") + 1] + b"".join(items)
+            items[position + 1] = change(items[position + 1])
+    return _header(encoded) + b"".join(items)

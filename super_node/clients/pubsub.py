@@ -9,7 +9,7 @@ from functools import partial
 
 from super_node.clients.connection import Connection, Raw
 from super_node.clients.mailbox import why_unfit
-from super_node.clients.subscriptions import Sort
+from super_node.clients.subscriptions import SubscriptionKind
 from super_node.commands import (
     ALL,
     ANY,
@@ -34,8 +34,8 @@ _NOT_YET = Error(
 _NOT_A_MEMBER = Error("CLUSTERDOWN this node is not a member of the cluster; nothing was published")
 
 _pubsub = partial(command, kind=CONNECTION, group="pubsub")
-_listen = partial(_pubsub, arity=(2, ANY), subscribed=True)
-_stop = partial(_pubsub, arity=(1, ANY), reach=Reach.NOTHING, subscribed=True)
+_subscribing = partial(_pubsub, arity=(2, ANY), subscribed=True)
+_unsubscribing = partial(_pubsub, arity=(1, ANY), reach=Reach.NOTHING, subscribed=True)
 
 # --- Publishing ---
 
@@ -48,10 +48,14 @@ _stop = partial(_pubsub, arity=(1, ANY), reach=Reach.NOTHING, subscribed=True)
     reach=Reach.MESSAGE,
     help="Publishes a message on a shard channel",
 )
-def _publish(connection: Connection, words: Arguments) -> Reply:
+def _publish(connection: Connection, arguments: Arguments) -> Reply:
     if connection.user.revoked:  # the user may have changed while the message waited for room in the mailbox
         return CHANGED
-    server, message = connection.server, (words[1], words[2], words[0].upper() == b"SPUBLISH")
+
+    name, channel, payload = arguments
+    is_sharded = name.upper() == b"SPUBLISH"
+    message = (channel, payload, is_sharded)
+    server = connection.server
     server.backend.mailbox.post(message)
     server.poller.wake()
 
@@ -60,45 +64,50 @@ def _publish(connection: Connection, words: Arguments) -> Reply:
     return count
 
 
-def why_not_published(connection: Connection, words: Arguments) -> Error | None:
+def why_not_published(connection: Connection, arguments: Arguments) -> Error | None:
     """Return the error if the message cannot be published, or else None.
 
     This is checked before MULTI queues a PUBLISH, so that a transaction never writes without its message."""
     backend = connection.server.backend
     if backend.known_rules() < Rules.PUBLISH_RELAY:
         return _NOT_YET
-    return why_unfit(words[1], words[2]) or (None if backend.is_member() else _NOT_A_MEMBER)
+
+    _, channel, payload = arguments
+    if error := why_unfit(channel, payload):
+        return error
+    return None if backend.is_member() else _NOT_A_MEMBER
 
 
 # --- Subscribing ---
 
 
-@_listen("SUBSCRIBE channel [channel ...]", reach=Reach.CHANNELS, help="Subscribes to channels")
-@_listen("PSUBSCRIBE pattern [pattern ...]", reach=Reach.PATTERNS, help="Subscribes to channel patterns")
-@_listen(
+@_subscribing("SUBSCRIBE channel [channel ...]", reach=Reach.CHANNELS, help="Subscribes to channels")
+@_subscribing("PSUBSCRIBE pattern [pattern ...]", reach=Reach.PATTERNS, help="Subscribes to channel patterns")
+@_subscribing(
     "SSUBSCRIBE shardchannel [shardchannel ...]",
     keys=ALL,
     reach=Reach.CHANNELS,
     help="Subscribes to shard channels",
 )
-def _subscribe(connection: Connection, words: Arguments) -> Raw:
-    sort = Sort(words[0].lower().removesuffix(b"subscribe"))
-    return Raw(connection.server.subscriptions.subscribe(connection, words[1:], sort))
+def _subscribe(connection: Connection, arguments: Arguments) -> Raw:
+    kind = SubscriptionKind(arguments[0].lower().removesuffix(b"subscribe"))
+    return Raw(connection.server.subscriptions.subscribe(connection, arguments[1:], kind))
 
 
-@_stop("UNSUBSCRIBE [channel ...]", help="Unsubscribes from channels")
-@_stop("PUNSUBSCRIBE [pattern ...]", help="Unsubscribes from channel patterns")
-@_stop("SUNSUBSCRIBE [shardchannel ...]", keys=ALL, help="Unsubscribes from shard channels")
-def _unsubscribe(connection: Connection, words: Arguments) -> Raw:
-    sort = Sort(words[0].lower().removesuffix(b"unsubscribe"))
-    return Raw(connection.server.subscriptions.unsubscribe(connection, words[1:], sort))
+@_unsubscribing("UNSUBSCRIBE [channel ...]", help="Unsubscribes from channels")
+@_unsubscribing("PUNSUBSCRIBE [pattern ...]", help="Unsubscribes from channel patterns")
+@_unsubscribing("SUNSUBSCRIBE [shardchannel ...]", keys=ALL, help="Unsubscribes from shard channels")
+def _unsubscribe(connection: Connection, arguments: Arguments) -> Raw:
+    kind = SubscriptionKind(arguments[0].lower().removesuffix(b"unsubscribe"))
+    return Raw(connection.server.subscriptions.unsubscribe(connection, arguments[1:], kind))
 
 
 # --- PUBSUB ---
 
 
-def _asked_about(words: Arguments) -> Sort:
-    return Sort.SHARD if words[1].upper().startswith(b"SHARD") else Sort.CHANNEL
+def _kind_of_subcommand(arguments: Arguments) -> SubscriptionKind:
+    subcommand = arguments[1].upper()
+    return SubscriptionKind.SHARD if subcommand.startswith(b"SHARD") else SubscriptionKind.CHANNEL
 
 
 @_pubsub("PUBSUB CHANNELS [pattern]", arity=(2, ANY), bulk=True, help="Lists this node's active channels")
@@ -108,23 +117,29 @@ def _asked_about(words: Arguments) -> Sort:
     bulk=True,
     help="Lists this node's active shard channels",
 )
-def _channels(connection: Connection, words: Arguments) -> Reply:
-    if len(words) > 3:
-        name = words[1].decode("ascii")
+def _channels(connection: Connection, arguments: Arguments) -> Reply:
+    if len(arguments) > 3:
+        name = arguments[1].decode("ascii")
         return Error(f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try PUBSUB HELP.")
-    matches = compile_glob(words[2] if len(words) == 3 else b"*").matches
-    return [name for name in connection.server.subscriptions.of(_asked_about(words)) if matches(name)]
+
+    pattern = arguments[2] if len(arguments) == 3 else b"*"
+    matches = compile_glob(pattern).matches
+    channels = connection.server.subscriptions.of(_kind_of_subcommand(arguments))
+    return [channel for channel in channels if matches(channel)]
 
 
 @_pubsub("PUBSUB NUMSUB [channel ...]", arity=(2, ANY), help="Counts channel subscribers on this node")
 @_pubsub(
     "PUBSUB SHARDNUMSUB [shardchannel ...]", arity=(2, ANY), help="Counts shard subscribers on this node"
 )
-def _count_subscribers(connection: Connection, words: Arguments) -> Reply:
-    listeners = connection.server.subscriptions.of(_asked_about(words))
-    return [each for name in words[2:] for each in (name, len(listeners.get(name, ())))]
+def _count_subscribers(connection: Connection, arguments: Arguments) -> Reply:
+    listeners = connection.server.subscriptions.of(_kind_of_subcommand(arguments))
+    reply: list[Reply] = []
+    for channel in arguments[2:]:
+        reply += [channel, len(listeners.get(channel, ()))]
+    return reply
 
 
 @_pubsub("PUBSUB NUMPAT", arity=2, help="Counts the patterns that have subscribers on this node")
-def _count_patterns(connection: Connection, _words: Arguments) -> Reply:
+def _count_patterns(connection: Connection, _arguments: Arguments) -> Reply:
     return len(connection.server.subscriptions.patterns)

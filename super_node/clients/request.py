@@ -22,8 +22,9 @@ from super_node.commands import (
 )
 from super_node.raft.request import OnDone, Request, Target, ignore_replies
 
-MAX_ANSWERS_BYTES: Final = 128 * 1024 * 1024  # of one request; a client with half as much unread is dropped
-_LARGE: Final = 64 * 1024
+# The limit for one request's replies. A client with half as much unread is disconnected.
+MAX_REPLIES_BYTES: Final = 128 * 1024 * 1024
+_LARGE: Final = 64 * 1024  # only replies above this size count toward the limit
 _TOO_MUCH: Final = encode_reply(
     Error("ERR the command was carried out, but the answers before it are too large: ask for less at a time"),
     2,
@@ -59,7 +60,7 @@ class ClientRequest(Request):
     def encode(self, replies: list[Reply]) -> list[bytes]:
         """Return each reply in RESP. Raise TypeError for a value that is not a Reply."""
         encoded: list[bytes] = []
-        room = MAX_ANSWERS_BYTES
+        room = MAX_REPLIES_BYTES
         ok = OK  # compiled code reads a local variable faster
         for reply in replies:
             data = OK_BYTES if reply is ok else encode_reply(reply, self.protocol)
@@ -79,13 +80,13 @@ class ClientRequest(Request):
 
     def is_slow(self) -> bool:
         """Return whether the request is a slow read. A slow read always has a request of its own."""
-        words = self.commands[0]
-        if words[0] in PLAIN or len(self.commands) != 1:
+        arguments = self.commands[0]
+        if arguments[0] in PLAIN or len(self.commands) != 1:
             return False
 
-        words = unwrapped(words)
-        command = lookup(words)
-        return isinstance(command, Command) and command.is_slow(words)
+        arguments = unwrapped(arguments)
+        command = lookup(arguments)
+        return isinstance(command, Command) and command.is_slow(arguments)
 
     def may_forward_reads(self) -> bool:
         """Return whether a lagging node may forward these reads to the leader, which then logs them.
@@ -94,11 +95,11 @@ class ClientRequest(Request):
         node permanently."""
         if self.stays or self.is_slow():
             return False
-        return all(words[0] not in INTERNAL for words in self.commands)
+        return all(arguments[0] not in INTERNAL for arguments in self.commands)
 
     def may_be_logged(self, rules: int) -> bool:
         """Return whether every node that supports this rules version can apply the commands."""
-        return all(loggable.may_be_logged(words, rules) for words in self.commands)
+        return all(loggable.may_be_logged(arguments, rules) for arguments in self.commands)
 
 
 def _target_of(command: Command) -> Target:

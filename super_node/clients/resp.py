@@ -48,10 +48,12 @@ def encode_reply(reply: Reply, protocol: int) -> bytes:
 def array_items(data: bytes) -> list[bytes]:
     """Split an encoded array or map into its items, which stay encoded."""
     items: list[bytes] = []
-    start = position = data.index(b"\r\n") + 2
-    missing = 1  # values that belong to the item at `start`
+    start = data.index(b"\r\n") + 2
+    position = start
+    missing = 1  # how many values, including nested values, the item at `start` still lacks
     while position < len(data):
-        kind, line_end = data[position : position + 1], data.index(b"\r\n", position)
+        kind = data[position : position + 1]
+        line_end = data.index(b"\r\n", position)
         missing -= 1
         size = int(data[position + 1 : line_end]) if kind in b"$*%" else 0
         position = line_end + 2
@@ -62,15 +64,16 @@ def array_items(data: bytes) -> list[bytes]:
 
         if not missing:
             items.append(data[start:position])
-            start, missing = position, 1
+            start = position
+            missing = 1
     return items
 
 
 def encode_push(items: Iterable[Reply], protocol: int) -> bytes:
     """Encode an out-of-band message as Redis does for pub/sub: as a push in RESP3, or an array in RESP2."""
     parts = [encode_reply(item, protocol) for item in items]
-    mark = b">%d\r\n" if protocol == 3 else b"*%d\r\n"
-    return mark % len(parts) + b"".join(parts)
+    header = b">%d\r\n" if protocol == 3 else b"*%d\r\n"
+    return header % len(parts) + b"".join(parts)
 
 
 def _bulk(data: bytes) -> bytes:
@@ -149,20 +152,24 @@ def _append(parts: list[bytes], reply: Reply, protocol: int) -> None:
 #
 # * `read_commands` is the fast path. It parses the complete, well-formed commands at the start of the input.
 #   If setup.py has compiled the program, it is the function from _speedups.c.
-# * `RequestParser` continues, one argument at a time, where the fast path stops. It handles all unusual input,
-#   and rejects an oversized command before its bytes arrive. It buffers at most max_request_bytes plus one
-#   read.
+# * `RequestParser` continues, one argument at a time, where the fast path stops. It handles all unusual
+#   input, and rejects an oversized command before its bytes arrive. It buffers at most max_request_bytes
+#   plus one read.
 
 
 MAX_INLINE_BYTES = 65536  # Redis' PROTO_INLINE_MAX_SIZE
 _MAX_HEADER_BYTES = 32  # "*1048576\r\n" needs 10
 _SMALLEST_ARGUMENT = 6  # "$0\r\n\r\n"
-STEPS_A_TAKE = 2048  # words and lines: the worker parses, and a command may have a million words
-_ARRAY, _BULK = ord("*"), ord("$")
-_WORDS = {b"*%d" % words: words for words in range(1, 129)}  # of a command
+# The most arguments and lines that one take() parses outside the fast path. Parsing runs in the Raft loop,
+# and a command may have a million arguments.
+MAX_STEPS = 2048
+_ARRAY = ord("*")
+_BULK = ord("$")
+_ARGUMENT_COUNTS = {b"*%d" % count: count for count in range(1, 129)}  # by a command's first line
 _TWO = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
 _THREE = b"*3\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
-_USUAL_PIECES = 7  # of a command with three words; of longer ones read_commands takes fewer than it might
+# The lines of a command with three arguments. With longer commands, split_commands may stop before its limit.
+_USUAL_LINES = 7
 
 
 class ProtocolError(Exception):
@@ -177,21 +184,27 @@ class RequestParser:
     def __init__(self, max_request_bytes: int) -> None:
         """Create a parser. `max_request_bytes` limits the size of one command, including its framing."""
         self._max_bytes = max_request_bytes
-        self._parts: list[bytes] = []  # not parsed yet
-        self._size = 0  # their bytes
-        self._missing = 0  # bytes that must be there before another try makes sense
-        # Of the command that has begun:
-        self._words: list[bytes] = []
-        self._to_come = 0  # words
-        self._parsed = 0  # bytes
-        self.buffered = 0
-        self.ready = False
+        self._parts: list[bytes] = []  # the input that has not been parsed yet
+        self._size = 0  # the total length of `_parts`
+        self._needed_bytes = 0  # parsing cannot continue until `_size` reaches this number
+
+        # The state of a partly parsed command.
+        self._arguments: list[bytes] = []
+        self._arguments_left = 0
+        self._parsed_bytes = 0
+
+        self.buffered = 0  # the bytes of input that have not been returned as commands yet
+        self.ready = False  # take() can make progress without more input
+        # Once this is set, nothing more is parsed. The commands before the error have been returned.
         self.error: ProtocolError | None = None
 
     def fail(self, problem: str) -> None:
         """Record a protocol error, and discard all buffered input."""
         self.error = ProtocolError(f"Protocol error: {problem}")
-        self._parts, self._words, self.buffered, self.ready = [], [], 0, False
+        self._parts = []
+        self._arguments = []
+        self.buffered = 0
+        self.ready = False
 
     def take(self, data: bytes, limit: int, max_bytes: int = 0) -> list[list[bytes]]:
         """Add data from the socket, and return up to `limit` complete commands.
@@ -204,19 +217,25 @@ class RequestParser:
         if self._size:
             self._parts.append(data)
             self._size += len(data)
-            if self._size < self._missing:
+            if self._size < self._needed_bytes:
                 self.buffered += len(data)
                 return []
-            data, self._parts = b"".join(self._parts), []
+            data = b"".join(self._parts)
+            self._parts = []
+
         max_bytes = min(max_bytes, self._max_bytes) if max_bytes else self._max_bytes
         commands: list[list[bytes]] = []
-        position = self._missing = steps = 0
-        tried = False  # read_commands: if it stops early, it is not asked again for each word
-        while position < len(data) and len(commands) < limit and not self._missing and steps < STEPS_A_TAKE:
+        position = 0
+        steps = 0
+        self._needed_bytes = 0
+        tried_fast_path = False  # it is tried only once, so that it is not called again for each argument
+        while position < len(data) and len(commands) < limit and not self._needed_bytes and steps < MAX_STEPS:
             steps += 1
-            if not tried and not self._to_come:
-                more, used = read_commands(data[position:], limit - len(commands), max_bytes)
-                commands, position, tried = commands + more if commands else more, position + used, True
+            if not tried_fast_path and not self._arguments_left:
+                parsed, used_bytes = read_commands(data[position:], limit - len(commands), max_bytes)
+                commands = commands + parsed if commands else parsed
+                position += used_bytes
+                tried_fast_path = True
                 continue
 
             try:
@@ -224,13 +243,15 @@ class RequestParser:
             except ProtocolError as error:
                 self.fail(str(error))
                 return commands
-            if self._words and not self._to_come:
-                commands.append(self._words)
-                steps += len(self._words)
-                self._words, self._parsed = [], 0
+            if self._arguments and not self._arguments_left:
+                commands.append(self._arguments)
+                steps += len(self._arguments)
+                self._arguments = []
+                self._parsed_bytes = 0
+
         self._size = len(data) - position
-        self.buffered = self._size + self._parsed
-        self.ready = self._size > 0 and not self._missing
+        self.buffered = self._size + self._parsed_bytes
+        self.ready = self._size > 0 and not self._needed_bytes
         if self._size:
             self._parts.append(data[position:])
         return commands
@@ -240,13 +261,14 @@ class RequestParser:
 
         If the element is incomplete, record how many bytes it needs at least, and return `start`. As in
         Redis, an empty line and an empty array are skipped. Raise ProtocolError for invalid input."""
-        if not self._to_come and data[start] != _ARRAY:
-            self._words, end = _parse_inline(data, start, min(max_bytes, MAX_INLINE_BYTES))
-        elif not self._to_come:
+        if not self._arguments_left and data[start] != _ARRAY:
+            self._arguments, end = _parse_inline(data, start, min(max_bytes, MAX_INLINE_BYTES))
+        elif not self._arguments_left:
             count, end = _read_header(data, start, "multibulk length")
             if count > 0:
-                self._to_come, self._parsed = count, end - start
-                if self._parsed + count * _SMALLEST_ARGUMENT > max_bytes:
+                self._arguments_left = count
+                self._parsed_bytes = end - start
+                if self._parsed_bytes + count * _SMALLEST_ARGUMENT > max_bytes:
                     raise _too_big("invalid multibulk length", max_bytes)
         elif data[start] != _BULK:
             raise ProtocolError(f"expected '$', got '{_shown(data[start])}'")
@@ -255,15 +277,17 @@ class RequestParser:
             end = body if body > len(data) else body + length + 2
             if length < 0:
                 raise ProtocolError("invalid bulk length")
-            least = self._parsed + end - start + (self._to_come - 1) * _SMALLEST_ARGUMENT
-            if body <= len(data) and least > max_bytes:
+            minimum_size = self._parsed_bytes + end - start + (self._arguments_left - 1) * _SMALLEST_ARGUMENT
+            if body <= len(data) and minimum_size > max_bytes:
                 raise _too_big("invalid bulk length", max_bytes)
             if end <= len(data):
-                self._words.append(data[body : end - 2])
-                self._to_come, self._parsed = self._to_come - 1, self._parsed + end - start
+                self._arguments.append(data[body : end - 2])
+                self._arguments_left -= 1
+                self._parsed_bytes += end - start
+
         if end <= len(data):
             return end
-        self._missing = end - start
+        self._needed_bytes = end - start
         return start
 
 
@@ -278,15 +302,15 @@ def split_commands(data: bytes, limit: int, max_bytes: int) -> tuple[list[list[b
     if len(data) > max_bytes or data[:1] != b"*":
         return commands, 0
 
-    pieces = data.split(b"\r\n", limit * _USUAL_PIECES)  # no more: the next call would cut them again
-    end = len(pieces) - 1  # the last one is what follows the last line break
+    lines = data.split(b"\r\n", limit * _USUAL_LINES)  # limited, because the next call splits the rest again
+    end = len(lines) - 1  # the last item is the rest of the data, not a complete line
     begin = 0
     while begin < end and len(commands) < limit:
-        words = _WORDS.get(pieces[begin], 0)
-        after = begin + 1 + 2 * words  # a length and a word each
-        if not words or after > end:
+        count = _ARGUMENT_COUNTS.get(lines[begin], 0)
+        after = begin + 1 + 2 * count  # each argument has a line for its length and a line for its value
+        if not count or after > end:
             break
-        commands.append(pieces[begin + 2 : after : 2])
+        commands.append(lines[begin + 2 : after : 2])
         begin = after
 
     written = b"".join(map(encoded, commands))
@@ -298,41 +322,49 @@ read_commands: Final[Callable[[bytes, int, int], tuple[list[list[bytes]], int]]]
 )
 
 
-def encoded(args: list[bytes]) -> bytes:
+def encoded(arguments: list[bytes]) -> bytes:
     """Return a command, encoded as an array of bulk strings."""
-    if len(args) == 3:  # SET and GET: a third of the time of the line below
-        first, second, third = args
+    if len(arguments) == 3:  # SET and GET have special cases, which are faster than the general case below
+        first, second, third = arguments
         return _THREE % (len(first), first, len(second), second, len(third), third)
-    if len(args) == 2:
-        first, second = args
+    if len(arguments) == 2:
+        first, second = arguments
         return _TWO % (len(first), first, len(second), second)
-    return b"*%d\r\n" % len(args) + b"".join([b"$%d\r\n%b\r\n" % (len(word), word) for word in args])
+    return b"*%d\r\n" % len(arguments) + b"".join(
+        [b"$%d\r\n%b\r\n" % (len(argument), argument) for argument in arguments]
+    )
 
 
-def encoded_length(args: list[bytes]) -> int:
+def encoded_length(arguments: list[bytes]) -> int:
     """Return the length of a command that is encoded as an array of bulk strings."""
-    total = 3 + len(str(len(args)))
-    for word in args:
-        length = len(word)
-        total += length + (6 if length < 10 else 7 if length < 100 else 5 + len(str(length)))
+    total = 3 + len(str(len(arguments)))
+    for argument in arguments:
+        length = len(argument)
+        # The framing is "$", the digits of the length, and two line breaks.
+        if length < 10:
+            total += length + 6
+        elif length < 100:
+            total += length + 7
+        else:
+            total += length + 5 + len(str(length))
     return total
 
 
-def _read_header(data: bytes, start: int, what: str) -> tuple[int, int]:
+def _read_header(data: bytes, start: int, label: str) -> tuple[int, int]:
     """Return the number in a line such as "*3" or "$3", and the position of the next line.
 
     If the line is incomplete, the position is beyond the end of the data."""
     end = data.find(b"\r\n", start, start + _MAX_HEADER_BYTES)
     if end < 0:
         if len(data) - start >= _MAX_HEADER_BYTES:
-            raise ProtocolError(f"invalid {what}")
+            raise ProtocolError(f"invalid {label}")
         return 0, len(data) + 1
 
     number = data[start + 1 : end]
     digits = number.removeprefix(b"-")
     if digits.isdigit() and (digits[0] != 48 or number == b"0"):  # 48 is "0": leading zeros are invalid
         return int(number), end + 2
-    raise ProtocolError(f"invalid {what}")
+    raise ProtocolError(f"invalid {label}")
 
 
 def _too_big(problem: str, max_bytes: int) -> ProtocolError:
@@ -353,11 +385,11 @@ def _parse_inline(data: bytes, start: int, max_bytes: int) -> tuple[list[bytes],
             raise ProtocolError("too big inline request")
         return [], len(data) + 1
 
-    args = split_inline(data[start:end])
-    if args and args[0].lower() in (b"post", b"host:"):
+    arguments = split_inline(data[start:end])
+    if arguments and arguments[0].lower() in (b"post", b"host:"):
         # A web page can make a browser send an HTTP request here. Its body must not be executed as commands.
         raise ProtocolError("this port does not speak HTTP")
-    return args, end + 1
+    return arguments, end + 1
 
 
 _SPACE = b" \t\r\n\v\f\0"
@@ -375,32 +407,38 @@ def split_inline(line: bytes) -> list[bytes]:
     if b'"' not in line and b"'" not in line:
         return line.replace(b"\0", b" ").split()
 
-    words: list[bytes] = []
+    arguments: list[bytes] = []
     position = 0
     line = line.rstrip(_SPACE)
     while position < len(line):
         if line[position] in _SPACE:
             position += 1
             continue
-        word, position = _read_word(line, position)
-        words.append(word)
-    return words
+        argument, position = _read_argument(line, position)
+        arguments.append(argument)
+    return arguments
 
 
-def _read_word(line: bytes, position: int) -> tuple[bytes, int]:
+def _read_argument(line: bytes, position: int) -> tuple[bytes, int]:
     """Return the inline argument that begins at `position`, and the position after it."""
-    word = b""
+    argument = b""
     plain = _PLAIN.match(line, position)
     if plain:
-        word, position = plain.group(), plain.end()
+        argument = plain.group()
+        position = plain.end()
+
     if position < len(line) and line[position] in b"\"'":
         quoted = _QUOTED.match(line, position)
         if quoted is None or line[quoted.end() : quoted.end() + 1].strip(_SPACE):
             raise ProtocolError("unbalanced quotes in request")
-        double, single = quoted.groups()
-        word += _ESCAPE.sub(_unescape, double) if double is not None else single.replace(b"\\'", b"'")
+        double_quoted, single_quoted = quoted.groups()
+        argument += (
+            _ESCAPE.sub(_unescape, double_quoted)
+            if double_quoted is not None
+            else single_quoted.replace(b"\\'", b"'")
+        )
         position = quoted.end()
-    return word, position
+    return argument, position
 
 
 def _unescape(match: re.Match[bytes]) -> bytes:

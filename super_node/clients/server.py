@@ -38,7 +38,8 @@ OnFatal = Callable[[str, BaseException], None]
 log = logging.getLogger(__name__)
 
 _BACKLOG = 1024
-_ACCEPTED_A_TURN = 32  # then the handshakes under way go on: so a crowd does not push itself out
+# Handshakes advance after this many accepts. Otherwise the clients of a burst would evict each other.
+_ACCEPTS_PER_ROUND = 32
 _JOIN_S = 2.0
 _FULL = b"-ERR max number of clients reached\r\n"
 
@@ -103,13 +104,15 @@ class ClientServer:
 
         Raise ListenError if the address is in use or does not belong to this host."""
         ports.raise_limit(self._max_clients)
-        most = ports.most_clients(self._max_clients)
-        if most < self._max_clients:
-            log.warning("this node takes only %d clients: %s", most, self._how_to_take_more())
+        possible_clients = ports.most_clients(self._max_clients)
+        if possible_clients < self._max_clients:
+            log.warning("this node takes only %d clients: %s", possible_clients, self._how_to_take_more())
 
         self._listener = listen(self._host, self._wanted_port, "clients", _BACKLOG)
         self._listener.setblocking(False)
-        self._state.host, self._state.port = self._host, self._listener.getsockname()[1]
+        self._state.host = self._host
+        self._state.port = self._listener.getsockname()[1]
+
         self._running = True
         for thread in self._threads:
             thread.start()
@@ -155,12 +158,12 @@ class ClientServer:
         """Take over a connected socket as a client, unless there are too many clients. This does not block.
 
         If `user` is given, the client is already logged in as that user."""
-        shown = shown_address(address)
+        label = shown_address(address)
         with self._lock:
             full = self._room() <= 0
             if self._running and not full:
                 self._state.meter.clients_accepted += 1
-                connection = Connection(sock, shown, self._state)
+                connection = Connection(sock, label, self._state)
                 connection.user = user or connection.user
                 connection.is_page = user is not None
                 self._state.connections[connection.number] = connection
@@ -169,13 +172,13 @@ class ClientServer:
 
         if full:
             self._state.meter.clients_rejected += 1
-            text = f"{shown} refused: {self.connected} clients are connected; {self._how_to_take_more()}"
+            text = f"{label} refused: {self.connected} clients are connected; {self._how_to_take_more()}"
             self._quiet_log.warning("full", "client port", text)
             sock.setblocking(False)
             try:
                 sock.send(_FULL)
             except OSError as error:
-                log.debug("client %s: %s", shown, error.strerror)
+                log.debug("client %s: %s", label, error.strerror)
         close_gently(sock)
 
     def _room(self) -> int:
@@ -208,7 +211,7 @@ class ClientServer:
             handshakes.close()
 
     def _accept(self, listener: socket.socket, handshakes: Handshakes) -> None:
-        for _ in range(_ACCEPTED_A_TURN):
+        for _ in range(_ACCEPTS_PER_ROUND):
             if not self._running:
                 return
             accepted = ports.accept(listener, "client port", self._quiet_log)

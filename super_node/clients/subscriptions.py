@@ -19,7 +19,7 @@ MAX_PATTERN_BYTES = 1024 * 1024
 MAX_PATTERN_EFFORT = 16_384  # see commands.Glob
 
 
-class Sort(Enum):
+class SubscriptionKind(Enum):
     """A kind of subscription. Its value is the prefix of `subscribe` and `message`, as in `psubscribe`."""
 
     CHANNEL = b""
@@ -41,7 +41,7 @@ class Listener(Protocol):
 
     def send(self, data: bytes) -> None: ...
 
-    def drop(self, why: str) -> None: ...
+    def drop(self, reason: str) -> None: ...
 
 
 class Subscriptions:
@@ -52,84 +52,97 @@ class Subscriptions:
         self.patterns: dict[bytes, set[Listener]] = {}
         self.shards: dict[bytes, set[Listener]] = {}
         self._globs: dict[bytes, Glob] = {}
-        self._pattern_bytes = self._pattern_effort = 0
+        self._pattern_bytes = 0
+        self._pattern_effort = 0
 
-    def wants(self, channel: bytes) -> bool:
+    def may_have_subscriber(self, channel: bytes) -> bool:
         """Return whether a message on this channel may have a subscriber.
 
         Any thread may call this, but the result may then be slightly out of date."""
         return channel in self.channels or bool(self.patterns)
 
-    def of(self, sort: Sort) -> dict[bytes, set[Listener]]:
+    def of(self, kind: SubscriptionKind) -> dict[bytes, set[Listener]]:
         """Return the subscribers of this kind, by channel or pattern."""
-        return {Sort.CHANNEL: self.channels, Sort.PATTERN: self.patterns, Sort.SHARD: self.shards}[sort]
+        return {
+            SubscriptionKind.CHANNEL: self.channels,
+            SubscriptionKind.PATTERN: self.patterns,
+            SubscriptionKind.SHARD: self.shards,
+        }[kind]
 
-    def subscribe(self, connection: Listener, names: list[bytes], sort: Sort) -> bytes:
+    def subscribe(self, connection: Listener, names: list[bytes], kind: SubscriptionKind) -> bytes:
         """Add subscriptions, and return the encoded confirmations.
 
         Raise RefusedError if that would exceed a limit. No subscription is added in that case."""
-        if sum(len(_held(connection, each)) for each in Sort) + len(names) > MAX_SUBSCRIPTIONS:
+        existing = sum(len(_names_of(connection, any_kind)) for any_kind in SubscriptionKind)
+        if existing + len(names) > MAX_SUBSCRIPTIONS:
             raise RefusedError(f"ERR a client may have at most {MAX_SUBSCRIPTIONS} subscriptions")
         if any(len(name) > MAX_NAME_BYTES for name in names):
             raise RefusedError(f"ERR a channel's name may have at most {MAX_NAME_BYTES} bytes")
-        if sort is Sort.PATTERN:
+        if kind is SubscriptionKind.PATTERN:
             self._add_patterns([name for name in dict.fromkeys(names) if name not in self._globs])
-        held, listeners, confirmations = _held(connection, sort), self.of(sort), []
+
+        subscribed = _names_of(connection, kind)
+        listeners = self.of(kind)
+        confirmations = []
         for name in names:
-            held.add(name)
+            subscribed.add(name)
             listeners.setdefault(name, set()).add(connection)
-            confirmations.append(_confirm(connection, sort, b"subscribe", name))
+            confirmations.append(_confirm(connection, kind, b"subscribe", name))
         return b"".join(confirmations)
 
-    def _add_patterns(self, new: list[bytes]) -> None:
+    def _add_patterns(self, patterns: list[bytes]) -> None:
         """Compile and store new patterns. Raise RefusedError, and store none, if they exceed a limit."""
-        size, effort = self._pattern_bytes + sum(map(len, new)), self._pattern_effort
+        size = self._pattern_bytes + sum(map(len, patterns))
+        effort = self._pattern_effort
         if size > MAX_PATTERN_BYTES:
             raise RefusedError(
                 f"ERR the patterns on a node may have at most {MAX_PATTERN_BYTES} bytes in all: use SUBSCRIBE"
             )
 
         globs = {}
-        for name in new:
+        for name in patterns:
             globs[name] = compile_glob(name)
             effort += globs[name].effort
             if effort > MAX_PATTERN_EFFORT:
                 raise RefusedError("ERR this node has too many patterns with several *: use a single *")
 
         self._globs.update(globs)
-        self._pattern_bytes, self._pattern_effort = size, effort
+        self._pattern_bytes = size
+        self._pattern_effort = effort
 
-    def unsubscribe(self, connection: Listener, names: list[bytes], sort: Sort) -> bytes:
+    def unsubscribe(self, connection: Listener, names: list[bytes], kind: SubscriptionKind) -> bytes:
         """End the named subscriptions, or all of this kind if `names` is empty. Return the confirmations."""
-        held = _held(connection, sort)
-        wanted: list[bytes | None] = [*(names or sorted(held))] or [None]
+        subscribed = _names_of(connection, kind)
+        # If there is nothing to end, the client still gets one confirmation, whose name is null.
+        wanted: list[bytes | None] = [*(names or sorted(subscribed))] or [None]
+
         confirmations = []
         for name in wanted:
-            if name is not None and name in held:
-                held.discard(name)
-                self._forget(connection, name, sort)
-            confirmations.append(_confirm(connection, sort, b"unsubscribe", name))
+            if name is not None and name in subscribed:
+                subscribed.discard(name)
+                self._forget(connection, name, kind)
+            confirmations.append(_confirm(connection, kind, b"unsubscribe", name))
         return b"".join(confirmations)
 
     def remove(self, connection: Listener) -> None:
         """End all of a connection's subscriptions, without sending confirmations."""
-        for sort in Sort:
-            held = _held(connection, sort)
-            for name in held:
-                self._forget(connection, name, sort)
-            held.clear()
+        for kind in SubscriptionKind:
+            subscribed = _names_of(connection, kind)
+            for name in subscribed:
+                self._forget(connection, name, kind)
+            subscribed.clear()
 
     def subscribers(self) -> set[Listener]:
         """Return every connection that is subscribed to a plain channel or to a pattern."""
-        found: set[Listener] = set()
-        return found.union(*self.channels.values(), *self.patterns.values())
+        connections: set[Listener] = set()
+        return connections.union(*self.channels.values(), *self.patterns.values())
 
-    def _forget(self, connection: Listener, name: bytes, sort: Sort) -> None:
-        listeners = self.of(sort)
+    def _forget(self, connection: Listener, name: bytes, kind: SubscriptionKind) -> None:
+        listeners = self.of(kind)
         listeners[name].discard(connection)
         if not listeners[name]:
             del listeners[name]
-            if sort is Sort.PATTERN:
+            if kind is SubscriptionKind.PATTERN:
                 self._pattern_bytes -= len(name)
                 self._pattern_effort -= self._globs.pop(name).effort
 
@@ -137,7 +150,8 @@ class Subscriptions:
         """Send a message once for each subscription that matches the channel.
 
         Return the number of matching subscriptions and the number of bytes sent."""
-        count = size = 0
+        count = 0
+        size = 0
         listeners = (self.shards if sharded else self.channels).get(channel)
         if listeners:
             count += len(listeners)
@@ -151,16 +165,16 @@ class Subscriptions:
         return count, size
 
 
-def _held(connection: Listener, sort: Sort) -> set[bytes]:
-    if sort is Sort.SHARD:
+def _names_of(connection: Listener, kind: SubscriptionKind) -> set[bytes]:
+    if kind is SubscriptionKind.SHARD:
         return connection.shards
-    return connection.patterns if sort is Sort.PATTERN else connection.channels
+    return connection.patterns if kind is SubscriptionKind.PATTERN else connection.channels
 
 
-def _confirm(connection: Listener, sort: Sort, word: bytes, name: bytes | None) -> bytes:
-    plain = len(connection.channels) + len(connection.patterns)
-    count = len(connection.shards) if sort is Sort.SHARD else plain
-    return encode_push([sort.value + word, name, count], connection.protocol)
+def _confirm(connection: Listener, kind: SubscriptionKind, action: bytes, name: bytes | None) -> bytes:
+    unsharded = len(connection.channels) + len(connection.patterns)
+    count = len(connection.shards) if kind is SubscriptionKind.SHARD else unsharded
+    return encode_push([kind.value + action, name, count], connection.protocol)
 
 
 def _push(listeners: set[Listener], message: list[Reply]) -> int:
@@ -172,7 +186,8 @@ def _push(listeners: set[Listener], message: list[Reply]) -> int:
             continue  # the connection is ending, but its subscriptions have not been removed yet
         data = encoded.get(connection.protocol)
         if data is None:
-            data = encoded[connection.protocol] = encode_push(message, connection.protocol)
+            data = encode_push(message, connection.protocol)
+            encoded[connection.protocol] = data
         connection.send(data)
         size += len(data)
     return size

@@ -36,10 +36,10 @@ from super_node.commands import (
 )
 from super_node.machine.arguments import SYNTAX_ERROR
 
-AGAIN_S = (0.001, 0.02, 1.0)  # from the answer to the first repeat, and from each repeat to the next
-MAX_WAITING_BYTES = 64 * 1024 * 1024  # of the repeats of all connections
-_ENTRY_BYTES = 160  # that a repeat takes besides its message
-# From which release on. tests/proof/libraries/test_client_caches.py shows it for the newest.
+REPEAT_DELAYS_S = (0.001, 0.02, 1.0)  # the delay of each repeat, after the reply or the previous repeat
+MAX_WAITING_BYTES = 64 * 1024 * 1024  # the limit for the pending repeats of all connections together
+_ENTRY_BYTES = 160  # the memory that a repeat needs in addition to its message
+# The oldest supported release of each library. tests/proof/libraries/test_client_caches.py tests the newest.
 _LIBRARIES = {b"node-redis": [6, 4], b"redis-py": [8, 2]}
 
 _connection = partial(command, kind=CONNECTION, group="connection", nested=False)
@@ -50,24 +50,24 @@ _connection = partial(command, kind=CONNECTION, group="connection", nested=False
     arity=(3, ANY),
     help="Lets node-redis and redis-py run with client-side caching enabled; nothing is cached",
 )
-def _tracking(connection: Connection, words: Arguments) -> Reply:
-    switch = words[2].upper()
+def _tracking(connection: Connection, arguments: Arguments) -> Reply:
+    switch = arguments[2].upper()
     if switch not in (b"ON", b"OFF"):
         return SYNTAX_ERROR
-    for option in words[3:]:
+    for option in arguments[3:]:
         if option.upper() not in (b"OPTIN", b"OPTOUT"):
             return _refusal(f"with '{shown(option)}'")
 
     if switch == b"ON" and connection.protocol == 2:
         return _refusal("in RESP2")
-    if switch == b"ON" and not _keeps_nothing(connection):
+    if switch == b"ON" and not _is_supported_library(connection):
         return _refusal("but for node-redis from 6.4 and redis-py from 8.2 on")
 
     connection.tracking = switch == b"ON"
     return OK
 
 
-def _keeps_nothing(connection: Connection) -> bool:
+def _is_supported_library(connection: Connection) -> bool:
     """Return whether the library and release that CLIENT SETINFO has reported are in _LIBRARIES.
 
     A framework that is built on a library appends its own name in parentheses, which is ignored."""
@@ -76,26 +76,33 @@ def _keeps_nothing(connection: Connection) -> bool:
     return oldest is not None and release >= oldest
 
 
-def _refusal(when: str) -> Error:
-    return Error(f"ERR CLIENT TRACKING is refused {when}: no keys are tracked, turn the client's cache off")
+def _refusal(condition: str) -> Error:
+    return Error(
+        f"ERR CLIENT TRACKING is refused {condition}: no keys are tracked, turn the client's cache off"
+    )
 
 
 @_connection("CLIENT CACHING YES|NO", arity=3, help="Accepted after CLIENT TRACKING ON; has no effect")
-def _caching(connection: Connection, words: Arguments) -> Reply:
+def _caching(connection: Connection, arguments: Arguments) -> Reply:
     if not connection.tracking:
         return Error("ERR CLIENT CACHING needs CLIENT TRACKING ON before it")
-    return OK if words[2].upper() in (b"YES", b"NO") else SYNTAX_ERROR
+    choice = arguments[2].upper()
+    return OK if choice in (b"YES", b"NO") else SYNTAX_ERROR
 
 
-def keys_read(connection: Connection, found: Command, words: Arguments) -> Arguments:
+def keys_read(connection: Connection, description: Command, arguments: Arguments) -> Arguments:
     """Return the keys that the command will read. For EXEC, these are the keys of the queued reads."""
-    if found.name == b"EXEC" and connection.queue is not None:
+    if description.name == b"EXEC" and connection.queue is not None:
         return [key for queued in connection.queue.commands for key in _keys_read(lookup(queued), queued)]
-    return _keys_read(found, words)
+    return _keys_read(description, arguments)
 
 
-def _keys_read(found: Command | Error, words: Arguments) -> Arguments:
-    return found.keys_in(words) if isinstance(found, Command) and found.kind is READ else []
+def _keys_read(description: Command | Error, arguments: Arguments) -> Arguments:
+    return (
+        description.keys_in(arguments)
+        if isinstance(description, Command) and description.kind is READ
+        else []
+    )
 
 
 def invalidate(connection: Connection, keys: Arguments) -> bytes:
@@ -115,8 +122,9 @@ class Repeats:
     """The invalidations that wait to be sent again. Only the thread that runs the Raft loop may use this."""
 
     def __init__(self) -> None:
-        self.size = 0
-        self._queues: list[deque[tuple[float, Connection, bytes]]] = [deque() for _ in AGAIN_S]
+        self.size = 0  # the bytes that the pending repeats occupy
+        # One queue for each delay. An item is the due time, the connection and the message.
+        self._queues: list[deque[tuple[float, Connection, bytes]]] = [deque() for _ in REPEAT_DELAYS_S]
 
     def add(self, connection: Connection, message: bytes, now: float) -> None:
         """Schedule the repeats of an invalidation. Call this when the replies to its reads are sent."""
@@ -125,15 +133,15 @@ class Repeats:
             return
 
         self.size += len(message) + _ENTRY_BYTES
-        self._queues[0].append((now + AGAIN_S[0], connection, message))
+        self._queues[0].append((now + REPEAT_DELAYS_S[0], connection, message))
 
     def send_due(self, now: float, until: float) -> None:
         """Send the repeats that are due. Stop when time.monotonic() reaches `until`."""
-        for step, queue in enumerate(self._queues, 1):
+        for next_step, queue in enumerate(self._queues, 1):
             while queue and queue[0][0] <= now and monotonic() < until:
                 _, connection, message = queue.popleft()
                 _push(connection, message)
-                if step < len(AGAIN_S):
-                    self._queues[step].append((now + AGAIN_S[step], connection, message))
+                if next_step < len(REPEAT_DELAYS_S):
+                    self._queues[next_step].append((now + REPEAT_DELAYS_S[next_step], connection, message))
                 else:
                     self.size -= len(message) + _ENTRY_BYTES

@@ -51,31 +51,31 @@ _TOO_LARGE = Error(f"ERR a transaction may have at most {MAX_COMMANDS} commands 
 _TOO_MANY_WATCHED = Error(f"ERR the watched keys may have at most {MAX_BYTES} bytes")
 
 
-class AskWorker:
+class DeferredReply:
     """The result of a command whose reply depends on a request to the state machine.
 
     The dispatcher submits `arguments`, and sends the client the result of `finish`.
     """
 
-    __slots__ = ("bulk", "finish", "local", "words", "writes")
+    __slots__ = ("admission", "arguments", "finish", "local", "writes")
 
     def __init__(
         self,
-        words: Arguments,
+        arguments: Arguments,
         writes: bool,
         finish: Callable[[bytes], bytes],
         local: LocalCommands | None = None,
-        bulk: Admission | None = None,
+        admission: Admission | None = None,
     ) -> None:
-        self.bulk = bulk
-        self.words = words
+        self.admission = admission  # checks the cost of a ~EXEC; set only if it contains a bulk command
+        self.arguments = arguments
         self.writes = writes
-        self.finish = finish
-        self.local = local
+        self.finish = finish  # converts the encoded reply of the state machine into the client's reply
+        self.local = local  # the queued commands that the client-handler thread executes after ~EXEC
 
 
 @_transactions("MULTI", arity=1, at_once=True, help="Begins a transaction")
-def _multi(connection: Connection, _words: Arguments) -> Reply:
+def _multi(connection: Connection, _arguments: Arguments) -> Reply:
     if connection.queue is not None:
         return Error("ERR MULTI calls can not be nested")
     connection.queue = Queue(sum(map(len, connection.watched)))
@@ -83,8 +83,9 @@ def _multi(connection: Connection, _words: Arguments) -> Reply:
 
 
 @_transactions("EXEC", arity=1, at_once=True, help="Executes the transaction as one log entry")
-def _exec(connection: Connection, _words: Arguments) -> Reply | AskWorker:
-    queue, watched = connection.queue, connection.watched
+def _exec(connection: Connection, _arguments: Arguments) -> Reply | DeferredReply:
+    queue = connection.queue
+    watched = connection.watched
     if queue is None:
         return Error("ERR EXEC without MULTI")
 
@@ -94,29 +95,33 @@ def _exec(connection: Connection, _words: Arguments) -> Reply | AskWorker:
     if not queue.length and not watched:
         return []
 
-    words = [b"~EXEC", encode_transaction(watched.items(), queue.commands)]
-    hidden = [at for at, each in enumerate(queue.commands) if private_fields.must_hide(connection, each)]
-    bulk = partial(costs.why_not_executed, connection.server, queue) if queue.bulk else None
-    return AskWorker(words, True, partial(_executed, hidden), queue.local, bulk)
+    arguments = [b"~EXEC", encode_transaction(watched.items(), queue.commands)]
+    hidden = [
+        position
+        for position, queued in enumerate(queue.commands)
+        if private_fields.must_hide(connection, queued)
+    ]
+    admission = partial(costs.why_not_executed, connection.server, queue) if queue.bulk else None
+    return DeferredReply(arguments, True, partial(_finish_exec, hidden), queue.local, admission)
 
 
-def _executed(hidden: list[int], answer: bytes) -> bytes:
+def _finish_exec(hidden: list[int], reply: bytes) -> bytes:
     """Convert the reply of ~EXEC into EXEC's reply.
 
     `hidden` has the positions of the replies with private parts, which this client may not see."""
-    if answer == NULL_BYTES[2]:
+    if reply == NULL_BYTES[2]:
         return NULL_ARRAY  # a watched key has changed; only RESP2 has a separate null for arrays
-    if not hidden or not answer.startswith(b"*"):
-        return answer
+    if not hidden or not reply.startswith(b"*"):
+        return reply
 
-    items = array_items(answer)
-    for at in hidden:
-        items[at] = private_fields.hide(items[at])
+    items = array_items(reply)
+    for position in hidden:
+        items[position] = private_fields.hide(items[position])
     return b"*%d\r\n" % len(items) + b"".join(items)
 
 
 @_transactions("DISCARD", arity=1, at_once=True, help="Discards the transaction")
-def _discard(connection: Connection, _words: Arguments) -> Reply:
+def _discard(connection: Connection, _arguments: Arguments) -> Reply:
     if connection.queue is None:
         return Error("ERR DISCARD without MULTI")
     _end(connection)
@@ -131,27 +136,29 @@ def _discard(connection: Connection, _words: Arguments) -> Reply:
     at_once=True,
     help="Makes EXEC abort if one of these keys changes",
 )
-def _watch(connection: Connection, words: Arguments) -> Reply | AskWorker:
+def _watch(connection: Connection, arguments: Arguments) -> Reply | DeferredReply:
     if connection.queue is not None:
         return Error("ERR WATCH inside MULTI is not allowed")
-    if sum(map(len, connection.watched)) + sum(map(len, words)) > MAX_BYTES:
+    if sum(map(len, connection.watched)) + sum(map(len, arguments)) > MAX_BYTES:
         return _TOO_MANY_WATCHED
-    return AskWorker([b"~VERSION"], writes=False, finish=partial(_watched, connection, words[1:]))
+    return DeferredReply(
+        [b"~VERSION"], writes=False, finish=partial(_finish_watch, connection, arguments[1:])
+    )
 
 
-def _watched(connection: Connection, keys: Iterable[bytes], answer: bytes) -> bytes:
+def _finish_watch(connection: Connection, keys: Iterable[bytes], reply: bytes) -> bytes:
     """Record the index that ~VERSION has returned for each key, and return WATCH's reply."""
-    if not answer.startswith(b":"):
-        return answer
+    if not reply.startswith(b":"):
+        return reply
 
-    index = int(answer[1:])
+    index = int(reply[1:])
     for key in keys:
         connection.watched.setdefault(key, index)  # a key that is watched twice keeps its earlier index
     return OK_BYTES
 
 
 @_transactions("UNWATCH", arity=1, help="Stops watching all keys")
-def _unwatch(connection: Connection, _words: Arguments) -> Reply:
+def _unwatch(connection: Connection, _arguments: Arguments) -> Reply:
     connection.watched = {}
     return OK
 
@@ -162,42 +169,46 @@ def _end(connection: Connection) -> None:
     connection.watched = {}
 
 
-def queue_instead(queue: Queue, found: Command, words: Arguments) -> Reply:
+def queue_command(queue: Queue, description: Command, arguments: Arguments) -> Reply:
     """Queue a command inside MULTI and return QUEUED, or abort the transaction and return the error."""
-    if not found.nested or found.kind not in (READ, WRITE, CONNECTION):
+    if not description.nested or description.kind not in (READ, WRITE, CONNECTION):
         return queue.abort(_NOT_INSIDE)
-    if found.reach is Reach.MESSAGE and queue.subscribes:  # a message could overtake the confirmation
+    if description.reach is Reach.MESSAGE and queue.subscribes:  # a message could overtake the confirmation
         return queue.abort(Error("ERR in a transaction, publish before you subscribe"))
 
-    queue.subscribes = queue.subscribes or found.reach in (Reach.CHANNELS, Reach.PATTERNS)
+    queue.subscribes = queue.subscribes or description.reach in (Reach.CHANNELS, Reach.PATTERNS)
     if not queue.aborted:
-        queue.size += encoded_length(words)
+        queue.size += encoded_length(arguments)
         if queue.size > MAX_BYTES or queue.length == MAX_COMMANDS:
             return queue.abort(_TOO_LARGE)
-        queue.bulk += found.bulk
-        if found.kind is CONNECTION:
-            queue.local[queue.length] = (found, words)
+        if description.bulk:
+            queue.bulk += 1
+        if description.kind is CONNECTION:
+            queue.local[queue.length] = (description, arguments)
         else:
-            queue.commands.append(words)
+            queue.commands.append(arguments)
     return _QUEUED
 
 
-def unfit(user: User, found: Command, words: Arguments) -> Error | None:
+def check_and_name_session(user: User, description: Command, arguments: Arguments) -> Error | None:
     """Run the command's `check`. Return the error if the command must not be logged, or else None.
 
     For ONCE, also rewrite `arguments` so that the session's name includes the user (machine/sessions.py)."""
-    error = found.check(words) if found.check is not None else None
-    if error is not None or found.name != b"ONCE":
+    error = description.check(arguments) if description.check is not None else None
+    if error is not None or description.name != b"ONCE":
         return error
-    longest = MAX_NAME_BYTES - len(user.session_prefix)
-    if len(words[1]) > longest:
-        return Error(f"ERR a session's name must have 1 to {longest} bytes for user {user.name}")
-    words[0] = ONCE_WITH_USER if user.session_prefix else ONCE_WITHOUT_USER
-    words[1] = user.session_prefix + words[1]
+
+    session = arguments[1]
+    max_bytes = MAX_NAME_BYTES - len(user.session_prefix)
+    if len(session) > max_bytes:
+        return Error(f"ERR a session's name must have 1 to {max_bytes} bytes for user {user.name}")
+
+    arguments[0] = ONCE_WITH_USER if user.session_prefix else ONCE_WITHOUT_USER
+    arguments[1] = user.session_prefix + session
     return None
 
 
-def refused(connection: Connection, error: Error, words: Arguments) -> Error:
+def refused(connection: Connection, error: Error, arguments: Arguments) -> Error:
     """Return the reply to a rejected command, and record a missing permission in the ACL log.
 
     A rejected EXEC ends the transaction. Any other rejected command inside MULTI aborts the transaction."""
@@ -206,7 +217,7 @@ def refused(connection: Connection, error: Error, words: Arguments) -> Error:
         log = connection.server.users.log
         log.add(error.reason, error.what, connection.user.name, describe(connection), context)
 
-    if words[:1] and words[0].upper() == b"EXEC":
+    if arguments[:1] and arguments[0].upper() == b"EXEC":
         _end(connection)
         return Error(f"EXECABORT Transaction discarded because of: {error.removeprefix('ERR ')}")
     return error if connection.queue is None else connection.queue.abort(error)

@@ -16,7 +16,7 @@ from super_node.checks.jsonpath import compile_path
 from super_node.clients import accounts
 from super_node.clients.connection import Connection
 from super_node.commands import COMMANDS, Arguments, Command, Error, Reach, RefusedError, lookup
-from super_node.ledger import arguments
+from super_node.ledger import arguments as ledger_arguments
 from super_node.ledger.enrollment import roster
 from super_node.ledger.enrollment.account_syntax import OTHER, parse_account
 from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS, OwnerField, parse_details
@@ -41,32 +41,38 @@ _NO_PAYEE_DETAILS = Error(
 )
 
 
-def why_not_logged(connection: Connection, found: Command, words: Arguments) -> Error | None:
+def why_not_logged(connection: Connection, command: Command, arguments: Arguments) -> Error | None:
     """Return an error that the ledger could not detect or explain, or else None. This looks inside ONCE."""
-    if found.reach is Reach.COMMAND:
-        inner = lookup(words[3:])
+    if command.reach is Reach.COMMAND:
+        inner = lookup(arguments[3:])
         if isinstance(inner, Error):
             return None
-        found, words = inner, words[3:]
-    verify = _VERIFIERS.get(found.name)
+        command = inner
+        arguments = arguments[3:]
+
+    verify = _VERIFIERS.get(command.name)
     try:
-        return None if verify is None else verify(connection, words)
+        return None if verify is None else verify(connection, arguments)
     except RefusedError as refused:
-        # The ledger replies, by the rules in force. But a leader of 0.8.0 does not take a longer check.
-        return None if found.name == b"FOLLOWER CHECK" and len(words) <= MAX_WORDS_8 else refused.error
+        # The ledger rejects an invalid FOLLOWER CHECK itself, according to the active rules version. But a
+        # leader that runs release 0.8.0 does not accept the command with more than MAX_WORDS_8 arguments.
+        if command.name == b"FOLLOWER CHECK" and len(arguments) <= MAX_WORDS_8:
+            return None
+        return refused.error
 
 
-def _follower_check(connection: Connection, words: Arguments) -> Error | None:
+def _follower_check(connection: Connection, arguments: Arguments) -> Error | None:
     if connection.server.backend.known_rules() >= Rules.TYPED_CHECKS:
-        words = [*words[:3], *words_as_meant(words[3:])]
-    check = parse_check(words[3], words[4:])
-    if error := _unusable(connection, check):
+        arguments = [*arguments[:3], *words_as_meant(arguments[3:])]
+    url = arguments[3]
+    check = parse_check(url, arguments[4:])
+    if error := _why_unusable(connection, check):
         return error
-    if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(words):
+    if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(arguments):
         return _not_upgraded("0.9.0")
 
     for warning in check_warnings(check):  # warnings are only logged, because programs expect the reply OK
-        log.warning("FOLLOWER CHECK %s: %s", arguments.follower_id(words[2]), warning)
+        log.warning("FOLLOWER CHECK %s: %s", ledger_arguments.follower_id(arguments[2]), warning)
     return None
 
 
@@ -77,52 +83,56 @@ def _not_upgraded(release: str) -> Error:
     )
 
 
-def _fits_version_8(words: Arguments) -> bool:
+def _fits_version_8(arguments: Arguments) -> bool:
     """Return whether rules version 8 accepts this FOLLOWER CHECK."""
     try:
-        parse_check_8(words[3], words[4:])
+        parse_check_8(arguments[3], arguments[4:])
     except RefusedError:
         return False
-    return len(words) <= MAX_WORDS_8
+    return len(arguments) <= MAX_WORDS_8
 
 
-def _follower_set(connection: Connection, words: Arguments) -> Error | None:
-    has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, words))
+def _follower_set(connection: Connection, arguments: Arguments) -> Error | None:
+    has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, arguments))
     if not has_paths and connection.server.backend.known_rules() >= Rules.TLS_TEXT:
         return None
 
-    settings = roster.parse_settings(words[3:])
+    settings = roster.parse_settings(arguments[3:])
     has_url = settings.check and b"/" in settings.check[0]
-    return _unusable(connection, settings.parse_check()[0]) if has_url else None
+    return _why_unusable(connection, settings.parse_check()[0]) if has_url else None
 
 
-def _unusable(connection: Connection, check: Check) -> Error | None:
-    for option, path in (use for each in check.endpoints for use in each.paths):
-        try:
-            compile_path(path)
-        except ValueError as error:
-            return Error(f"ERR {option} has an {error}")
+def _why_unusable(connection: Connection, check: Check) -> Error | None:
+    """Return an error if the health check has an invalid JSONPath, or needs an upgrade of some nodes."""
+    for endpoint in check.endpoints:
+        for option, path in endpoint.paths:
+            try:
+                compile_path(path)
+            except ValueError as error:
+                return Error(f"ERR {option} has an {error}")
+
     if connection.server.backend.known_rules() < Rules.CHECK_TYPES and (
         rules_needed(check) >= Rules.CHECK_TYPES or check.target.scheme not in SCHEMES_9
     ):
         return _not_upgraded("0.10.0")
     if connection.server.backend.known_rules() < Rules.TLS_TEXT and any(
-        (each.send or each.text) and each.target.scheme == "tls" for each in check.endpoints
+        (endpoint.send or endpoint.text) and endpoint.target.scheme == "tls" for endpoint in check.endpoints
     ):
         return _not_upgraded("0.11.0")
     return None
 
 
-def _owner_set(connection: Connection, words: Arguments) -> Error | None:
-    fields = parse_details(words[3:])
+def _owner_set(connection: Connection, arguments: Arguments) -> Error | None:
+    fields = parse_details(arguments[3:])
     has_details = not fields.keys().isdisjoint(PAYEE_FIELDS)
     if has_details and connection.server.backend.known_rules() < Rules.PAYEE_DETAILS:
         return _NO_PAYEE_DETAILS
     return _account(connection, fields.get(OwnerField.ACCOUNT, ""))
 
 
-def _request_account(connection: Connection, words: Arguments) -> Error | None:
-    return _account(connection, parse_account(words[4]))
+def _request_account(connection: Connection, arguments: Arguments) -> Error | None:
+    account = parse_account(arguments[4])
+    return _account(connection, account)
 
 
 def _account(connection: Connection, account: str) -> Error | None:
@@ -140,8 +150,8 @@ def _checksum(account: str) -> Error | None:
     return None
 
 
-def _fleet_announce(_connection: Connection, words: Arguments) -> Error | None:
-    zone = windows.parse_window_options(words[6:]).get("weekly", b"UTC").decode()
+def _fleet_announce(_connection: Connection, arguments: Arguments) -> Error | None:
+    zone = windows.parse_window_options(arguments[6:]).get("weekly", b"UTC").decode()
     try:
         zone_named(zone)
     except ValueError as error:
@@ -149,37 +159,43 @@ def _fleet_announce(_connection: Connection, words: Arguments) -> Error | None:
     return None
 
 
-def _login(connection: Connection, words: Arguments) -> Error | None:
+def _login(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify a LOGIN command, which also requires the permission for ACL SETUSER.
 
     A user who can issue logins can become any user, so the rules `+@all -acl` must not permit that."""
-    if denied := connection.user.refusal(COMMANDS[b"ACL SETUSER"], words):
+    if denied := connection.user.refusal(COMMANDS[b"ACL SETUSER"], arguments):
         return denied
-    if words[5:] and words[2].decode("latin-1") in connection.server.users.by_name:
-        return Error(f"ERR the user {words[2].decode()} already exists in the users file")
-    if any(rule.startswith((b">", b"<")) for rule in words[5:]):  # it must not reach the log
+
+    name = arguments[2]
+    rules = arguments[5:]  # only LOGIN ADD has rules
+    if rules and name.decode("latin-1") in connection.server.users.by_name:
+        return Error(f"ERR the user {name.decode()} already exists in the users file")
+    if any(rule.startswith((b">", b"<")) for rule in rules):  # a password must not reach the log
         return Error("ERR LOGIN ADD takes no password: use ACL SETUSER")
+
     try:
-        for rule in filter(None, words[5:]):
+        for rule in filter(None, rules):
             checked_rule(rule.decode("utf-8", "surrogateescape"))
     except ValueError as problem:
         return Error(f"ERR invalid rule: {problem}")
     return None
 
 
-def _settings_set(connection: Connection, words: Arguments) -> Error | None:
+def _settings_set(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify SETTINGS SET, which also requires the permission for PLAN SET or for ACL SETUSER.
 
     A user who chooses the mail server or the pages' address can receive other users' login links."""
-    key = words[2].decode("latin-1")
+    key = arguments[2].decode("latin-1")
     equivalent = b"PLAN SET" if key.startswith("payouts.") else b"ACL SETUSER"
-    if denied := connection.user.refusal(COMMANDS[equivalent], words):
+    if denied := connection.user.refusal(COMMANDS[equivalent], arguments):
         return denied
-    if len(words[3]) > MAX_VALUE_BYTES:
-        return None  # the ledger refuses it
+
+    value_json = arguments[3]
+    if len(value_json) > MAX_VALUE_BYTES:
+        return None  # the ledger rejects the value
     try:
-        given = arguments.json(words[3], object, "value")
-        value = valid_value(key, given)
+        decoded = ledger_arguments.json(value_json, object, "value")
+        value = valid_value(key, decoded)
         if key == PAYER_IBAN and value:
             return _checksum("".join(value.split()).upper())
     except (
@@ -188,7 +204,9 @@ def _settings_set(connection: Connection, words: Arguments) -> Error | None:
         return refused.error
     except ConfigError as error:
         return Error(f"ERR {error}")
-    if key not in PLAN_KEYS and to_json(value) != to_json(given):  # rules read "no" as true
+
+    # The ledger stores the value as it was sent, and would treat a string such as "no" as true.
+    if key not in PLAN_KEYS and to_json(value) != to_json(decoded):
         return Error(f"ERR {key}: give the value as JSON of the key's type, or use `settings set`")
     return None
 

@@ -24,7 +24,7 @@ from http import HTTPStatus
 
 import h11
 
-from super_node.clients.connection import MOST_WRONG_SECRETS
+from super_node.clients.connection import MAX_WRONG_PASSWORDS
 from super_node.runtime import ports
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
@@ -196,7 +196,7 @@ class Exchange:
             self._wrong_secrets += 1
         # A proxy may disagree on where a request with both headers ends (RFC 9112, 6.1).
         is_ambiguous = self._header(b"content-length") and self._header(b"transfer-encoding")
-        if is_ambiguous or self._wrong_secrets == MOST_WRONG_SECRETS:
+        if is_ambiguous or self._wrong_secrets == MAX_WRONG_PASSWORDS:
             page = page._replace(headers=(*page.headers, ("Connection", "close")))
         self._send(page)
         self._request = None

@@ -13,7 +13,7 @@ import redis
 
 import super_node.clients.port as port_module
 import super_node.server.assembly  # noqa: F401  # all commands are known
-from super_node.clients.connection import STRANGER_WORD_BYTES, STRANGER_WORDS
+from super_node.clients.connection import PRE_AUTH_ARGUMENT_BYTES, PRE_AUTH_ARGUMENTS
 from super_node.commands import COMMANDS, Command, Reach
 from super_node.raft.node import application_of
 from super_node.security.users import Users
@@ -198,8 +198,8 @@ def test_a_transaction_brings_no_more_tries(harness: Harness) -> None:
 @pytest.mark.parametrize(
     "said",
     [
-        resp(*[b"AUTH"] * (STRANGER_WORDS + 1)),
-        resp(b"AUTH", b"x" * (STRANGER_WORD_BYTES + 1)),
+        resp(*[b"AUTH"] * (PRE_AUTH_ARGUMENTS + 1)),
+        resp(b"AUTH", b"x" * (PRE_AUTH_ARGUMENT_BYTES + 1)),
         b"*2\r\n$4\r\nAUTH\r\n$1000000\r\n",
         b"*100000\r\n",
     ],
@@ -228,7 +228,7 @@ def test_a_stranger_who_does_not_read_costs_one_answer(harness: Harness) -> None
 def test_a_stranger_is_closed_in_time_and_who_logs_in_is_not(
     monkeypatch: pytest.MonkeyPatch, harness: Harness
 ) -> None:
-    monkeypatch.setattr(port_module, "STRANGER_S", 0.5)
+    monkeypatch.setattr(port_module, "GRACE_S", 0.5)
     silent, known = harness.connect(), logged_in(harness, b"app")
     reset = logged_in(harness, b"app")
     reset.send(resp(b"RESET"))
@@ -380,7 +380,7 @@ def test_a_changed_user_who_does_not_read_is_closed_in_time(
     monkeypatch: pytest.MonkeyPatch, harness: Harness, file: Path
 ) -> None:
     app = logged_in(harness, b"app")
-    monkeypatch.setattr(port_module, "STRANGER_S", 0.5)
+    monkeypatch.setattr(port_module, "GRACE_S", 0.5)
     app.send(resp(b"SET", b"app:1", b"x" * 1_000_000))
     app.expect(b"+OK\r\n")
     app.send(resp(b"GET", b"app:1") * 20)

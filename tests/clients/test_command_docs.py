@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 import super_node.server.assembly  # noqa: F401  # all commands are known
-from super_node.clients.command_docs import Argument, arguments
+from super_node.clients.command_docs import Argument, parse_arguments
 from super_node.commands import ANY, COMMANDS, NO_KEY, Command
 from tests.clients.clients_support import Harness, Wire, resp
 from tests.machine.machine_support import RealRedis
@@ -48,7 +48,7 @@ def role(word: Argument) -> str:
 def test_the_syntax_agrees_with_the_words_and_the_keys(spec: Command) -> None:
     """A new command needs its arguments behind its name, as clients/command_docs.py says."""
     named = len(spec.name.split())
-    all_ways = list(ways(arguments(spec)))
+    all_ways = list(ways(parse_arguments(spec)))
     counts = [named + len(way) for way in all_ways]
     assert min(counts) == spec.fewest
     assert spec.most in (max(counts), ANY)  # with ANY the command itself refuses the rest, as in Redis
@@ -66,7 +66,7 @@ def test_the_syntax_agrees_with_the_words_and_the_keys(spec: Command) -> None:
 )
 def test_what_is_not_in_the_notation_is_refused(use: str) -> None:
     with pytest.raises(ValueError, match=r"missing|cannot"):
-        arguments(COMMANDS[b"GET"]._replace(use=use))
+        parse_arguments(COMMANDS[b"GET"]._replace(use=use))
 
 
 def as_map(flat: Any) -> dict[bytes, Any]:

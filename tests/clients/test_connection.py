@@ -85,7 +85,7 @@ def test_output_is_bounded(pair: tuple[Connection, Wire], subscribed: bool, limi
     connection, _ = pair
     if subscribed:
         connection.channels.add(b"c")
-    assert limit == (connection_module.MAX_PUSH_BYTES if subscribed else connection_module.MAX_ANSWER_BYTES)
+    assert limit == (connection_module.MAX_PUSH_BYTES if subscribed else connection_module.MAX_UNREAD_BYTES)
     block = b"x" * (1 << 20)
     while connection.failure is None:
         assert len(connection.output) <= limit

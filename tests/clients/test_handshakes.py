@@ -212,7 +212,7 @@ def test_no_deadline_for_the_tls_handshake_etcd_ghsa_6vch_q96h_7gc3(
 def test_for_one_handshake_too_many_the_oldest_gives_way(
     make_harness: Make, authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(handshakes, "LEAST", 3)
+    monkeypatch.setattr(handshakes, "MIN_HANDSHAKES", 3)
     harness = make_harness(certificates=authority.node(1), max_clients=3)
     crowd = [harness.connect() for _ in range(10)]
     for wire in crowd[:7]:
@@ -226,7 +226,7 @@ def test_who_waits_for_the_node_is_not_cut_off(authority: Authority, monkeypatch
     """10,000 followers that come back at once take longer than a handshake may."""
     now = [0.0]
     monkeypatch.setattr(handshakes, "time", SimpleNamespace(monotonic=lambda: now[0]))
-    monkeypatch.setattr(handshakes, "_NEW_A_TURN", 1)
+    monkeypatch.setattr(handshakes, "_NEW_PER_ROUND", 1)
     pairs = [socket.socketpair() for _ in range(3)]
     with select.epoll() as epoll:
         crowd = handshakes.Handshakes(epoll, authority.node(1), lambda *_: None, lambda: 100, lambda *_: None)

@@ -75,7 +75,7 @@ class Side:
             *(connection.closed, connection.closing, connection.busy, connection.protocol, connection.name),
             *(connection.channels, connection.patterns, connection.watched, connection.queue is None),
             *(connection.last_command.upper(), connection.parser.buffered, str(connection.parser.error)),
-            *(connection.batch_limit, connection.answered_bytes, connection.backlog),
+            *(connection.batch_limit, connection.reply_bytes, connection.backlog),
         )
         return self.heard, session, self.backend.logged, self.server.meter.commands
 

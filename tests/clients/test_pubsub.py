@@ -101,7 +101,7 @@ def test_commands_come_between_many_messages(harness: Harness) -> None:
         harness.server.handler.publish("a" * 50, "x")
     for _ in range(5):
         other.ping()
-    assert harness.server.handler._news, "all messages were matched before the commands"
+    assert harness.server.handler._events, "all messages were matched before the commands"
 
 
 def test_pushes_do_not_break_into_answers(harness: Harness) -> None:
@@ -148,11 +148,11 @@ def test_a_subscriber_that_does_not_read_is_dropped(
 def test_when_messages_are_lost_their_subscribers_are_cut_off(
     harness: Harness, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(handler_module, "MAX_NEWS", 10)
+    monkeypatch.setattr(handler_module, "MAX_EVENTS", 10)
     subscriber, other = harness.connect(), harness.connect()
     subscriber.talk(("SUBSCRIBE c", LISTENS))
     burst = [(b"c", b"x")] * 11  # it comes faster than the thread runs
-    harness.server.handler._news.extend(burst)
+    harness.server.handler._events.extend(burst)
     harness.server.handler.publish("c", "one more")
     assert subscriber.until_closed() == b""
     assert "more than 10 messages wait" in caplog.text
@@ -170,7 +170,7 @@ def test_what_nobody_hears_wakes_no_handler(
     monkeypatch.setattr(handler._work, "set", lambda: woken.append(1))
     harness.server.handler.publish("rewards:f1", "1 hit 10 10")
     assert not woken
-    assert not handler._news
+    assert not handler._events
     harness.server.handler.publish("turns", "1 2")
     assert woken
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.clients.request import MAX_ANSWERS_BYTES, ClientRequest
+from super_node.clients.request import MAX_REPLIES_BYTES, ClientRequest
 from super_node.commands import OK, Error
 from super_node.raft.request import Request
 
@@ -34,5 +34,5 @@ def test_given_up_it_tells_whether_it_may_have_run(may_have_run: bool, code: byt
 def test_a_request_holds_no_answers_of_any_size() -> None:
     """1,024 pipelined GETs of a value of 64 MiB would be 64 GiB."""
     done: list[list[bytes]] = []
-    make(done, 9).answer([*[bytes(MAX_ANSWERS_BYTES // 4)] * 8, b"small"])
+    make(done, 9).answer([*[bytes(MAX_REPLIES_BYTES // 4)] * 8, b"small"])
     assert [each[:4] for each in done[0]] == [b"$335"] * 3 + [b"-ERR"] * 5 + [b"$5\r\n"]

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from super_node.clients.resp import (
     MAX_INLINE_BYTES,
-    STEPS_A_TAKE,
+    MAX_STEPS,
     RequestParser,
     array_items,
     encode_push,
@@ -307,4 +307,4 @@ def test_much_to_parse_is_parsed_once_and_in_pieces(data: bytes, commands: list[
         got += made.take(b"", 10)
         takes += 1
     assert got == commands and not made.buffered
-    assert takes == 20_000 // STEPS_A_TAKE + 1
+    assert takes == 20_000 // MAX_STEPS + 1

@@ -126,7 +126,7 @@ def test_a_client_that_sends_far_too_much_reads_why(make_harness: Callable[..., 
 def test_a_refused_client_that_does_not_close_is_closed(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(port, "STRANGER_S", 0.05)
+    monkeypatch.setattr(port, "GRACE_S", 0.05)
     silent, talking = harness.connect(), harness.connect()
     silent.send(b"*x\r\n")
     assert silent.until_closed() == b"-ERR Protocol error: invalid multibulk length\r\n"
@@ -192,7 +192,7 @@ def test_a_client_that_does_not_read_is_not_read_from(harness: Harness) -> None:
         other.send(resp(b"INCR", b"n"))
         other.line()
     assert sum(harness.backend.batches) == taken + 100
-    assert len(connection.output) <= connection_module.MAX_ANSWER_BYTES
+    assert len(connection.output) <= connection_module.MAX_UNREAD_BYTES
     for _ in range(200):  # it reads at last: every answer is there
         wire.expect(b"$500000\r\n" + b"x" * 500_000 + b"\r\n")
     wire.expect(b"+PONG\r\n")
@@ -269,7 +269,7 @@ def test_an_exception_in_the_loop_itself_is_fatal(
     def fail(self: Handler) -> None:
         raise ZeroDivisionError
 
-    monkeypatch.setattr(Handler, "_deliver_news", fail)
+    monkeypatch.setattr(Handler, "_deliver_events", fail)
     wire.talk(("SUBSCRIBE c", b"*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n"))
     harness.server.handler.publish("c", "x")
     eventually(lambda: harness.fatal)

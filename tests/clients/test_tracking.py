@@ -35,7 +35,7 @@ def tracked(wire: Wire) -> Wire:
 
 @pytest.fixture
 def no_repeats(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tracking, "AGAIN_S", (NEVER,) * len(tracking.AGAIN_S))
+    monkeypatch.setattr(tracking, "REPEAT_DELAYS_S", (NEVER,) * len(tracking.REPEAT_DELAYS_S))
 
 
 def connection_of(harness: Harness) -> Connection:
@@ -60,18 +60,18 @@ def test_each_key_that_is_read_is_invalidated_before_the_answer(tracked: Wire) -
 def test_an_invalidation_comes_before_the_read_is_carried_out_and_again_behind_it(
     harness: Harness, tracked: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(tracking, "AGAIN_S", (0.0,) * len(tracking.AGAIN_S))
+    monkeypatch.setattr(tracking, "REPEAT_DELAYS_S", (0.0,) * len(tracking.REPEAT_DELAYS_S))
     harness.backend.gate.clear()
     tracked.talk(("GET a", invalidation(b"a")))
     harness.backend.gate.set()
-    tracked.expect(NULL + invalidation(b"a") * len(tracking.AGAIN_S))
+    tracked.expect(NULL + invalidation(b"a") * len(tracking.REPEAT_DELAYS_S))
     tracked.ping()
 
 
 def test_repeats_come_in_their_time_and_free_their_room(harness: Harness, tracked: Wire) -> None:
     repeats, now = tracking.Repeats(), 0.0
     repeats.add(connection_of(harness), b"+again\r\n", now)
-    for wait_s in tracking.AGAIN_S:
+    for wait_s in tracking.REPEAT_DELAYS_S:
         repeats.send_due(now + wait_s / 2, until=NEVER)
         repeats.send_due(now + wait_s, until=0.0)  # the worker has no time
         tracked.ping()

@@ -101,7 +101,7 @@ def test_the_node_carries_out_nothing_when_exec_fails(backend: Backend, wire: Wi
 
 
 def test_the_answers_of_the_node_are_bounded(wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(handler, "MAX_ANSWER_BYTES", 10)
+    monkeypatch.setattr(handler, "MAX_UNREAD_BYTES", 10)
     wire.talk(("MULTI", OK), *[("CONFIG GET save", QUEUED)] * 2, ("GET a", QUEUED))
     refused = b"-ERR not carried out: the answers before it are too large\r\n"
     wire.talk(("EXEC", b"*3\r\n*2\r\n$4\r\nsave\r\n$0\r\n\r\n" + refused + b"$-1\r\n"))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.clients.transactions import unfit
+from super_node.clients.transactions import check_and_name_session
 from super_node.commands import COMMANDS, Error, Reply
 from super_node.machine.machine import Machine
 from super_node.raft.sessions import IDLE_MS
@@ -18,7 +18,7 @@ either = pytest.mark.parametrize("user", [NO_FILE, DEFAULT], ids=["no file", "fi
 
 def incr(run: Driver, user: User, session: bytes, number: int = 1, spelling: bytes = b"ONCE") -> Reply:
     words = [spelling, session, b"%d" % number, b"INCR", b"n"]
-    return unfit(user, COMMANDS[b"ONCE"], words) or run(*words)
+    return check_and_name_session(user, COMMANDS[b"ONCE"], words) or run(*words)
 
 
 def incr_through_older(run: Driver, user: User, session: bytes) -> Reply:

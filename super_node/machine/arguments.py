@@ -1,6 +1,6 @@
-"""Reading the words of value commands as Redis does: integers, options, EXPIRE conditions.
+"""Parses the options of the commands on keys as Redis does, such as those of SET, SCAN and EXPIRE.
 
-Everything here is pure and raises RefusedError, whose text is the error the client gets.
+All functions are pure. For invalid arguments they raise RefusedError, whose text is the client's error reply.
 """
 
 from __future__ import annotations
@@ -15,30 +15,31 @@ SYNTAX_ERROR = Error("ERR syntax error")
 
 
 def invalid_expire_time(command: str) -> RefusedError:
-    """Redis' error for a time that is zero, negative or beyond 64 bits; command in lower case."""
+    """Return Redis' error for a time that is not positive or exceeds 64 bits. `command` is in lower case."""
     return RefusedError(f"ERR invalid expire time in '{command}' command")
 
 
 class SetOptions(msgspec.Struct, frozen=True, gc=False):
-    """What stands behind SET key value, or GETEX key."""
+    """The options after `SET key value` or `GETEX key`."""
 
-    condition: bytes | None = None  # NX | XX | IFEQ
+    condition: bytes | None = None  # NX, XX or IFEQ
     expected: bytes | None = None  # IFEQ's argument
     get: bool = False
     keep_expiry: bool = False
     persist: bool = False
-    time: tuple[bytes, bytes] | None = None  # (EX | PX | EXAT | PXAT, its argument)
+    time: tuple[bytes, bytes] | None = None  # EX, PX, EXAT or PXAT, and that option's argument
 
 
 _TIMES = frozenset((b"EX", b"PX", b"EXAT", b"PXAT"))
 
 
 def set_options(words: list[bytes]) -> SetOptions:
-    """SET's options. Contradictions are a syntax error; of repeated ones the last holds."""
+    """Parse SET's options. Conflicting options are a syntax error. If an option is repeated, the last wins."""
     condition: bytes | None = None
     expected: bytes | None = None
     get = keep_expiry = False
     time: tuple[bytes, bytes] | None = None
+
     at = 0
     while at < len(words):
         option = words[at].upper()
@@ -61,9 +62,10 @@ def set_options(words: list[bytes]) -> SetOptions:
 
 
 def getex_options(words: list[bytes]) -> SetOptions:
-    """GETEX's options: at most one time, or PERSIST."""
+    """Parse GETEX's options, which are either one kind of expiry time or PERSIST."""
     persist = False
     time: tuple[bytes, bytes] | None = None
+
     at = 0
     while at < len(words):
         option = words[at].upper()
@@ -79,7 +81,7 @@ def getex_options(words: list[bytes]) -> SetOptions:
 
 
 def scan_options(words: list[bytes]) -> tuple[bytes, int, bytes]:
-    """SCAN's options: the pattern, how many keys to look at, the type."""
+    """Parse SCAN's options. Return the pattern, the number of keys to examine, and the type."""
     pattern, count, of_type = b"*", 10, b"string"
     for at in range(0, len(words), 2):
         option, argument = words[at].upper(), _argument(words, at + 1)
@@ -97,7 +99,7 @@ def scan_options(words: list[bytes]) -> tuple[bytes, int, bytes]:
 
 
 def copy_replaces(words: list[bytes]) -> bool:
-    """Whether COPY's options let it replace a key."""
+    """Parse COPY's options, and return whether they include REPLACE."""
     replaces = False
     at = 0
     while at < len(words):
@@ -121,11 +123,14 @@ def _argument(words: list[bytes], at: int) -> bytes:
 
 
 def expiry_ms(time: tuple[bytes, bytes], now_ms: int, command: str) -> int:
-    """The absolute time that an EX, PX, EXAT or PXAT option means. command: its name, for the error."""
+    """Return the time in ms since the epoch that an EX, PX, EXAT or PXAT option specifies.
+
+    `command` is the command's name, for the error message."""
     unit, word = time
     number = integer(word)
     if number <= 0:
         raise invalid_expire_time(command)
+
     if unit in (b"EX", b"EXAT"):
         number *= 1000
     if unit in (b"EX", b"PX"):
@@ -136,16 +141,16 @@ def expiry_ms(time: tuple[bytes, bytes], now_ms: int, command: str) -> int:
 
 
 class ExpireIf(Flag):
-    """Conditions of EXPIRE and PEXPIRE on the time the key has now."""
+    """The conditions that EXPIRE and its variants can place on a key's current expiry."""
 
     ALWAYS = 0
-    NX = auto()  # it has none
-    XX = auto()  # it has one
-    GT = auto()  # the new one is later (none counts as endless)
-    LT = auto()  # the new one is earlier
+    NX = auto()  # the key has no expiry
+    XX = auto()  # the key has an expiry
+    GT = auto()  # the new expiry is later than the current expiry; no expiry counts as infinitely late
+    LT = auto()  # the new expiry is earlier than the current expiry
 
     def hold(self, expires_at: int, before: int | None) -> bool:
-        """Whether they hold, given the new time and the one the key has (None: never expires)."""
+        """Return whether the conditions hold. `before` is the current expiry, or None if the key has none."""
         if ExpireIf.NX in self:
             return before is None
         if ExpireIf.XX in self and before is None:
@@ -161,7 +166,7 @@ _CONDITIONS = {b"NX": ExpireIf.NX, b"XX": ExpireIf.XX, b"GT": ExpireIf.GT, b"LT"
 
 
 def expire_conditions(words: list[bytes]) -> ExpireIf:
-    """The conditions behind EXPIRE key seconds."""
+    """Parse the conditions after `EXPIRE key seconds`."""
     conditions = ExpireIf.ALWAYS
     for word in words:
         condition = _CONDITIONS.get(word.upper())
@@ -169,6 +174,7 @@ def expire_conditions(words: list[bytes]) -> ExpireIf:
             shown = word.decode("utf-8", "backslashreplace").replace("\r", " ").replace("\n", " ")
             raise RefusedError(f"ERR Unsupported option {shown}")
         conditions |= condition
+
     if ExpireIf.NX in conditions and conditions != ExpireIf.NX:
         raise RefusedError("ERR NX and XX, GT or LT options at the same time are not compatible")
     if ExpireIf.GT in conditions and ExpireIf.LT in conditions:

@@ -1,7 +1,6 @@
-"""What the machine knows of keys besides their values: an index for SCAN, when keys expire, which changed
-lately.
+"""Three tables about the keys: an index for SCAN, the expiry times, and the recent changes for WATCH.
 
-Owner of the three tables: the thread that applies entries.
+Only the thread that applies log entries may use the tables.
 """
 
 from __future__ import annotations
@@ -13,13 +12,13 @@ from zlib import crc32
 
 from super_node.runtime.sockets import breathe
 
-_LOAD = 16  # keys per bucket above which the table grows; below a quarter of it, it shrinks
-_CROWDED = 256  # keys in one bucket from which removal by search would be slow
+_LOAD = 16  # the index grows above this many keys per bucket, and shrinks below a quarter of this number
+_CROWDED = 256  # a bucket with this many keys becomes a dict, because removal from a list would be slow
 _HASH_BITS = 32
 
 
 class _CrowdedBucket(dict[bytes, None]):
-    """A bucket of very many keys, used like a list."""
+    """A bucket with very many keys. It is a dict with the methods of a list."""
 
     __slots__ = ()
 
@@ -34,19 +33,21 @@ _Bucket = list[bytes] | _CrowdedBucket
 
 
 class KeyIndex:
-    """The keys in buckets, for SCAN: pages with a cursor that any node can continue.
+    """A hash table of the keys for SCAN, with a cursor that any node can continue.
 
-    Bucket i holds the keys whose hash (CRC-32) ends in i's bits. SCAN walks the buckets in the order of the
-    bit-reversed hash, of which each bucket has one contiguous range. The cursor is the next reversed hash to
-    visit: it means the same whatever the number of buckets, on every node and after a restart. A key that is
-    there from the first page to the last is returned, or returned twice when buckets merge meanwhile.
+    Bucket i holds the keys whose CRC-32 ends in the bits of i. SCAN visits the buckets in the order of the
+    bit-reversed hash, so each bucket covers one contiguous range of reversed hashes. The cursor is the next
+    reversed hash to visit. It has the same meaning for any number of buckets, on every node, and after a
+    restart. A key that exists throughout a scan is returned at least once. It may be returned twice if
+    buckets merge during the scan.
 
     The table grows and shrinks by one bucket at a time (linear hashing, Litwin 1980), so no call takes long.
-    A new key costs about 14 bytes and a microsecond; to set an existing one does not come here. Collisions of
-    CRC-32 are easy to make on purpose: a crowded bucket becomes a dict, so that they cost only long pages.
+    Overwriting an existing key does not touch the index. A client can easily create CRC-32 collisions, so a
+    crowded bucket becomes a dict. Collisions then cause only long pages.
 
-    With half = 2**b <= number of buckets < 2 * half: buckets that are split, and those they were split
-    into, are told apart by b + 1 bits, the others by b bits.
+    `_half` is the power of two 2**b for which _half <= number of buckets < 2 * _half. A bucket that has been
+    split, and the new bucket from that split, are selected by b + 1 bits of the hash. The other buckets are
+    selected by b bits.
     """
 
     __slots__ = ("_buckets", "_count", "_half")
@@ -60,10 +61,12 @@ class KeyIndex:
 
     @classmethod
     def of(cls, keys: Collection[bytes], buckets: int) -> KeyIndex:
-        """An index of these keys (all different) with so many buckets, built at once. Raises ValueError if
-        there are never so many."""
+        """Return an index of these distinct keys with this number of buckets, built in one pass.
+
+        Raise ValueError if an index of these keys could never have that many buckets."""
         if not 1 <= buckets <= max(1, len(keys)):
             raise ValueError(f"{buckets} buckets for {len(keys)} keys")
+
         index = cls()
         index._half = half = 1 << (buckets.bit_length() - 1)
         table: list[list[bytes]] = [[] for _ in range(buckets)]
@@ -71,35 +74,38 @@ class KeyIndex:
         for key, hashed in zip(keys, map(crc32, keys), strict=True):
             at = hashed & mask
             table[at if at < buckets else at - half].append(key)
+
         index._buckets = [_bucket(bucket) for bucket in table]
         index._count = len(keys)
         return index
 
     @property
     def buckets(self) -> int:
-        """How many there are: with the keys, all that decides what page() gives."""
+        """The number of buckets. Together with the keys, it fully determines the results of page()."""
         return len(self._buckets)
 
     def __len__(self) -> int:
         return self._count
 
     def add(self, key: bytes) -> None:
-        """Takes a key that is not in the index."""
+        """Add a key that is not in the index yet."""
         buckets = self._buckets
         half = self._half
         at = crc32(key) & (half + half - 1)
         if at >= len(buckets):  # not split yet
             at -= half
+
         bucket = buckets[at]
         bucket.append(key)
         if len(bucket) >= _CROWDED:
             buckets[at] = _bucket(bucket)
+
         self._count += 1
         if self._count > len(buckets) * _LOAD:
             self._split()
 
     def remove(self, key: bytes) -> None:
-        """Gives up a key that is in the index; ValueError or KeyError if it is not."""
+        """Remove a key. Raise ValueError or KeyError if the key is not in the index."""
         at, _ = self._locate(crc32(key))
         self._buckets[at].remove(key)
         self._count -= 1
@@ -112,13 +118,14 @@ class KeyIndex:
         self._count = 0
 
     def page(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
-        """The next keys: at least `count` of them (whole buckets), fewer at the end or where much is empty.
+        """Return the cursor of the next page, and the keys of this page. The cursor is 0 after the last page.
 
-        Returns the cursor of the next page, 0 after the last, and the keys, in an order that is the same on
-        every node: a page may be the answer of a logged command.
+        A page consists of whole buckets with at least `count` keys in total. It has fewer keys at the end of
+        the scan, or where many buckets are empty. The keys have the same order on every node, because a page
+        may be the reply to a logged command.
         """
         keys: list[bytes] = []
-        for _ in range(count * 10):  # as Redis: empty buckets must not make one call long
+        for _ in range(count * 10):  # bounded as in Redis, so that empty buckets cannot make a call long
             if cursor >> _HASH_BITS:
                 return 0, keys
             at, bits = self._locate(_reversed_bits(cursor))
@@ -129,30 +136,32 @@ class KeyIndex:
         return (0 if cursor >> _HASH_BITS else cursor), keys
 
     def _locate(self, hashed: int) -> tuple[int, int]:
-        """The bucket of a hash and by how many bits it is told apart."""
+        """Return the position of a hash's bucket, and the number of bits that select this bucket."""
         half = self._half
         low = hashed & (half - 1)
-        if low + half < len(self._buckets):  # this one is split already
+        if low + half < len(self._buckets):  # the bucket has already been split
             return hashed & (2 * half - 1), half.bit_length()
         return low, half.bit_length() - 1
 
     def _split(self) -> None:
-        """One more bucket: the next unsplit one hands over the keys whose deciding bit is set."""
+        """Add a bucket by splitting the next unsplit bucket. Keys whose next hash bit is 1 move."""
         half = self._half
         at = len(self._buckets) - half
         keys = self._buckets[at]
         hashes = list(map(crc32, keys))
+
         self._buckets[at] = _bucket(
             [key for key, hashed in zip(keys, hashes, strict=True) if not hashed & half]
         )
         self._buckets.append(
             _bucket([key for key, hashed in zip(keys, hashes, strict=True) if hashed & half])
         )
+
         if len(self._buckets) == 2 * half:
             self._half = 2 * half
 
     def _merge(self) -> None:
-        """One bucket less: the last goes back into the one it was split from."""
+        """Remove the last bucket by merging it into the bucket from which it was split."""
         if len(self._buckets) == self._half:
             self._half //= 2
         last = self._buckets.pop()
@@ -161,37 +170,38 @@ class KeyIndex:
 
 
 def _bucket(keys: _Bucket) -> _Bucket:
-    """A bucket of these keys, of the type that their number calls for."""
+    """Return the keys as a bucket, converting a crowded list into a _CrowdedBucket."""
     if isinstance(keys, list) and len(keys) >= _CROWDED:
         return _CrowdedBucket((key, None) for key in keys)
     return keys
 
 
 def _reversed_bits(number: int) -> int:
-    """The 32 bits of a number in reverse order."""
+    """Return the number with its 32 bits in reverse order."""
     return int(f"{number:032b}"[::-1], 2)
 
 
-# --- When keys expire ---
+# --- Expiry times ---
 
-_SLACK = 1024  # useless entries that the queue may hold besides one per key
+_SLACK = 1024  # the heap is rebuilt when it has more than two items per key plus this many
 
 
 class ExpiryTimes:
-    """at_ms: each key's time, ms since the epoch; replicated state, to be changed through the methods only.
+    """The expiry time of each key that has one.
 
-    The queue finds the earliest one. It has an entry for every key with a time, at that time or earlier: one
-    that is too early is put right when its time comes. So a key that is refreshed often does not fill it.
+    A heap finds the earliest time. For every key with an expiry, the heap has an item at that time or at an
+    earlier time. An item that is too early is corrected only when it reaches the top. So a key whose expiry
+    is extended often does not fill the heap.
     """
 
     __slots__ = ("_queue", "at_ms")
 
     def __init__(self) -> None:
-        self.at_ms: dict[bytes, int] = {}
+        self.at_ms: dict[bytes, int] = {}  # each key's expiry in ms since the epoch; replicated state
         self._queue: list[tuple[int, bytes]] = []
 
     def set(self, key: bytes, at_ms: int) -> None:
-        """Lets a key expire at at_ms, whatever held before."""
+        """Set a key's expiry, replacing any previous expiry. Never write a time to `at_ms` directly."""
         before = self.at_ms.get(key)
         self.at_ms[key] = at_ms
         if before is None or at_ms < before:
@@ -201,7 +211,7 @@ class ExpiryTimes:
                 heapify(self._queue)
 
     def rebuild_derived(self) -> None:
-        """at_ms has been read from a snapshot: make the queue."""
+        """Rebuild the heap from `at_ms`. This is required after `at_ms` has been loaded from a snapshot."""
         self._queue = [(at, key) for key, at in self.at_ms.items()]
         heapify(self._queue)
 
@@ -210,7 +220,7 @@ class ExpiryTimes:
         self._queue.clear()
 
     def next_ms(self) -> int | None:
-        """The earliest time of any key; None when no key expires."""
+        """Return the earliest expiry time of any key, or None if no key expires."""
         queue = self._queue
         while queue:
             at, key = queue[0]
@@ -221,10 +231,11 @@ class ExpiryTimes:
         return None
 
     def take_due(self, now_ms: int) -> list[bytes]:
-        """The keys that expire at now_ms or before, the earliest first; they have no time any more.
+        """Return the keys that expire at or before `now_ms`, earliest first, and forget their expiry times.
 
-        Their order goes into replicated state (the order of KeyVersions). The queue's does not do for it: it
-        depends on who asked for next_ms(), as only leaders do, and on when the machine was restored."""
+        The order of the result becomes replicated state, as the order of KeyVersions. So the keys are sorted,
+        because the heap's order differs between nodes. It depends on calls of next_ms(), which are not
+        replicated, and on when the node last loaded a snapshot."""
         due: list[tuple[int, bytes]] = []
         queue = self._queue
         while queue and queue[0][0] <= now_ms:
@@ -234,36 +245,38 @@ class ExpiryTimes:
                 del self.at_ms[key]
                 due.append((actual, key))
                 actual = None
-                if not len(due) & 1023:
+                if not len(due) & 1023:  # once every 1,024 keys, let other threads run
                     breathe()
             self._put_right(key, actual)
+
         due.sort()
         return [key for _, key in due]
 
     def _put_right(self, key: bytes, actual: int | None) -> None:
-        """Replaces the queue's first entry, which stands too early or for nothing."""
+        """Move the heap's top item to the key's actual expiry, or remove it if the key has no expiry."""
         if actual is None:
             heappop(self._queue)
         else:
             heapreplace(self._queue, (actual, key))
 
 
-# --- Which keys changed lately ---
+# --- Recent changes ---
 
+# A generation of KeyVersions is full when it reaches either of these limits.
 GENERATION_KEYS = 65_536
-GENERATION_BYTES = 16 * 1024 * 1024
-_WEIGHED_AT_ONCE = 64  # so many new keys go unweighed at most, besides those of one entry
+GENERATION_BYTES = 16 * 1024 * 1024  # the total length of its keys
+_WEIGHED_AT_ONCE = 64  # the lengths of new keys are added up after this many keys, at the start of an entry
 
 
 class KeyVersions:
-    """The index of the entry that changed a key last, which EXEC compares with WATCH's. Replicated state.
+    """For each key, the index of the entry that changed it last. EXEC compares this with the index of WATCH.
 
-    Only the latest changes are remembered, in two generations: when `recent` is full it becomes `older`, and
-    what was in `older` is forgotten. Of a forgotten key nothing is known but that it did not change after
-    `floor`. So a WATCH that outlives two generations may fail without need; none holds that should fail.
+    Only the latest changes are stored, in two generations. When `recent` is full, it becomes `older`, and the
+    previous `older` is discarded. A key that is in neither generation has not changed after `floor`. So a
+    WATCH that outlives two generations may fail unnecessarily, but a WATCH never misses a change.
 
-    Writers set `recent[key] = index` themselves: that reuses the key's hash and takes 75 ns. `limit` is the
-    size of `recent` that calls for `turn`.
+    Writers set `recent[key] = index` directly, which is fast because it reuses the key's cached hash. All
+    attributes are replicated state, and their names are part of the snapshot format.
     """
 
     __slots__ = ("floor", "limit", "older", "recent", "turned", "weighed", "weight")
@@ -271,24 +284,27 @@ class KeyVersions:
     def __init__(self) -> None:
         self.recent: dict[bytes, int] = {}
         self.older: dict[bytes, int] = {}
-        self.floor = 0  # changes up to this index may be forgotten
-        self.turned = 0  # changes up to this index are not in `recent`
+        self.floor = 0  # changes up to this index may have been discarded
+        self.turned = 0  # the index of the last rotation; `recent` has only changes after it
         self.weighed = 0  # how many keys of `recent` are counted in `weight`
-        self.weight = 0
-        self.limit = _WEIGHED_AT_ONCE
+        self.weight = 0  # the total length of those keys
+        self.limit = _WEIGHED_AT_ONCE  # the size of `recent` at which the machine must call rotate_if_full()
 
     def last_change(self, key: bytes) -> int:
-        """The index of the entry that changed the key last, or a later one if that is forgotten."""
+        """Return the index of the key's last change, or an upper bound if that change has been discarded."""
         last = self.recent.get(key)
         return last if last is not None else self.older.get(key, self.floor)
 
     def turn(self, applied: int) -> dict[bytes, int]:
-        """Weighs the keys that are new in `recent`; starts a generation if it is full. Between two entries;
-        applied: the index of the one before. Returns `recent`, which may be another dict now.
+        """Add the new keys of `recent` to `weight`, and start a new generation if `recent` is full.
+
+        Call this between two entries, with the index of the earlier entry. Return `recent`, which may now be
+        another dict.
         """
         recent = self.recent
         self.weight += sum(map(len, islice(reversed(recent), len(recent) - self.weighed)))
         self.weighed = len(recent)
+
         if self.weighed >= GENERATION_KEYS or self.weight >= GENERATION_BYTES:
             self.floor, self.turned = self.turned, applied
             self.older, self.recent = recent, {}
@@ -297,7 +313,7 @@ class KeyVersions:
         return self.recent
 
     def change_all(self, index: int) -> dict[bytes, int]:
-        """Every key counts as changed by the entry at index. Returns the new `recent`."""
+        """Mark every possible key as changed by the entry at `index`. Return the new `recent`."""
         self.floor = self.turned = index
         self.older, self.recent = {}, {}
         self.weighed = self.weight = 0

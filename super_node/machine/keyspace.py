@@ -1,6 +1,6 @@
-"""Redis' commands for keys whatever their values: delete, expire, rename, look for. Deterministic.
+"""Redis' generic commands on keys, such as DEL, EXPIRE, RENAME and SCAN. They are deterministic.
 
-Owner: the thread that applies entries.
+Only the thread that applies log entries may call them.
 """
 
 from __future__ import annotations
@@ -36,7 +36,9 @@ from super_node.machine.strings import KeyValue
 from super_node.runtime.rules import Rules
 
 _LARGEST_CURSOR = 2**64 - 1
-_FEW_KEYS = 1024  # FLUSHALL tells them apart from keys that did not exist
+# Up to this many keys, FLUSHALL marks only the existing keys as changed. With more keys it marks every
+# possible key as changed, so a WATCH on a key that did not exist fails too.
+_FEW_KEYS = 1024
 
 _STRING, _NONE = Simple("string"), Simple("none")
 _NO_SUCH_KEY = Error("ERR no such key")
@@ -45,7 +47,7 @@ _generic = partial(command, on=KeyValue, group="generic")
 _server = partial(command, on=KeyValue, group="server")
 
 
-# --- writes ---
+# --- Writes ---
 
 
 @_generic(
@@ -114,12 +116,14 @@ def pexpireat(kv: KeyValue, words: Arguments) -> Reply:
 
 
 def _expire(kv: KeyValue, words: Arguments, from_ms: int, unit_ms: int) -> Reply:
+    """Execute a variant of EXPIRE, whose time argument counts units of `unit_ms` from the time `from_ms`."""
     key = words[1]
     conditions = expire_conditions(words[3:])
     duration_ms = integer(words[2]) * unit_ms
     expires_at = from_ms + duration_ms
     if duration_ms < LEAST or expires_at > MOST:
         raise invalid_expire_time(words[0].decode().lower())
+
     if key not in kv.values or not conditions.hold(expires_at, kv.expiries.get(key)):
         return 0
     kv.expire_at(key, expires_at)
@@ -180,9 +184,11 @@ def copy(kv: KeyValue, words: Arguments) -> Reply:
         return Error("ERR source and destination objects are the same")
     if source not in kv.values or (destination in kv.values and not replaces):
         return 0
+
     value = kv.values[source]
     kv.copied.spend(kv.entry, len(value))
-    # A real copy: a node that shares it would need more memory after a restart than it shows now.
+    # The bytes are really copied. A node that shared them would need more memory after a restart than it
+    # appears to need now.
     kv.put_until(destination, memoryview(value).tobytes(), kv.expiries.get(source))
     return 1
 
@@ -205,17 +211,19 @@ def copy(kv: KeyValue, words: Arguments) -> Reply:
 def flushall(kv: KeyValue, words: Arguments) -> Reply:
     if len(words) > 2 or (len(words) == 2 and words[1].upper() not in (b"ASYNC", b"SYNC")):
         return SYNTAX_ERROR
+
     if len(kv.values) <= _FEW_KEYS:
         kv.changed.update(dict.fromkeys(kv.values, kv.entry))
     else:
         kv.changed = kv.versions.change_all(kv.entry)
+
     kv.values.clear()
     kv.expiry.clear()
     kv.index.clear()
     return OK
 
 
-# --- reads ---
+# --- Reads ---
 
 
 @_generic(
@@ -228,7 +236,7 @@ def flushall(kv: KeyValue, words: Arguments) -> Reply:
 )
 @_generic("EXISTS key [key ...]", READ, arity=(2, ANY), keys=ALL, help="Counts the keys that exist")
 def exists(kv: KeyValue, words: Arguments) -> Reply:
-    """A key named twice counts twice."""
+    """Count the keys that exist. A key that is named twice counts twice."""
     return sum(kv.visible(key) is not None for key in words[1:])
 
 
@@ -273,7 +281,7 @@ def pexpiretime(kv: KeyValue, words: Arguments) -> Reply:
 
 
 def _seconds(ms: int) -> int:
-    """Rounded; -1 and -2 stay as they are."""
+    """Round milliseconds to seconds. The special values -1 and -2 are returned unchanged."""
     return ms if ms < 0 else (ms + 500) // 1000
 
 
@@ -289,7 +297,7 @@ def keys(kv: KeyValue, words: Arguments) -> Reply:
 
 
 def _many_wanted(words: Arguments) -> bool:
-    """Whether SCAN is asked for 1,000 keys or more at once."""
+    """Return whether SCAN may be asked for 1,000 keys or more: an option is a number with over 3 digits."""
     return any(len(word) > 3 and word.isdigit() for word in words[2:])
 
 
@@ -301,17 +309,18 @@ def _many_wanted(words: Arguments) -> bool:
     help="Iterates over the keys, one page at a time",
 )
 def scan(kv: KeyValue, words: Arguments) -> Reply:
-    """See machine/keys.py for the cursor."""
+    """Return the next cursor and a page of keys. KeyIndex in machine/keys.py explains the cursor."""
     cursor = words[1]
     if not cursor.isdigit() or len(cursor) > 20 or int(cursor) > _LARGEST_CURSOR:
         return Error("ERR invalid cursor")
+
     pattern, count, of_type = scan_options(words[2:])
     following, found = kv.index.page(int(cursor), count)
     return [b"%d" % following, _matching(kv, found, pattern) if of_type == b"string" else []]
 
 
 def _matching(kv: KeyValue, keys: list[bytes], pattern: bytes) -> list[Reply]:
-    """Those of the keys that a read sees and that match a glob pattern."""
+    """Return the keys that have not expired and that match a glob pattern."""
     if kv.hides_any():
         keys = [key for key in keys if not kv.hides(key)]
     return [*keys] if pattern == b"*" else [*filter(glob_matcher(pattern), keys)]

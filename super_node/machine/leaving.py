@@ -1,4 +1,8 @@
-"""What is still open for an owner who leaves, and OWNER ERASE, which requires that nothing is."""
+"""The commands for an owner who leaves. An owner is a person who runs services and is paid for them.
+
+OWNER UNSETTLED lists what is still open for the owner, such as enrolled services or unpaid periods. OWNER
+ERASE erases the owner's personal data, and requires that nothing is open.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ from super_node.ledger.state import Context, Ledger
 from super_node.machine.logins import Directory, revoke
 from super_node.runtime.rules import Rules
 
+# The data that remains after an erasure.
 KEPT = (
     "the ids of the owner and of their services, which may derive from their names",
     "each payout's record and payment, with the name, account, holder and postal address of that time",
@@ -35,6 +40,7 @@ _owner = partial(handler, group="fleet", admin=True, nested=False, rules=Rules.E
 
 
 def _unsettled(ledger: Ledger, context: Context, owner: str) -> Unsettled:
+    """Return everything that is still open for the owner. Raise RefusedError if there is no such owner."""
     booking.require_current(ledger)
     if owner not in ledger.owners:
         raise RefusedError(f"ERR there is no owner {owner}: OWNER LIST has the ids")
@@ -71,6 +77,7 @@ def _owed(ledger: Ledger, owner: str) -> dict[str, str]:
 
 
 def _pending_payouts(ledger: Ledger, owner: str) -> Iterator[str]:
+    """Yield the payouts in which the owner's payment is still open."""
     for payout in ledger.books.payouts.values():
         if owner in payout.payments:
             payment = payout.payments[owner]
@@ -79,6 +86,7 @@ def _pending_payouts(ledger: Ledger, owner: str) -> Iterator[str]:
 
 
 def _ever_owned(ledger: Ledger, owner: str) -> Iterator[str]:
+    """Yield the services that the owner has or had, also through a correction. A name may repeat."""
     for name, terms in ledger.terms.latest.items():
         if terms.owner == owner or owner in [former.owner for former in terms.former_owners]:
             yield name
@@ -88,9 +96,12 @@ def _ever_owned(ledger: Ledger, owner: str) -> Iterator[str]:
 
 
 def _unpaid_periods(ledger: Ledger, context: Context, owner: str) -> Iterator[str]:
-    """A period from before the first plan and the first payout does not count: nobody will pay it."""
+    """Yield the pay periods in which the owner has a share, and which have no complete payout yet.
+
+    Periods before the first pay plan and the first payout are skipped, because nobody will pay them."""
     followers = [ledger.known(name) for name in dict.fromkeys(_ever_owned(ledger, owner))]
     payouts = payouts_by_period(ledger)
+
     pays_money = False
     for period in ledger.periods.begun(context.at_ms):
         payout = payouts.get(period.name)

@@ -1,7 +1,10 @@
-"""Logins to the pages: invitations, single-use links, sessions, and the forms that each user has completed.
+"""Logins to the web pages: invitations, single-use links, sessions, and the forms that users have completed.
 
-They are replicated, so a session holds on every node and a logout ends it everywhere. The log contains only
-hashes of the secrets. All commands are idempotent. The internal ones are sent by web/sessions.py.
+This state is replicated, so a session is valid on every node, and a logout ends it everywhere. The log
+contains only hashes of the secrets. All commands are idempotent. web/sessions.py sends the internal commands,
+whose names begin with "~". A link, a session and a completed form are each stored as a Ticket.
+
+An *owner* runs services and is paid for them. The *staff* are all users who do not belong to an owner.
 """
 
 from __future__ import annotations
@@ -76,63 +79,69 @@ class Directory(NamedTuple):
     context: Context
 
     def login(self, user: str) -> Login:
-        """Return a user's login, or an empty one that is not stored."""
+        """Return a user's login. If the user has none, return an empty login without storing it."""
         return self.ledger.logins.by_user.get(user) or Login()
 
     def is_revoked(self, user: str) -> bool:
-        """Whether the user was turned off or deleted."""
+        """Return whether the user was disabled or deleted."""
         return self.login(user).deleted or self.users.lines.get(user, "").startswith("off")
 
     def owner(self, user: str) -> Owner | None:
-        """Return the owner whose user this is. The name alone is no proof of that."""
+        """Return the owner to whom this user belongs, or None.
+
+        The user's name is not enough: the user's ACL rules must also be limited to that owner."""
         owner = self.ledger.owners.get(user.removeprefix(OWNER_PREFIX))
         if owner is None or owner.id == user:
             return None
         return owner if rights_of(self.users.lines.get(user, "")).keys == [f"owner:{owner.id}"] else None
 
     def email(self, user: str) -> str:
-        """Return the address that gets the user's links; "" if there is none, or the user is revoked."""
+        """Return the address for the user's login links, or "" if there is none or the user is revoked."""
         return "" if self.is_revoked(user) else (self.owner(user) or self.login(user)).email
 
     def is_colleague(self, user: str) -> bool:
-        """Whether this is neither the acting user nor an owner's user."""
+        """Return whether the user is a member of the staff other than the acting user."""
         return user != self.context.actor.user and not self.owner(user)
 
     @property
     def takes_two(self) -> bool:
-        """Whether the command comes from a page while payouts require approval."""
+        """Whether the command comes from a web page while payouts require approval. See machine/staff.py."""
         context = self.context
         is_page = context.actor.in_browser and context.rules >= Rules.TWO_PEOPLE
         return is_page and self.ledger.requires_approval(context.at_ms)
 
     def admitted(self, user: str) -> Login:
-        """Return the stored login of a user who may log in. Raises RefusedError."""
+        """Return the user's stored login, which is created if necessary.
+
+        Raise RefusedError if the user is revoked, or if there are too many logins."""
         logins = self.ledger.logins
         if self.is_revoked(user):
             raise RefusedError(f"ERR the access of {user} was revoked: restore it first")
         if user not in logins.by_user and len(logins.by_user) >= MAX_USERS:
             raise RefusedError(f"ERR at most {MAX_USERS} users may have a login")
+
         logins.in_use = True
         return logins.of(user)
 
     def find(self, tickets: list[Ticket], key: bytes) -> Ticket | None:
-        """Return the ticket with this key, unless it has expired."""
+        """Return the ticket with this key, or None if there is no such ticket or it has expired."""
         for ticket in tickets:
             if ticket.key.encode() == key and self.context.at_ms < ticket.until:
                 return ticket
         return None
 
     def issue(self, tickets: list[Ticket], limit: int, key: bytes, seconds: int, value: bytes = b"") -> None:
-        """Add a ticket, and drop those that have expired or exceed the limit."""
+        """Add a ticket unless it exists. Drop expired tickets, and the oldest tickets beyond the limit."""
         if self.find(tickets, key) is not None:
             return
+
         now = self.context.at_ms
         valid = [ticket for ticket in tickets if now < ticket.until]
         valid.append(Ticket(key.decode(), now + 1000 * seconds, value.decode()))
         tickets[:] = valid[-limit:]
 
     def issue_link(self, login: Login, key: bytes, seconds: int, kind: str = "") -> None:
-        """Add a link. Each retry of a mail adds one, so only links of one kind displace each other."""
+        """Add a login link. It can evict only links of the same kind, because each retry of a mail adds one."""
         if self.context.rules < Rules.MAILED_LINKS:
             kind = ""
         same = [link for link in login.links if link.value == kind]
@@ -140,17 +149,18 @@ class Directory(NamedTuple):
         login.links = [link for link in login.links if link.value != kind] + same
 
     def change_user(self, user: str, rules: Sequence[bytes], *, notifies: bool = True) -> None:
-        """Do what ACL SETUSER does. Raises RefusedError."""
+        """Change a user as ACL SETUSER does. Raise RefusedError if the change is rejected."""
         before = self.users.lines.get(user)
         if isinstance(reply := set_user(self.users, [b"ACL", b"SETUSER", user.encode(), *rules]), Error):
             raise RefusedError(reply)
         self.note_change(user, before, notifies=notifies)
 
     def note_change(self, user: str, before: str | None, *, notifies: bool = True) -> None:
-        """If a user's rules are no longer `before`, record that in the audit trail and log the user out."""
+        """If the user's rules differ from `before`, record that in the audit trail and log the user out."""
         after = self.users.lines.get(user)
         if before == after:
             return
+
         self.ledger.audit(self.context, AuditAction.USER, *audited_change(user, before, after))
         if self.context.rules < Rules.LOGINS:
             return
@@ -160,7 +170,8 @@ class Directory(NamedTuple):
         if notifies and _is_staff(after or before or ""):
             is_on = after is not None and not after.startswith("off")
             notify_staff(self.ledger, self.context, StaffNews.USER if is_on else StaffNews.REVOKED, user)
-        if before is None or after is None:  # the next user of this name may be another person
+
+        if before is None or after is None:  # the next user with this name may be another person
             logins.by_user.pop(user, None)
         if after is None and user.startswith(OWNER_PREFIX):
             logins.of(user).deleted = True
@@ -171,7 +182,9 @@ class Directory(NamedTuple):
         logins.log_out(user)
 
     def mail(self, kind: NoticeKind, user: str) -> bool:
-        """Have `notify` mail a link, unless the user has no address or has had too many lately."""
+        """Ask the `notify` program to mail a login link, and return whether a mail was requested.
+
+        No mail is requested if the user has no address, or has recently been sent too many mails."""
         now = self.context.at_ms
         email = self.email(user)
         recent = [mailed_at for mailed_at in self.login(user).mailed_at if now < mailed_at + 1000 * LINK_S]
@@ -187,7 +200,7 @@ class Directory(NamedTuple):
 
     @property
     def is_mailing(self) -> bool:
-        """Whether a `notify` daemon is running that can mail links."""
+        """Whether a `notify` program is running that can mail login links."""
         if self.ledger.lineage.successor is not None:
             return False
         lease = self.ledger.notices.lease
@@ -197,7 +210,7 @@ class Directory(NamedTuple):
 
 
 def _is_staff(rules: str) -> bool:
-    """Whether these ACL rules are not limited to one owner or one follower."""
+    """Return whether these ACL rules reach more than one owner or one follower (a scored service)."""
     keys = rights_of(rules).keys
     return len(keys) != 1 or not _ONE_SUBJECT.fullmatch(keys[0])
 
@@ -254,7 +267,7 @@ def add(
 
 
 def _needs_second_user(directory: Directory, user: str, email: str, rules: Sequence[bytes]) -> bool:
-    """Whether the change could let the acting user log in as another user."""
+    """Return whether the change could let the acting user log in as another user."""
     if user == directory.context.actor.user or _is_first_colleague(directory):
         return False
     is_new = user not in (directory.users.lines if rules else directory.ledger.logins.by_user)
@@ -262,19 +275,23 @@ def _needs_second_user(directory: Directory, user: str, email: str, rules: Seque
 
 
 def _is_first_colleague(directory: Directory) -> bool:
-    """Whether the acting user has turned approval on, and there has never been anybody to ask."""
+    """Return whether the acting user has enabled approval, and there has never been another user to ask.
+
+    Nobody could then confirm a proposal, so this user may add the first colleague alone."""
     ledger = directory.ledger
     switch = ledger.settings.values.get(APPROVAL)
     users = {user for user, login in ledger.logins.staff().items() if login.role != LoginRole.AUDITOR}
     users.add(switch.user if switch else "")
     for book in ledger.books.payouts.values():
         users.update(step.user for step in (book.opened, *book.approvals))
+
     if users != {directory.context.actor.user}:
         return False
     return not any(entry.action == AuditAction.USER_LOGOUT for entry in ledger.audit_trail.entries)
 
 
 def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
+    """Store a LOGIN ADD as a proposal, which a second user must confirm (machine/staff.py)."""
     ledger = directory.ledger
     context = directory.context
     waiting = {proposal.user: proposal for proposal in ledger.logins.open_proposals(context.at_ms)}
@@ -304,7 +321,7 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
 
 
 def check_login(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
-    """Raise RefusedError if a staff login conflicts with an existing one."""
+    """Raise RefusedError if a staff login conflicts with an existing user or address."""
     if rules:
         _check_role(directory, user, role)
     if email and email != directory.login(user).email:
@@ -320,14 +337,16 @@ def _check_role(directory: Directory, user: str, role: str) -> None:
 
 
 def _is_invitation(directory: Directory, role: str, rules: Sequence[bytes]) -> bool:
-    """Whether a new user joins the staff without a password, so that one notice says it all."""
+    """Return whether a new user joins the staff without a password.
+
+    The staff then gets a single notice, instead of one for the user and one for the address."""
     has_password = any(rule.lower().startswith((b">", b"#", b"nopass")) for rule in rules)
     is_staff = role in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.AUDITOR)
     return is_staff and not has_password and directory.ledger.notices.sends_details(directory.context)
 
 
 def set_login(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
-    """Carry out LOGIN ADD. Raises RefusedError."""
+    """Apply LOGIN ADD without asking for a second user. Raise RefusedError if the login is rejected."""
     ledger = directory.ledger
     context = directory.context
     is_invitation = False
@@ -345,7 +364,7 @@ def set_login(directory: Directory, user: str, role: str, email: str, rules: Seq
         new = {"name": user, "email": email}
         ledger.audit(context, AuditAction.USER_EMAIL, old, new)
         ledger.logins.proposals.pop(user, None)
-        if not is_invitation:  # before the change, so that the former address is notified
+        if not is_invitation:  # notify before the change, so that the former address gets the notice
             notify_staff(ledger, context, StaffNews.EMAIL, f"{user} {email}")
         if login.email:
             login.log_out()
@@ -379,7 +398,9 @@ def register_link(
 
 @_admin("LOGIN REVOKE user", WRITE, help="Turns a user off, and ends its sessions and links")
 def revoke(directory: Directory, context: Context, user: UserName) -> Reply:
-    """A user of the users file cannot be turned off here. It loses its address, sessions and links."""
+    """Revoke a user. A user from the users file cannot be disabled here, and loses only the login.
+
+    The login consists of the user's address, sessions and links."""
     ledger = directory.ledger
     if user in directory.users.lines:
         directory.change_user(user, [b"off", b"resetpass"])
@@ -402,7 +423,7 @@ def restore(directory: Directory, _context: Context, user: UserName) -> Reply:
 
 
 def restore_user(directory: Directory, user: str) -> None:
-    """Carry out LOGIN RESTORE."""
+    """Apply LOGIN RESTORE without asking for a second user."""
     directory.login(user).deleted = False
     if user in directory.users.lines:
         directory.change_user(user, [b"on"])
@@ -505,6 +526,9 @@ def mailed_invitation(
 def _register_mailed(
     directory: Directory, user: str, key: bytes, email: bytes, seconds: int, kind: str
 ) -> bool:
+    """Register a link that `notify` is about to mail, and return whether the link was accepted.
+
+    The link must have been requested within the last day, and `email` must still be the user's address."""
     login = directory.login(user)
     since = directory.context.at_ms - DAY_MS
     was_requested = any(mailed_at > since for mailed_at in login.mailed_at)
@@ -541,7 +565,10 @@ def log_in(
     mark: bytes,
     link_key: bytes | None = None,
 ) -> bool:
-    """Without a link, the node has verified a password. mark: of the user's rules, as the node knows them."""
+    """Begin a session. Return False if the link is not valid.
+
+    Without `link_key`, the sending node has verified a password. `mark` is the hash of the user's ACL rules
+    as that node has them."""
     if directory.find(directory.login(user).sessions, session):
         return True
 

@@ -1,12 +1,15 @@
-"""The replicated state machine: values and ledger, changed only by applying log entries in order.
+"""The replicated state machine, which holds the keys, the ledger, the sessions and the users.
 
-Deterministic: the same entries give the same state and replies on every node (paper section 2); time is
-the leader's stamp inside the entry, never this node's clock. Nothing here is kept on disk: a restarted
-node applies its log again. What stands in the log is never refused by an exception because of its
-arguments, for such an entry would stop every node for ever; it gets an Error reply, the same on every
-node. Only an entry that this version cannot understand raises: to go on would be to diverge.
+The state changes only by applying log entries in order. The machine is deterministic: the same entries give
+the same state and the same replies on every node (paper section 2). The time is the leader's timestamp inside
+the entry, never this node's clock. This module stores nothing on disk, so a restarted node applies its log
+again.
 
-Owner: the raft worker thread; no method may be called by another.
+A logged command with invalid arguments gets an Error reply, which is the same on every node. It must not
+raise an exception, because that entry would stop every node permanently. The machine raises only for an entry
+that this release cannot understand, because the node would diverge if it continued.
+
+Only the worker, the thread that runs the Raft loop, may call the machine's methods.
 """
 
 from __future__ import annotations
@@ -63,7 +66,7 @@ from super_node.ledger.state import IN_BROWSER, UNNAMED, Actor, Context, Ledger
 from super_node.ledger.state import InvariantError as InvariantError  # Machine.digest raises it
 from super_node.ledger.turns import interval_commands, self_reports  # noqa: F401
 from super_node.ledger.views import pages  # noqa: F401
-from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # for commands
+from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # register commands
 from super_node.machine.logins import Directory
 from super_node.machine.prerelease_marks import PrereleaseError, wrote_commands
 from super_node.machine.revocations import complete_revocations, remember_deleted_owners
@@ -75,11 +78,11 @@ from super_node.raft.application import ReplicatedMachine
 from super_node.runtime.rules import OtherReleaseError, Rules
 from super_node.security.rights import mark_of
 
-# What carries out a command, its fewest and its most words, and whether it writes.
+# A command's function, its minimum arity, its maximum arity, and whether it writes.
 _Row = tuple[Callable[[Arguments], Reply], int, int, bool]
 _Rows = dict[bytes, _Row]
 
-# Up to these limits, a digest takes no longer than a fork.
+# Up to these limits, computing a digest takes no longer than forking a child to compute it. See is_small().
 SMALL_WEIGHT = 10_000
 SMALL_BYTES = 1 << 20
 _LEDGER_ROW_WEIGHT = 10
@@ -89,21 +92,22 @@ _LEFT_OUT = Error("ERR the command was carried out, but with its answer that of 
 
 
 class MachineError(Exception):
-    """The machine was given what it cannot apply or answer. Fatal: the node must stop."""
+    """The machine was given an entry or a read that it cannot execute. This is fatal: the node must stop."""
 
 
 class OutOfOrderError(MachineError):
-    """An entry that does not follow the last one applied."""
+    """An entry's index does not follow the index of the last applied entry."""
 
 
 class UnknownCommandError(MachineError):
-    """A command that this version does not know, perhaps from a newer one, or no read where one must be."""
+    """A command is unknown, perhaps because it is from a newer release, or is not allowed in its context."""
 
 
 class Machine(ReplicatedMachine):
-    """Applies entries and answers reads. cluster_name is part of the digest.
+    """Applies log entries and serves reads.
 
-    kv, ledger, sessions and users are the state. Only tests change newest_rules.
+    `kv`, `ledger`, `sessions` and `users` are the replicated state. `cluster_name` is part of the digest.
+    Only tests change the inherited `newest_rules`.
     """
 
     def __init__(self, cluster_name: str) -> None:
@@ -112,7 +116,7 @@ class Machine(ReplicatedMachine):
         self.kv = KeyValue()
         self.ledger = Ledger()
         self.users = UserTable()
-        self._actor = UNNAMED  # who has sent the command that is being carried out
+        self._actor = UNNAMED  # the user who sent the command that is being executed
         self._bind()
 
     def _bind(self) -> None:
@@ -123,6 +127,7 @@ class Machine(ReplicatedMachine):
         for name, each in (*COMMANDS.items(), *INTERNAL.items()):
             if each.kind is not READ and each.kind is not WRITE:
                 continue
+
             function: Callable[[Arguments], Reply]
             if each.on is Ledger:
                 function = partial(self._with_ledger, each)
@@ -132,6 +137,7 @@ class Machine(ReplicatedMachine):
                 function = partial(self._with_directory, each)
             else:
                 function = MethodType(each.function, self.kv if each.on is KeyValue else self)
+
             writes = each.kind is WRITE
             row = (function, each.fewest, each.most, writes)
             for spelling in (name, name.lower()):
@@ -143,10 +149,11 @@ class Machine(ReplicatedMachine):
                     self._reads[spelling] = row
 
     def context(self) -> Context:
-        """Return what the ledger knows of the entry that is being applied."""
+        """Return the ledger's view of the entry that is being applied."""
         return Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules, self._actor)
 
     def _with_ledger(self, found: Command, words: Arguments) -> Reply:
+        """Execute a command of the ledger. An owner's login may name only the owner's own followers."""
         self.ledger.events.worked_on += 1
         if found.name in REFUSED_COMMANDS:
             self.ledger.lineage.require_not_superseded()
@@ -156,7 +163,7 @@ class Machine(ReplicatedMachine):
         return reply
 
     def _with_users(self, found: Command, words: Arguments) -> Reply:
-        """Carry out ACL SETUSER or ACL DELUSER, and record its changes in the audit trail."""
+        """Execute ACL SETUSER or ACL DELUSER, and record its changes in the audit trail."""
         lines, names = self.users.lines, words[2:3] if found.name == b"ACL SETUSER" else words[2:]
         before = {name: lines.get(name) for name in (each.decode("latin-1") for each in names)}
         reply: Reply = found.function(self.users, words)
@@ -165,7 +172,7 @@ class Machine(ReplicatedMachine):
         return reply
 
     def directory(self) -> Directory:
-        """Return what the commands about logins work on."""
+        """Return the state that the commands of machine/logins.py work on."""
         return Directory(self.ledger, self.users, self.context())
 
     def _with_directory(self, found: Command, words: Arguments) -> Reply:
@@ -174,7 +181,7 @@ class Machine(ReplicatedMachine):
         return reply
 
     def run_as(self, words: Arguments, *, logged: bool) -> Reply:
-        """Carry out the command in ~BY or ~FOR."""
+        """Execute the command inside ~BY or ~FOR as the user that the wrapper names."""
         user, role = words[1].decode("latin-1"), words[2].decode("latin-1")
         self._actor = Actor(user, role.removeprefix(IN_BROWSER), role.startswith(IN_BROWSER))
         try:
@@ -184,31 +191,34 @@ class Machine(ReplicatedMachine):
 
     @property
     def rows(self) -> int:
-        """The number of keys and followers. Any thread may read it."""
+        """The number of keys plus the number of followers (scored services). Any thread may read it."""
         return len(self.kv.values) + len(self.ledger.followers.in_order)
 
     @property
     def at_ms(self) -> int:
-        """The log's time: the latest stamp applied, ms since the epoch."""
+        """The log time, which is the latest applied timestamp, in ms since the epoch."""
         return self.kv.at_ms
 
-    # --- applying ---
+    # --- Applying ---
 
     def apply_commands(
         self, index: int, term: int, at_ms: int, commands: list[Arguments], want_replies: bool = True
     ) -> list[Reply]:
-        """Applies the next entry. at_ms: the leader's stamp. One reply per command, in order.
+        """Apply the next entry, and return one reply for each command. `at_ms` is the leader's timestamp.
 
-        want_replies=False leaves out pure reads and returns []. Raises OutOfOrderError,
-        UnknownCommandError and PrereleaseError, which are all fatal.
+        If `want_replies` is False, skip the reads and return []. Raise OutOfOrderError, UnknownCommandError
+        or PrereleaseError, which are all fatal.
         """
-        if self.ledger.policy is None and wrote_commands(commands):  # the first policy decides
+        # Only the first reward policy in the log is checked for data from before release 0.1.0.
+        if self.ledger.policy is None and wrote_commands(commands):
             raise PrereleaseError(f"entry {index} of this cluster's log")
         if index != self.applied_index + 1:
             raise OutOfOrderError(f"entry {index} after entry {self.applied_index}")
+
         self.applied_index = index
         self.applied_term = term
         self.kv.advance(at_ms, index)
+
         rows = self._logged
         replies: list[Reply] = []
         for words in commands:
@@ -228,10 +238,11 @@ class Machine(ReplicatedMachine):
         return replies if want_replies else []
 
     def _find(self, rows: _Rows, words: Arguments) -> _Row:
-        """The row of a command in mixed case or of two words. Raises UnknownCommandError."""
+        """Return the row of a subcommand, or of a command in mixed case. Raise UnknownCommandError."""
         name = words[0].upper()
         if name in CONTAINERS and len(words) > 1:
             name += b" " + words[1].upper()
+
         row = rows.get(name)
         if row is None:
             shown = b" ".join(words[:2])[:64]
@@ -240,22 +251,23 @@ class Machine(ReplicatedMachine):
             )
         return row
 
-    # --- reading ---
+    # --- Reading ---
 
     def read(self, words: Arguments, now_ms: int) -> Reply:
-        """The reply to a read at the state as applied, without the keys that have expired by now_ms.
+        """Return the reply to a read of the applied state, hiding the keys that have expired by `now_ms`.
 
-        Raises UnknownCommandError for any other command: only a bug sends one here.
+        Raise UnknownCommandError if the command is not a read, which is a bug in the caller.
         """
         self.kv.reader_ms = now_ms
         return self._carry_out(self._reads, words)
 
     def meets_expired(self, words: Arguments, now_ms: int) -> bool:
-        """Whether this read may hide a key that no entry has removed yet."""
+        """Return whether this read may touch a key that has expired by `now_ms` but has not been removed."""
         kv = self.kv
         kv.reader_ms = now_ms
         if not kv.hides_any():
             return False
+
         found = lookup(words)
         if not isinstance(found, Command) or found.on is not KeyValue:
             return False
@@ -271,10 +283,13 @@ class Machine(ReplicatedMachine):
             return refused.error
 
     def run_inside(self, commands: list[Arguments], forwarded: bool = False) -> list[Reply]:
-        """Carries out commands that stand inside another one. forwarded: as they would stand in an entry.
+        """Execute the commands inside another command, and return their replies.
 
-        Their replies are one answer, which every node makes and perhaps keeps: those that make it too large
-        are left out, or a large value asked for often would end all nodes for good.
+        If `forwarded` is set, accept every command that a log entry may contain, not only nestable commands.
+
+        The replies become one reply, which every node builds and may store in a session. A reply that would
+        make the total too large is replaced with an error. Otherwise, a transaction that reads a large value
+        many times would crash all nodes, and crash them again after every restart.
         """
         rows = self._logged if forwarded else self._inner
         replies: list[Reply] = []
@@ -290,16 +305,20 @@ class Machine(ReplicatedMachine):
         return replies
 
     def run_forwarded(self, commands: list[Arguments]) -> list[Reply]:
-        """Execute the commands inside ~ONCE."""
+        """Execute the commands inside ~ONCE, which another node has forwarded."""
         return self.run_inside(commands, forwarded=True)
 
     def next_expiry_ms(self) -> int | None:
-        """When the next key is due, ms since the epoch: the leader then proposes ~EXPIRE. None: no key is."""
+        """Return the earliest expiry time in ms since the epoch, or None if no key expires.
+
+        The leader proposes ~EXPIRE at that time."""
         return self.kv.expiry.next_ms()
 
     def digest(self) -> str:
-        """SHA-256 (hex) of all replicated state: equal on all nodes that applied the same entries. Raises
-        InvariantError if the ledger contradicts itself."""
+        """Return the SHA-256 of all replicated state, in hex.
+
+        The digest is equal on all nodes that have applied the same entries. Raise InvariantError if the
+        ledger is inconsistent."""
         return snapshot.digest(self)
 
     def is_small(self) -> bool:
@@ -307,6 +326,7 @@ class Machine(ReplicatedMachine):
         ledger_rows = len(self.ledger.followers.in_order) + len(self.ledger.claims)
         if snapshot.row_count(self) + _LEDGER_ROW_WEIGHT * ledger_rows > SMALL_WEIGHT:
             return False
+
         value_bytes = sum(map(len, self.kv.values.values()))
         return self.sessions.taken_bytes + self.ledger.outbox.bytes + value_bytes <= SMALL_BYTES
 
@@ -314,24 +334,28 @@ class Machine(ReplicatedMachine):
         """Describe the state's size for a log message."""
         return f"{len(self.kv.values)} keys"
 
-    # --- snapshots ---
+    # --- Snapshots ---
 
     def dump(self, on_progress: snapshot.Progress | None = None) -> Iterator[bytes]:
-        """The complete state in chunks of at most 256 KiB: machine/snapshot.py. The machine must not
-        change meanwhile. on_progress(rows done, rows in all)."""
+        """Yield the complete state in chunks of at most 256 KiB, in the format of machine/snapshot.py.
+
+        The machine must not change until the last chunk. `on_progress` is called with the number of rows done
+        and the total number of rows."""
         return snapshot.dump(self, on_progress)
 
     @classmethod
     def load(
         cls, cluster_name: str, chunks: Iterable[bytes], on_progress: snapshot.Progress | None = None
     ) -> Machine:
-        """A machine with the state that gave these chunks; pieces of any other size will do as well. Raises
-        SnapshotFormatError, and whatever chunks raises."""
+        """Return a machine with the state that dump() has produced. The chunks may have any size.
+
+        Raise SnapshotFormatError for invalid data. Exceptions from iterating over `chunks` propagate."""
         return snapshot.load(cls(cluster_name), chunks, on_progress)
 
     def become(self, other: ReplicatedMachine) -> None:
-        """Takes over the state of another, just loaded, which must not be used any more. Events not yet taken
-        are lost with the old state."""
+        """Take over the state of a freshly loaded machine, which must not be used afterwards.
+
+        The ledger's events that have not been collected yet are lost with the old state."""
         assert isinstance(other, Machine)
         self.kv, self.ledger, self.sessions = other.kv, other.ledger, other.sessions
         self.users = other.users
@@ -348,15 +372,16 @@ def _wrong_use(words: Arguments) -> Error:
     return found
 
 
-# --- Commands that carry out commands: see machine/sessions.py for what is kept and why ---
+# --- Commands that contain other commands. machine/sessions.py explains the sessions of ONCE ---
 
 
 def _check_once(words: Arguments) -> Error | None:
-    """Why ONCE session seq COMMAND ... cannot go into the log; None if it can."""
+    """Return the error if `ONCE session seq COMMAND ...` must not be logged, or else None."""
     try:
         session_and_number(words)
     except RefusedError as refused:
         return refused.error
+
     inner = lookup(words[3:])
     if isinstance(inner, Error):
         return inner
@@ -387,6 +412,7 @@ def once(machine: Machine, words: Arguments) -> Reply:
         first = machine.sessions.recall(name, number, mark, now_ms)
         if first is not None:
             return first[0]
+
     (reply,) = machine.run_inside([inner])
     machine.sessions.keep(session, number, mark, reply, now_ms)
     return reply
@@ -408,13 +434,15 @@ _internal = partial(command, on=Machine, group="internal")
 
 @_internal("~ONCE", WRITE, arity=4, help="Carries out what another node passes on for its clients")
 def forwarded_once(machine: Machine, words: Arguments) -> Reply:
-    """~ONCE session seq commands. Answers all replies in an array, or an error: nothing is carried out."""
+    """Execute `~ONCE session seq commands` at most once (raft/sessions.py).
+
+    Return an array of all replies, or an error if nothing was executed."""
     return machine.sessions.apply_once(words, machine.at_ms, machine.run_forwarded)
 
 
 @_internal("~EXEC", WRITE, arity=2, help="Carries out a transaction")
 def execute(machine: Machine, words: Arguments) -> Reply:
-    """~EXEC data"""
+    """Execute the transaction in `~EXEC data`. Return null, and execute nothing, if a watched key changed."""
     transaction = decode_transaction(words[1])
     last_change = machine.kv.versions.last_change
     if any(last_change(key) > seen for key, seen in transaction.watched):
@@ -430,8 +458,10 @@ def execute(machine: Machine, words: Arguments) -> Reply:
     help="Carries out a command of one of the cluster's users",
 )
 def as_user(machine: Machine, words: Arguments) -> Reply:
-    """~AS name mark COMMAND ... The node that has checked the user's rights may have been behind the log: the
-    command counts only if the user is still as that node knew it."""
+    """Execute `~AS name mark COMMAND ...`, where `mark` is a hash of the user's ACL rules.
+
+    The node that checked the user's permissions may have lagged behind the log. So the command is executed
+    only if the user's rules still have that hash."""
     if mark_of(machine.users.lines.get(words[1].decode("latin-1"), "")) != words[2]:
         return CHANGED
     return machine.run_inside([words[3:]], forwarded=True)[0]
@@ -439,7 +469,7 @@ def as_user(machine: Machine, words: Arguments) -> Reply:
 
 @_internal("~BY user role", WRITE, arity=(4, ANY), rules=Rules.OWNERS, help="Carries out a user's command")
 def by_user(machine: Machine, words: Arguments) -> Reply:
-    """~BY user role COMMAND ... See clients/attribution.py."""
+    """Execute `~BY user role COMMAND ...`. See clients/attribution.py."""
     return machine.run_as(words, logged=True)
 
 
@@ -463,7 +493,10 @@ def expire_due(_machine: Machine, _words: Arguments) -> Reply:
 
 @_internal("~RULES", WRITE, arity=2, help="From here on the rules of this version judge: runtime/rules.py")
 def raise_rules(machine: Machine, words: Arguments) -> Reply:
-    """~RULES version. Two leaders may say the same. Raises OtherReleaseError, which is fatal."""
+    """Execute `~RULES version`, which activates a rules version (runtime/rules.py).
+
+    The command is idempotent, because two leaders may propose the same version. Raise OtherReleaseError,
+    which is fatal, if this release does not support the version."""
     version = int(words[1])
     if version > machine.newest_rules:
         raise OtherReleaseError(
@@ -471,19 +504,22 @@ def raise_rules(machine: Machine, words: Arguments) -> Reply:
             f"on, this release knows 1 to {machine.newest_rules}. Nothing was changed: install the release "
             "that the other nodes run"
         )
+
     activate_rules(machine, version)
     return OK
 
 
 def activate_rules(machine: Machine, version: int) -> None:
-    """Put a rules version in force unless a newer one is, and adapt the state of the older version."""
+    """Activate a rules version unless a newer version is active, and migrate the state to that version."""
     before = machine.rules
     machine.rules = max(before, version)
+
     if before < Rules.BOOKS <= version:
         booking.catch_up(machine.ledger, machine.context())
     if before == Rules.OWNERS and version >= Rules.OWN_COLUMNS:
         machine.ledger.followers_of_0_9 = len(machine.ledger.followers.in_order)
-    if Rules.FIRST < before < Rules.UPGRADE_TIME <= version:  # a new cluster comes from the first version
+    # A new cluster starts with the first version, so that step does not count as an upgrade.
+    if Rules.FIRST < before < Rules.UPGRADE_TIME <= version:
         machine.ledger.upgraded_at = machine.context().at_ms
         machine.ledger.pushes.ingress = Ingress(may_be_unreachable=True)
     if before < Rules.LOGINS <= version:

@@ -1,18 +1,20 @@
-"""Data of 74e8c6b, the program before release 0.1.0: how `restore` takes it over.
+"""Loads the state of commit 74e8c6b, the program before release 0.1.0, for `restore`.
 
-That program judged followers by other rules. A node that went on with its log would change balances, so it
-refuses; what `restore` takes over is the state after the last entry.
+That program scored followers (the monitored services) by other rules. Applying its log under the current
+rules would change balances, so a node refuses to run on that log. Instead, `restore` imports the state after
+the log's last entry.
 
-The state is a row of frames, cut into chunks anywhere. A frame is its content's length (u32, little endian),
-a section (u8) and the content, in msgpack:
+The state is a sequence of frames, which is split into chunks at arbitrary positions. A frame consists of the
+content's length (u32, little endian), a section number (u8), and the content in msgpack:
 
-    1  head      _Head; first
+    1  head      _Head; always the first frame
     2  values    [keys, values]
     3  expiries  [keys, times in ms]
-    4  versions  what WATCH compares: means nothing to a new cluster
-    5  sessions  of each [name, last used, [[number, answer], ...]], and tombstones [hour, 8 bytes for each]
-    6  ledger    [kind, content]: see _take_ledger
-    7  end       last
+    4  versions  the recent changes for WATCH; ignored, because they mean nothing to a new cluster
+    5  sessions  a list of sessions, [name, last used, [[number, reply], ...]],
+                 and of tombstones, [hour, 8 bytes for each tombstone]
+    6  ledger    [kind, content]; see _import_ledger
+    7  end       always the last frame
 """
 
 from __future__ import annotations
@@ -48,10 +50,10 @@ from super_node.raft.storage.errors import SnapshotFormatError
 T = TypeVar("T")
 
 _HEAD, _VALUES, _EXPIRIES, _SESSIONS, _LEDGER, _END = 1, 2, 3, 5, 6, 7
-_OUTCOME = struct.Struct("<qqqqB")  # interval, closed at, delta, balance after it, outcome
+_OUTCOME = struct.Struct("<qqqqB")  # a turn's interval, closing time, change of balance, new balance, outcome
 
 
-# --- the state as it was: fields in the order of the format, up to the last one that is needed
+# --- The old structs. Each has the format's fields in order, up to the last field that is needed ---
 
 
 class _Head(msgspec.Struct, array_like=True):
@@ -81,7 +83,7 @@ class _LedgerHead(msgspec.Struct, array_like=True):
 class _Follower(msgspec.Struct, array_like=True):
     id: str
     ordinal: int
-    kind: str  # member, or worker
+    kind: str  # "member" or "worker"
     address: str
     state: Literal["active", "banned", "left"]
     joined_at: int
@@ -98,8 +100,8 @@ class _Follower(msgspec.Struct, array_like=True):
     departed: bool
     answered_upto: int
     answered_mask: int
-    outcomes: int  # how many there were, ever
-    history: bytes  # the latest, each an _OUTCOME: number n stands in place n % KEPT_OUTCOMES
+    outcomes: int  # the total number of outcomes that the follower has ever had
+    history: bytes  # a ring buffer of _OUTCOME records; outcome number n is in slot n % KEPT_OUTCOMES
 
 
 class _Claim(msgspec.Struct, array_like=True):
@@ -113,15 +115,16 @@ class _Claim(msgspec.Struct, array_like=True):
     index: int
 
 
-# --- taking it over
+# --- Importing the state ---
 
 
 def load(cluster: str, chunks: Iterable[bytes]) -> Machine:
-    """A machine with the state of 74e8c6b that these chunks hold. Raises SnapshotFormatError, and whatever
-    chunks raises.
+    """Return a machine with the state of 74e8c6b that these chunks contain.
 
-    Left out are closed intervals, and outcomes that MongoDB did not get. Of a follower's turns only the
-    latest 32 are known, so only they are counted.
+    Closed intervals are not imported, nor are outcomes that had not been written to MongoDB. The old state
+    has only the latest 32 turns of each follower, so only those turns are counted.
+
+    Raise SnapshotFormatError for invalid data. Exceptions from iterating over `chunks` propagate.
     """
     machine = Machine(cluster)
     kv, sessions, ledger = machine.kv, machine.sessions, machine.ledger
@@ -142,6 +145,7 @@ def load(cluster: str, chunks: Iterable[bytes]) -> Machine:
                 _take_ledger(ledger, *_decode(content, tuple[int, msgspec.Raw]))
         if section != _END:
             raise SnapshotFormatError("the state is cut short")
+
         kv.buckets = buckets
         kv.expiry.rebuild_derived()
         sessions.rebuild_derived()
@@ -152,7 +156,7 @@ def load(cluster: str, chunks: Iterable[bytes]) -> Machine:
 
 
 def _frames(chunks: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
-    """(section, content) of each frame."""
+    """Yield the section number and the content of each frame."""
     waiting = bytearray()
     for chunk in chunks:
         waiting += chunk
@@ -163,7 +167,7 @@ def _frames(chunks: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
 
 def _take_sessions(sessions: SessionTable, rows: list[msgspec.Raw]) -> None:
     for row in rows:
-        if bytes(row)[:1] == b"\x92":  # an array of two
+        if bytes(row)[:1] == b"\x92":  # a msgpack array of two items, so the row holds tombstones
             hour, marks = _decode(row, tuple[int, bytes])
             found = [mark for (mark,) in struct.iter_unpack("<Q", marks)]
             sessions.tombstones.extend(found)
@@ -177,8 +181,11 @@ def _take_sessions(sessions: SessionTable, rows: list[msgspec.Raw]) -> None:
 
 
 def _take_ledger(ledger: Ledger, kind: int, content: msgspec.Raw) -> None:
-    """A piece of the ledger: 0 its head, 1 followers, 2 closed intervals, 3 claims; and what MongoDB did not
-    get: 4 outcomes, 5 claims, 6 changed followers, which their applied_index tells as well."""
+    """Import one frame of the ledger.
+
+    Kind 0 is the ledger's head, kind 1 has followers, and kind 3 has claims. The other kinds are ignored.
+    Kind 2 has closed intervals. Kinds 4, 5 and 6 have the outcomes, claims and changed followers that had not
+    been written to MongoDB. Those claims and followers can be recognized by their `applied_index` instead."""
     if kind == 0:
         head = _decode(content, _LedgerHead)
         ledger.policy, ledger.followers.members = head.policy, head.members
@@ -203,6 +210,7 @@ def _take_claim(ledger: Ledger, old: _Claim) -> None:
         penalty=old.penalty,
         applied_index=old.index,
     )
+
     if claim.accepted:
         ledger.claims[key(claim.node, claim.id)] = claim
     else:
@@ -231,6 +239,7 @@ def _take_follower(ledger: Ledger, old: _Follower) -> None:
         ordinal=old.ordinal,
         departed=old.departed,
     )
+
     for number in range(max(0, old.outcomes - KEPT_OUTCOMES), old.outcomes):
         place = number % KEPT_OUTCOMES * _OUTCOME.size
         interval, at_ms, delta, follower.balance, outcome = _OUTCOME.unpack_from(old.history, place)
@@ -240,12 +249,14 @@ def _take_follower(ledger: Ledger, old: _Follower) -> None:
         follower.excused += outcome == EXCUSED
     follower.balance = old.balance
     if old.earned and not follower.answered:
-        follower.answered = 1  # or its place could be given to another one
-    if old.state == ACTIVE:  # all in the next interval, as far as it has room for them
+        follower.answered = 1  # a follower that has never reported could be evicted to make room for another
+
+    if old.state == ACTIVE:  # schedule the follower in the first interval that still has room
         follower.next_turn = ledger.intervals.last + 1 + followers.counts[ACTIVE] // MAX_TURNS
     elif old.state == BANNED and policy is not None:
         follower.ban_reason = "spam" if old.spam >= policy.max_spam else "misses"
         follower.banned_at = max(old.joined_at, (old.banned_until or 0) - policy.ban_cooldown_s * 1000)
+
     if old.state != ACTIVE and follower.kind == OUTSIDE and not (follower.answered or old.claimed):
         followers.idle[old.ordinal] = None
     followers.counts[old.state] += 1

@@ -1,4 +1,7 @@
-"""Repeats the revocations that the audit trail records, after a restore and when the rules are upgraded."""
+"""Reapplies the revocations of users that the audit trail records.
+
+This is needed after a restore from a backup, and when certain rules versions (runtime/rules.py) are activated.
+"""
 
 from __future__ import annotations
 
@@ -24,16 +27,17 @@ class _User(msgspec.Struct, frozen=True):
 
 
 class _Change(NamedTuple):
-    """An audit entry about a user. old is None for a new user, and new for a deleted user."""
+    """An entry of the audit trail about a user."""
 
     serial: int
     action: str
     user: str
-    old: _User | None
-    new: _User | None
+    old: _User | None  # None if the user was created
+    new: _User | None  # None if the user was deleted
 
     @property
     def revokes(self) -> bool:
+        """Whether the user was deleted or is disabled after this change."""
         return self.new is None or self.new.rules.startswith("off")
 
 
@@ -47,7 +51,7 @@ def _changes(directory: Directory, *actions: str) -> Iterator[_Change]:
 
 
 def remember_deleted_owners(directory: Directory) -> None:
-    """At the upgrade to Rules.LOGINS, find the owners whose users were deleted."""
+    """Mark the logins of owners whose users were deleted. This runs when Rules.LOGINS is activated."""
     for change in _changes(directory, "user"):
         is_gone = change.new is None and change.user not in directory.users.lines
         if is_gone and change.user.startswith(OWNER_PREFIX):
@@ -55,9 +59,10 @@ def remember_deleted_owners(directory: Directory) -> None:
 
 
 def complete_revocations(directory: Directory) -> None:
-    """At the upgrade to Rules.LASTING_REVOCATIONS, finish the revocations that are still in force.
+    """Complete the revocations that still apply. This runs when Rules.LASTING_REVOCATIONS is activated.
 
-    Older rules left proposals open. An older `restore` marked a login as revoked, but left its user on."""
+    Older rules left a revoked user's proposals open. An older `restore` marked a login as revoked, but left
+    its user enabled."""
     latest = {change.user: change for change in _changes(directory, "user")}
     proposers = {request.user for request in directory.ledger.requests.open.values()}
     for user, change in latest.items():
@@ -69,18 +74,22 @@ def complete_revocations(directory: Directory) -> None:
 
 
 def after_restore(directory: Directory, serial: int) -> None:
-    """Log everybody out. Repeat the changes to the backup's users that the audit trail has after this serial
-    number, and drop the addresses that have changed since."""
+    """Log out all users, and reapply the changes to users that happened after the backup.
+
+    These changes are the entries of the audit trail after the number `serial`. Every user that they name
+    also loses the stored email address."""
     logins = directory.ledger.logins
     logins.proposals.clear()
     for login in logins.by_user.values():
         login.log_out()
+
     for change in _changes(directory, "user", "user.email", "user.logout"):
         if change.serial <= serial:
             continue
         directory.login(change.user).email = ""
         if change.action != "user":
             continue
+
         _repeat(change, directory.users.lines)
         is_missing = change.user not in directory.users.lines
         if is_missing:
@@ -90,7 +99,10 @@ def after_restore(directory: Directory, serial: int) -> None:
 
 
 def _repeat(change: _Change, lines: dict[str, str]) -> None:
-    """The audit trail only counts passwords. If any was removed, it may be any, so none is kept."""
+    """Apply a change from the audit trail to the users' rules in `lines`.
+
+    The audit trail records only the number of passwords. If a password was removed, it could have been any
+    of the user's passwords, so all of them are dropped."""
     old, new = change.old, change.new
     if old is None or new is None:
         lines.pop(change.user, None)

@@ -1,7 +1,10 @@
-"""The scripts that a node knows, by their SHA-1, and how EVAL and EVALSHA find them.
+"""The Lua scripts that a node supports, by their SHA-1, and the lookup for EVAL and EVALSHA.
 
-To add one: `make libraries NEWEST=1` names it and shows its text. Give it a row under a new rules version
-(runtime/rules.py), so that all nodes know it from the same entry on. No row that was released may change.
+machine/scripts.py implements each script in Python.
+
+To add a script, run `make libraries NEWEST=1`, which names the unknown scripts and prints their text. Add a
+row under a new rules version (runtime/rules.py), so that all nodes support the script from the same log entry
+on. A row that has been released must never change.
 """
 
 from __future__ import annotations
@@ -14,7 +17,8 @@ from super_node.machine.scripts import Script, in_any_database
 from super_node.machine.strings import KeyValue
 from super_node.runtime.rules import Rules
 
-# By the version of the rules that brought them: SHA-1, what it does, which releases of a library send it.
+# The scripts by the rules version that introduced them. A row has the script's SHA-1, its implementation, and
+# the releases of the library that send the script.
 TABLE: dict[Rules, list[tuple[str, Script, str]]] = {
     Rules.SCRIPTS: [
         # pip
@@ -72,7 +76,7 @@ TABLE: dict[Rules, list[tuple[str, Script, str]]] = {
 
 KNOWN = {sha.encode(): (script, rules) for rules, rows in TABLE.items() for sha, script, _ in rows}
 
-# These answers may be kept in a session, which all nodes compare: their words never change.
+# A session may store these replies, which makes them replicated state. So their text must never change.
 UNKNOWN = "ERR unknown script"
 _INSTEAD = (
     "a super node runs no Lua, only the scripts of the libraries in docs/redis.md. Use a release named "
@@ -81,17 +85,17 @@ _INSTEAD = (
 
 
 def sha_of(text: bytes) -> bytes:
-    """By which EVALSHA names a script."""
+    """Return the SHA-1 in hex by which EVALSHA names a script."""
     return sha1(text, usedforsecurity=False).hexdigest().encode()
 
 
 def unknown(sha: bytes) -> Error:
-    """The answer to the text of a script that the table lacks."""
+    """Return the error for a client that has sent the text of an unsupported script."""
     return Error(f"{UNKNOWN} {sha.decode()}: {_INSTEAD}")
 
 
 def run(kv: KeyValue, rules: int, words: Arguments) -> Reply:
-    """Carries out EVAL or EVALSHA. rules: the version in force."""
+    """Execute EVAL or EVALSHA. `rules` is the active rules version."""
     first_argument, sha = _first_argument(words), _sha(words)
     known = KNOWN.get(sha)
     if known is None or known[1] > rules:
@@ -104,7 +108,9 @@ def run(kv: KeyValue, rules: int, words: Arguments) -> Reply:
 
 
 def calls(words: Arguments) -> tuple[Arguments, Arguments]:
-    """What a user needs the rights to for this EVAL or EVALSHA: the commands that it calls, and its keys."""
+    """Return the commands and the keys for which a user needs permissions to run this EVAL or EVALSHA.
+
+    Both lists are empty for an unknown script or an invalid number of keys, which run() rejects anyway."""
     known = KNOWN.get(_sha(words))
     try:
         keys = words[3 : _first_argument(words)]
@@ -114,6 +120,7 @@ def calls(words: Arguments) -> tuple[Arguments, Arguments]:
 
 
 def _has_text(words: Arguments) -> bool:
+    """Return whether the command is EVAL, which has the script's text, rather than EVALSHA."""
     return len(words[0]) == len(b"EVAL")
 
 
@@ -122,7 +129,7 @@ def _sha(words: Arguments) -> bytes:
 
 
 def _first_argument(words: Arguments) -> int:
-    """Its place among the words: behind the keys."""
+    """Return the position after the last key. Raise RefusedError if `numkeys` is invalid."""
     count = integer(words[2])
     if count < 0:
         raise RefusedError("ERR Number of keys can't be negative")

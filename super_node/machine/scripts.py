@@ -1,10 +1,12 @@
-"""What the Lua scripts of popular libraries do, written in Python: a node runs no code that a client sends.
+"""Python implementations of the Lua scripts of popular libraries. A node never runs code from a client.
 
-Each function answers what Redis answers when it runs the scripts that machine/script_table.py maps to it.
-A wrong argument is refused before anything changes, where Lua would stop half way. A function that was
-released never changes: a script that does something else gets a new one.
+machine/script_table.py maps each script to a function here. The function returns the reply that Redis returns
+for the script. One difference is that an invalid argument is rejected before anything changes, whereas the
+Lua script would stop halfway. A function that has been released must never change, so a script that behaves
+differently gets a new function.
 
-Owner: the thread that applies entries.
+The docstrings refer to a script's arguments by the names in `takes`. Only the thread that applies log entries
+may call these functions.
 """
 
 from __future__ import annotations
@@ -27,39 +29,39 @@ _Function = Callable[[KeyValue, Arguments, Arguments], Reply]
 
 
 class Script(NamedTuple):
-    """function(kv, keys, arguments). keys: how many it needs at least. takes: the names of its arguments.
-    calls: the commands that a user needs the right to."""
+    """The implementation of a Lua script."""
 
-    function: _Function
-    keys: int
-    takes: list[str]
-    calls: Arguments
+    function: _Function  # is called with the store, the script's keys and the script's other arguments
+    keys: int  # the minimum number of keys
+    takes: list[str]  # the names of the required arguments
+    calls: Arguments  # the Redis commands that the script calls, for which a user needs permission
 
 
 def _script(calls: bytes, *, keys: int = 1, takes: str = "") -> Callable[[_Function], Script]:
+    """Return a decorator that turns a function into a Script. `calls` and `takes` are separated by spaces."""
     return lambda function: Script(function, keys, takes.split(), calls.split())
 
 
 def _after(kv: KeyValue, ms: int) -> int:
-    """The time at which a key expires that PEXPIRE gives so many milliseconds."""
+    """Return the expiry time that `PEXPIRE key ms` would set. Raise RefusedError if it is out of range."""
     if ms < LEAST or kv.at_ms + ms > MOST:
         raise invalid_expire_time("pexpire")
     return kv.at_ms + ms
 
 
 def _limit(word: bytes) -> int:
-    """The most hits that a limit allows. Programs give fractions too, and Infinity for none."""
+    """Parse a rate limit, rounding down. Programs also pass fractions, and Infinity for no limit."""
     if _FRACTION.fullmatch(word) is None:
         return integer(word)
     return math.floor(min(float(word), MOST))
 
 
 def _number(kv: KeyValue, key: bytes) -> int:
-    """A counter; 0 without key."""
+    """Return a key's integer value, or 0 if the key does not exist."""
     return integer(kv.values.get(key, b"0"))
 
 
-# --- Delete if mine. A lock's value is its holder's token ---
+# --- Releasing locks. A lock's value is its holder's token; "mine" means that it equals `token` ---
 
 
 @_script(b"GET DEL", takes="token")
@@ -90,13 +92,17 @@ def _delete_mine(kv: KeyValue, keys: Arguments, token: bytes) -> int:
 
 @_script(b"DEL", takes="token ms")
 def delete_anyway(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Reply:
-    """As delete_or_say_why, whoever holds the lock. Answers whether somebody did."""
+    """Delete the lock regardless of its token. Return 1 if it existed, or else 0.
+
+    As in delete_with_status, no list is written to wake waiting clients."""
     return int(kv.remove(keys[0]) is not None)
 
 
 @_script(b"KEYS DEL")
 def delete_matching(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Reply:
-    """The key is a pattern. Only the simplest kind is taken, since others can take seconds to match."""
+    """Delete the keys that match the pattern in `keys[0]`, and return their number.
+
+    Only a pattern of the form `prefix*` is accepted, because other patterns can take seconds to match."""
     prefix, star = keys[0][:-1], keys[0][-1:]
     if star != b"*" or any(sign in prefix for sign in b"*?[\\"):
         raise RefusedError("ERR this script takes only a pattern like prefix*: delete with SCAN and UNLINK")
@@ -105,6 +111,7 @@ def delete_matching(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Rep
 
 @_script(b"KEYS DEL", keys=0)
 def delete_all_locks(kv: KeyValue, _keys: Arguments, _arguments: Arguments) -> Reply:
+    """Delete all keys that begin with `lock:`, and return their number."""
     return _delete_beginning(kv, b"lock:")
 
 
@@ -116,7 +123,7 @@ def _delete_beginning(kv: KeyValue, prefix: bytes) -> int:
     return len(found)
 
 
-# --- Renew if mine ---
+# --- Renewing locks ---
 
 
 @_script(b"GET PEXPIRE", takes="token ms")
@@ -183,7 +190,7 @@ def time_left_if_mine(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Re
     return max(0, kv.left_ms(keys[0])) if kv.values.get(keys[0]) == arguments[0] else 0
 
 
-# --- Take if all are free; set on a condition ---
+# --- Acquiring locks, and conditional writes ---
 
 
 @_script(b"EXISTS SET", keys=0, takes="token ms")
@@ -200,7 +207,9 @@ def _take(kv: KeyValue, keys: Arguments, arguments: Arguments) -> int:
 
 
 def in_any_database(script: Script) -> Script:
-    """The same with a database's number as the first argument, which a Redis Cluster ignores as well."""
+    """Return a variant of the script whose first argument is a database number.
+
+    The number is ignored, as it is when the script runs on a Redis Cluster."""
 
     def function(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
         return script.function(kv, keys, arguments[1:])
@@ -225,7 +234,7 @@ def set_if_higher(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     return number
 
 
-# --- Count, mostly with an expiry ---
+# --- Counters, most of which expire at the end of a rate limit's window ---
 
 
 @_script(b"INCRBY", takes="amount")
@@ -300,15 +309,18 @@ def hit_with_backoff(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Rep
 
 
 def _hit(kv: KeyValue, key: bytes, ms: int, renews: bool) -> Reply:
+    """Add 1 to the counter. If `renews`, set its time to live to `ms`. Return [counter, ms to live]."""
     until = _after(kv, ms)
     total = kv.add(key, 1)
     if not renews:
         return [total, kv.left_ms(key)]
+
     kv.expire_at(key, until)
     return [total, ms]
 
 
 def _begin(kv: KeyValue, key: bytes, ms: bytes) -> Reply:
+    """Set the counter to 1 with a time to live of `ms`. Return [counter, ms to live]."""
     kv.put_until(key, b"1", expiry_ms((b"PX", ms), kv.at_ms, "set"))
     return [1, kv.left_ms(key)]
 
@@ -318,6 +330,7 @@ def take_hit_back(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     key, total, left = keys[0], _number(kv, keys[0]), kv.left_ms(keys[0])
     if total <= 0:
         return [total, max(0, left)]
+
     ms = left if left > 0 else integer(arguments[0])
     kv.put_until(key, b"%d" % (total - 1), _after(kv, ms))
     return [total - 1, ms]
@@ -333,7 +346,7 @@ def show_value(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Reply:
     return [kv.values.get(keys[0]), kv.left_ms(keys[0])]
 
 
-# --- A sliding window: the keys count the window before and the current one, and last two windows each ---
+# --- Sliding windows. Two keys count the previous and the current window, and each lives for two windows ---
 
 
 @_script(b"GET SET INCRBY EXISTS PTTL RENAME", keys=2, takes="limit seconds amount")
@@ -343,10 +356,12 @@ def count_in_sliding_window(kv: KeyValue, keys: Arguments, arguments: Arguments)
     limit, window_ms, amount = _limit(arguments[0]), _window_ms(kv, arguments[1]), integer(arguments[2])
     if amount > limit:
         return None
+
     _slide(kv, before, current, window_ms)
     used = _number(kv, before) * max(0, kv.left_ms(before)) // window_ms + _number(kv, current)
     if used + amount > limit:
         return None
+
     if current in kv.values:
         kv.add(current, amount)
     else:
@@ -369,7 +384,7 @@ def _window_ms(kv: KeyValue, seconds: bytes) -> int:
 
 
 def _slide(kv: KeyValue, before: bytes, current: bytes, window_ms: int) -> None:
-    """Once the current window is over, it becomes the one before."""
+    """If the current window has ended, make it the previous window and start a new current window."""
     left = kv.left_ms(current)
     if 0 < left < window_ms:
         rename(kv, [b"RENAME", current, before])

@@ -1,12 +1,16 @@
-"""What `ONCE session seq COMMAND …` offers to clients, on top of the table in raft/sessions.py.
+"""The sessions of `ONCE session seq COMMAND …`, which are stored in the table of raft/sessions.py.
 
 ONCE executes a command if its session and sequence number are new. Otherwise it returns the first reply
-again, even if that was an error. A client may be up to KEPT - 1 numbers ahead of the oldest one whose reply
-it still waits for. A reply of more than MAX_ANSWER_BYTES is returned once, and a retry gets an error.
+again, even if that reply was an error. A client's newest number may be up to KEPT - 1 ahead of the oldest
+number whose reply is still outstanding. A reply larger than MAX_ANSWER_BYTES is returned only once, and a
+retry gets an error. raft/sessions.py defines both limits.
 
-A node with a users file logs `ONCE user:session …`. One without logs `Once session …`: every release reads
-that as the same command, and the spelling tells its session "a:b" from the session "b" of a user "a". From
-version 4 of the rules on the table keeps that one as "default:a:b", and "s" and "default:s" share replies.
+A node with a users file logs `ONCE user:session …`, and a node without a users file logs `Once session …`.
+Every release executes both spellings as the same command. The spelling distinguishes the session "a:b" on a
+node without users from the session "b" of the user "a".
+
+From rules version 4 on (runtime/rules.py), the table stores the session of `Once a:b` as "default:a:b". From
+that version on, the sessions "s" and "default:s" also share their replies.
 """
 
 from __future__ import annotations
@@ -33,6 +37,7 @@ def session_and_number(words: list[bytes]) -> tuple[bytes, int]:
         raise RefusedError(_BAD_NAME)
     if is_node_session(words[1]):
         raise RefusedError(_RESERVED_NAME)
+
     try:
         number = integer(words[2])
     except RefusedError:
@@ -43,7 +48,7 @@ def session_and_number(words: list[bytes]) -> tuple[bytes, int]:
 
 
 def fingerprint(command: list[bytes]) -> bytes:
-    """Eight bytes that tell commands apart; the case of a command's name makes no difference."""
+    """Return an 8-byte hash of a command that ignores the case of the command's name."""
     name = command[0].upper()
     names = 2 if name in CONTAINERS else 1
     folded = [word.upper() for word in command[:names]] + command[names:]
@@ -51,14 +56,16 @@ def fingerprint(command: list[bytes]) -> bytes:
 
 
 def session_names(table: SessionTable, spelling: bytes, logged: bytes) -> tuple[bytes, list[bytes]]:
-    """Return the name under which to keep a new reply, and the names under which to recall one.
+    """Return the session name under which to store a new reply, and the names under which to look for one.
 
-    `spelling` and `logged` are ONCE's first two words. Used from version 4 of the rules on."""
+    `spelling` is "ONCE" or "Once", and `logged` is the session's name in the log entry. This function is used
+    from rules version 4 on."""
     if spelling == ONCE_WITHOUT_USER:
         return (_DEFAULT + logged if b":" in logged else logged), [logged, _DEFAULT + logged]
     bare = logged.removeprefix(_DEFAULT)
-    if b":" in bare:  # it may be another user's
+    if b":" in bare:  # the name without the prefix may be another user's session
         return logged, [logged]
-    if logged in table.by_name and bare not in table.by_name:  # a tombstone of `bare` must not end it
+    if logged in table.by_name and bare not in table.by_name:
+        # If `bare` has expired, looking it up would hit its tombstone and reject this live session.
         return logged, [logged]
     return logged, [logged, bare]

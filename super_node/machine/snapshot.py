@@ -1,20 +1,21 @@
-"""The complete replicated state as a stream of bytes and back (paper, section 7), and its digest.
+"""Serializes the complete replicated state for a snapshot (paper section 7), loads it, and computes its digest.
 
-The stream is a row of frames, cut into chunks anywhere. A frame is its content's length (u32, little endian)
-and its content, a msgpack array:
+The stream is a sequence of frames, which is split into chunks at arbitrary positions. A frame consists of the
+content's length (u32, little endian) and the content, which is a msgpack array:
 
-    [MAGIC, format, cluster, rows in all]     first
-    [path, value]                             for each line of REPLICATED, in its order; dicts and lists in
-                                              pieces, so that no large one is in memory twice
-    ["digest", SHA-256]                       last: of the content of all frames before it
+    [MAGIC, format, cluster, total rows]      the first frame
+    [path, value]                             for each item of REPLICATED, in that order; a large dict or list
+                                              takes several frames, so that it is never in memory twice
+    ["digest", SHA-256]                       the last frame, with the hash of all earlier frames' contents
 
-So equal states have equal digests, and a snapshot that was changed or lacks something is refused. A machine
-that was loaded gives the same answers (SCAN's pages included) and goes on as the one that was dumped.
+So equal states have equal digests, and a modified or incomplete snapshot is rejected. A loaded machine
+behaves exactly like the machine that was dumped, including the pages that SCAN returns.
 
-The format belongs to the version of the rules in force (runtime/rules.py): 3 to version 1, 4 to version 2 and
-so on. So nodes of two releases write the same bytes, have the same digest, and take each other's snapshots.
+The active rules version (runtime/rules.py) determines the format. Rules version 1 uses format 3, version 2
+uses format 4, and so on. So nodes of two releases write the same bytes, have the same digest, and can load
+each other's snapshots.
 
-Owner: the thread that applies entries, or a forked child, which has a copy of everything.
+Only the thread that applies log entries may call this module, or a forked child with its copy of the state.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ from super_node.runtime.rules import FIRST, OtherReleaseError
 
 
 class State(Protocol):
-    """What a machine consists of."""
+    """The attributes of a Machine that a snapshot needs."""
 
     cluster_name: str
     applied_index: int
@@ -54,9 +55,10 @@ class State(Protocol):
     users: UserTable
 
 
-# Everything that is replicated, by its path from the machine, with its type; the ledger's part is in
-# ledger/replicated.py. A value that is annotated with a rules version is left out under older versions. A
-# table needs no annotation, because an empty table is always left out. For structs see ledger/versioned.py.
+# The type of every replicated value, by its attribute path from the machine. ledger/replicated.py lists the
+# ledger's values. A value that is annotated with a rules version is omitted under older versions. A table (a
+# dict or a list) needs no annotation, because an empty table is always omitted. ledger/versioned.py explains
+# how the fields of structs are versioned.
 REPLICATED: dict[str, Any] = {
     "applied_index": int,
     "applied_term": int,
@@ -85,7 +87,7 @@ CHUNK = 256 << 10
 _DIGEST = "digest"
 _PIECE = 64 << 10
 
-Progress = Callable[[int, int], None]  # rows done, rows in all
+Progress = Callable[[int, int], None]  # is called with the number of rows done and the total number of rows
 M = TypeVar("M", bound=State)
 
 _LENGTH = struct.Struct("<I")
@@ -97,11 +99,12 @@ _attributes = {f"ledger.{path}": f"ledger.{name}" for path, name in replicated.A
 GETTERS = {path: attrgetter(_attributes.get(path, path)) for path in REPLICATED}
 _tables = {path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)}
 _since = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
-_sha256 = hashlib.sha256()  # to be copied: OpenSSL takes locks to find it, which a forked child must not
+# Hashers are copied from this one. To create a hasher, OpenSSL takes locks, which a forked child must not do.
+_sha256 = hashlib.sha256()
 
 
 class SnapshotVersionError(SnapshotFormatError, OtherReleaseError):
-    """A snapshot of a machine in a format that this release does not know."""
+    """The snapshot has a format that this release does not support."""
 
     def __init__(self, found: int, newest_rules: int) -> None:
         first, last = FIRST + _BEFORE_FIRST, newest_rules + _BEFORE_FIRST
@@ -111,14 +114,16 @@ class SnapshotVersionError(SnapshotFormatError, OtherReleaseError):
         )
 
 
-# --- out
+# --- Writing ---
 
 
 def digest(machine: State) -> str:
-    """SHA-256 (hex) of all replicated state: equal on all nodes that applied the same entries.
+    """Return the SHA-256 of all replicated state, in hex.
 
-    Raises InvariantError if the ledger contradicts itself."""
+    The digest is equal on all nodes that have applied the same entries. Raise InvariantError if the ledger is
+    inconsistent."""
     check_ledger(machine.ledger)
+
     hasher = _sha256.copy()
     for _, content in _contents(machine):
         hasher.update(content)
@@ -126,12 +131,12 @@ def digest(machine: State) -> str:
 
 
 def row_count(machine: State) -> int:
-    """How many rows dump() will tell of."""
+    """Return the total number of rows in all tables, which dump() reports to `on_progress`."""
     return sum(len(GETTERS[path](machine)) for path in _tables)
 
 
 def rules_needed(machine: State) -> int:
-    """Return the oldest rules version, from the machine's own on, whose snapshot can hold its ledger."""
+    """Return the oldest rules version whose format can hold the ledger, but at least the active version."""
     needed = [machine.rules]
     unused = SimpleNamespace(ledger=Ledger())
     for name in replicated.REPLICATED:
@@ -152,7 +157,7 @@ def _rows(path: str, value: Any) -> Iterable[Any]:
 
 
 def dump(machine: State, on_progress: Progress | None = None) -> Iterator[bytes]:
-    """The machine's state in chunks of 1 to CHUNK bytes. The machine must not change meanwhile."""
+    """Yield the machine's state in chunks of at most CHUNK bytes. The machine must not change meanwhile."""
     waiting = bytearray()
     for content in _with_digest(machine, on_progress):
         waiting += _LENGTH.pack(len(content))
@@ -164,6 +169,7 @@ def dump(machine: State, on_progress: Progress | None = None) -> Iterator[bytes]
 
 
 def _with_digest(machine: State, on_progress: Progress | None) -> Iterator[bytes]:
+    """Yield the content of every frame, including the final frame with the digest."""
     hasher = _sha256.copy()
     done, total = 0, row_count(machine)
     for rows, content in _contents(machine):
@@ -176,7 +182,7 @@ def _with_digest(machine: State, on_progress: Progress | None) -> Iterator[bytes
 
 
 def _contents(machine: State) -> Iterator[tuple[int, bytes]]:
-    """(rows, content) of each frame but the last."""
+    """Yield the number of rows and the content of each frame, except for the final frame with the digest."""
     yield 0, _encode((MAGIC, machine.rules + _BEFORE_FIRST, machine.cluster_name, row_count(machine)))
     for path, get in GETTERS.items():
         value = get(machine)
@@ -190,18 +196,21 @@ def _contents(machine: State) -> Iterator[tuple[int, bytes]]:
 
 @cache
 def _is_older(path: str, rules: int) -> bool:
-    """Whether the structs at this path have fields that this rules version lacks."""
+    """Return whether the structs at this path have fields that this rules version lacks."""
     return bool(versioned.type_at(REPLICATED[path], rules) != REPLICATED[path])
 
 
 def _pieces(path: str, table: Any, rules: int) -> Iterator[tuple[int, bytes]]:
-    """The same for a dict, list or deque: as many rows in a frame as have _PIECE bytes, but at least one."""
+    """Yield the number of rows and the content of each frame of a dict, list or deque.
+
+    A frame ends with the row that makes it reach _FRAME_BYTES."""
     keyed = isinstance(table, MutableMapping)
     head = b"\x92" + _encode(path) + (b"\xdf" if keyed else b"\xdd")  # msgpack: two items; a map, or an array
     rows, count = bytearray(), 0
     source = table.items() if keyed else table
     if _is_older(path, rules):
         source = (versioned.downgrade(row, rules) for row in source)
+
     for row in source:
         if keyed:
             _encode_into(row[0], rows, -1)
@@ -216,13 +225,14 @@ def _pieces(path: str, table: Any, rules: int) -> Iterator[tuple[int, bytes]]:
         yield count, head + count.to_bytes(4, "big") + rows
 
 
-# --- in
+# --- Reading ---
 
 
 def load(machine: M, chunks: Iterable[bytes], on_progress: Progress | None = None) -> M:
-    """Fill a new machine with what dump() gave, in pieces of any size, and return it.
+    """Fill a new machine with the output of dump(), and return the machine. The chunks may have any size.
 
-    Raises SnapshotFormatError, and whatever chunks raises: the machine is then of no use.
+    Raise SnapshotFormatError for invalid data. Exceptions from iterating over `chunks` propagate. After any
+    exception, the machine must be discarded.
     """
     try:
         _read(machine, _frames(chunks), on_progress)
@@ -237,11 +247,12 @@ def load(machine: M, chunks: Iterable[bytes], on_progress: Progress | None = Non
 
 
 def _read(machine: State, frames: Iterator[bytes], on_progress: Progress | None) -> None:
-    """Take over everything up to the digest, which must be right and last."""
+    """Load all frames into the machine. The last frame must have the correct digest."""
     hasher = _sha256.copy()
     head = next(frames, b"")
     total = _rows_in_all(machine, head)
     hasher.update(head)
+
     done = 0
     for content in frames:
         path, value = _frame.decode(content)
@@ -257,14 +268,18 @@ def _read(machine: State, frames: Iterator[bytes], on_progress: Progress | None)
 
 
 def _rows_in_all(machine: State, head: bytes) -> int:
-    """Take over the version of the rules from the first frame, and tell how many rows follow. Raises
-    SnapshotFormatError if the snapshot is not for this machine."""
+    """Set the machine's rules version from the first frame, and return the number of rows that follow.
+
+    Raise SnapshotFormatError if the snapshot has an unsupported format or belongs to another cluster."""
+    # The frame is first decoded without a type, because an unsupported format may have other fields.
     magic, version = [*_any_head.decode(head), None, None][:2]
     if magic != MAGIC or not isinstance(version, int):
         raise SnapshotFormatError("not a snapshot of the machine")
+
     machine.rules = version - _BEFORE_FIRST
     if not FIRST <= machine.rules <= machine.newest_rules:
         raise SnapshotVersionError(version, machine.newest_rules)
+
     _, _, its_cluster, rows = _head.decode(head)
     if its_cluster != machine.cluster_name:
         raise SnapshotFormatError(
@@ -274,16 +289,19 @@ def _rows_in_all(machine: State, head: bytes) -> int:
 
 
 def _put(machine: State, path: str, value: msgspec.Raw) -> int:
-    """Take over one value or a piece of a table. Returns its rows."""
+    """Load one value, or one frame of a table, into the machine. Return the number of rows loaded."""
     if path not in REPLICATED:
         raise SnapshotFormatError(f"the snapshot has the unknown part {path!r}")
+
     decoded: Any = _decoder(path, machine.rules).decode(value)
     if _is_older(path, machine.rules):
         decoded = versioned.upgrade(decoded)
+
     if path not in _tables:
         owner, _, name = path.rpartition(".")
         setattr(attrgetter(owner)(machine) if owner else machine, name, decoded)
         return 0
+
     table = GETTERS[path](machine)
     if isinstance(table, MutableMapping):
         table.update(decoded)
@@ -298,7 +316,7 @@ def _decoder(path: str, rules: int) -> msgspec.msgpack.Decoder[Any]:
 
 
 def _frames(chunks: Iterable[bytes]) -> Iterator[bytes]:
-    """The contents of the stream's frames."""
+    """Yield the content of each frame in the stream."""
     waiting = bytearray()
     for chunk in chunks:
         waiting += chunk
@@ -313,5 +331,6 @@ def _frames(chunks: Iterable[bytes]) -> Iterator[bytes]:
             yield content
             at = end
         del waiting[:at]
+
     if waiting:
         raise SnapshotFormatError("the snapshot of the machine is cut short")

@@ -1,7 +1,9 @@
-"""Proposals: while payouts require approval, a second user confirms each staff login that a page sets up.
+"""Proposed staff logins. While payouts require approval, a second user must confirm each staff login that is
+set up on a web page.
 
-Otherwise an operator could invite a second self, or redirect another user's login links. `LOGIN ADD` in
-machine/logins.py stores the proposal, and nothing else changes until the decision.
+Otherwise one operator could approve payouts alone, by inviting a second account or by redirecting another
+user's login links. `LOGIN ADD` in machine/logins.py stores the proposal. Nothing else changes until a user
+confirms the proposal with `LOGIN DECIDE`.
 """
 
 from __future__ import annotations

@@ -1,11 +1,13 @@
-"""The values: Redis' string commands over a dict, deterministic.
+"""The key-value store, and Redis' string commands on it.
 
-Time is the log's: `advance` sets it at the start of every entry and removes every key that is due, so for
-an entry a key that is in `values` exists. No clock, no config, no random. The order of `values`, that of
-creation, is replicated state too. A read outside the log may come with a later time: it hides the keys that
-have expired by then, and removes none.
+The commands are deterministic: they use no clock, no configuration and no random numbers. The time comes from
+the log. At the start of every entry, `advance` sets the time and removes every key that has expired. So while
+an entry is applied, every key in `values` exists. The order of `values` is the order in which the keys were
+created, and is also replicated state.
 
-Owner: the thread that applies entries; no other thread may call anything here.
+A read outside the log may use a later time. It hides the keys that have expired by then, but removes none.
+
+Only the thread that applies log entries may call this module.
 """
 
 from __future__ import annotations
@@ -49,8 +51,10 @@ _OVERFLOW = Error("ERR increment or decrement would overflow")
 
 
 class WorkBudget:
-    """How much of some work one entry may ask for, where a few words can ask for much: every node does it,
-    and again after a restart. Not replicated, as an entry is applied in one piece."""
+    """Limits how much of one kind of work a log entry may cause.
+
+    A short command such as COPY can cause much work, which every node does, and repeats after a restart. The
+    budget is not replicated state, because an entry is always applied in one step."""
 
     __slots__ = ("_entry", "_error", "_most", "_spent")
 
@@ -59,7 +63,7 @@ class WorkBudget:
         self._entry = self._spent = 0
 
     def spend(self, entry: int, amount: int) -> None:
-        """Raises RefusedError: the entry with this index has not so much left."""
+        """Charge `amount` to the entry with this index. Raise RefusedError if that exceeds its budget."""
         spent = amount + (self._spent if entry == self._entry else 0)
         if spent > self._most:
             raise RefusedError(self._error)
@@ -67,12 +71,9 @@ class WorkBudget:
 
 
 class KeyValue:
-    """The keys, their values, when they expire and when they changed.
+    """The keys with their values, their expiry times and their recent changes.
 
-    at_ms: the log's time; reader_ms: that of a read; entry: the index of the entry that is being applied.
-    expiries: when keys expire, ms since the epoch. changed: the latest changes, see KeyVersions. index: for
-    SCAN. expired: how many keys have. copied: bytes; searched: keys. The reader of a machine changes
-    none of them.
+    Code that only inspects a machine must not change these attributes.
     """
 
     __slots__ = (
@@ -105,13 +106,17 @@ class KeyValue:
         self.searched = WorkBudget(MOST_KEYS_TO_SEARCH, _TOO_MANY_TO_SEARCH)
 
     def advance(self, at_ms: int, entry: int) -> None:
-        """A new entry begins: the log's time becomes at_ms (never earlier than it was) and due keys go."""
+        """Begin the entry with the index `entry`. Advance the log time to `at_ms`, and remove expired keys.
+
+        The log time never moves backwards."""
         if at_ms > self.at_ms:
             self.at_ms = at_ms
         self.reader_ms = self.at_ms
+
         if len(self.changed) >= self.versions.limit:
             self.changed = self.versions.turn(entry - 1)
         self.entry = entry
+
         if self.expiries:
             for key in self.expiry.take_due(self.at_ms):
                 del self.values[key]
@@ -121,31 +126,31 @@ class KeyValue:
 
     @property
     def buckets(self) -> int:
-        """How many the index for SCAN has; to set it builds the index of the keys that are there."""
+        """The number of buckets in the index for SCAN. Setting it rebuilds the index from `values`."""
         return self.index.buckets
 
     @buckets.setter
     def buckets(self, number: int) -> None:
         self.index = KeyIndex.of(self.values, number)
 
-    # --- what the commands here, in keyspace.py and in scripts.py have in common ---
+    # --- Operations for the commands in this module, in keyspace.py and in scripts.py ---
 
     def put(self, key: bytes, value: bytes) -> None:
-        """Sets a value and leaves the time of expiry as it is."""
+        """Set a key's value, and leave its expiry unchanged."""
         count = len(self.values)
         self.values[key] = value
-        if len(self.values) != count:  # the key is new, which needs no second lookup
+        if len(self.values) != count:  # comparing the sizes detects a new key without a second lookup
             self.index.add(key)
         self.changed[key] = self.entry
 
     def put_for_good(self, key: bytes, value: bytes) -> None:
-        """Sets a value that does not expire."""
+        """Set a key's value, and remove its expiry."""
         self.put(key, value)
         if self.expiries:
             self.expiries.pop(key, None)
 
     def remove(self, key: bytes) -> bytes | None:
-        """Removes a key; its value, or None if there was none."""
+        """Remove a key. Return its value, or None if the key did not exist."""
         value = self.values.pop(key, None)
         if value is not None:
             self.index.remove(key)
@@ -155,7 +160,7 @@ class KeyValue:
         return value
 
     def expire_at(self, key: bytes, at_ms: int) -> None:
-        """Lets an existing key expire at at_ms; at once if that is not in the future."""
+        """Set the expiry of an existing key. Remove the key at once if `at_ms` is not in the future."""
         if at_ms <= self.at_ms:
             self.remove(key)
         else:
@@ -163,20 +168,22 @@ class KeyValue:
             self.changed[key] = self.entry
 
     def put_until(self, key: bytes, value: bytes, at_ms: int | None) -> None:
-        """Sets a value that expires at at_ms; None: never."""
+        """Set a key's value and its expiry. If `at_ms` is None, the key does not expire."""
         self.put_for_good(key, value)
         if at_ms is not None:
             self.expire_at(key, at_ms)
 
     def keep_for_good(self, key: bytes) -> int:
-        """Forgets when a key expires; 0 if it did not."""
+        """Remove a key's expiry. Return 1 if the key had an expiry, or else 0."""
         if self.expiries.pop(key, None) is None:
             return 0
         self.changed[key] = self.entry
         return 1
 
     def add(self, key: bytes, amount: int) -> int:
-        """INCR and its like. Raises RefusedError."""
+        """Add to a key's integer value, and return the sum. A missing key counts as 0.
+
+        Raise RefusedError if the value is not an integer, or if the sum overflows 64 bits."""
         before = self.values.get(key)
         if before is None:
             self.index.add(key)
@@ -185,30 +192,31 @@ class KeyValue:
             after = integer(before) + amount
             if not LEAST <= after <= MOST:
                 raise RefusedError(_OVERFLOW)
+
         self.values[key] = b"%d" % after
         self.changed[key] = self.entry
         return after
 
     def hides(self, key: bytes) -> bool:
-        """Whether the key has expired by reader_ms, and no entry has removed it yet."""
+        """Return whether the key has expired by `reader_ms`, although no entry has removed it yet."""
         expires_at = self.expiries.get(key)
         return expires_at is not None and expires_at <= self.reader_ms
 
     def hides_any(self) -> bool:
-        """Whether there is such a key."""
+        """Return whether hides() is true for any key."""
         next_ms = self.expiry.next_ms()
         return next_ms is not None and next_ms <= self.reader_ms
 
     def visible(self, key: bytes) -> bytes | None:
-        """The value that a read sees."""
+        """Return the key's value for a read, or None if the key does not exist or has expired."""
         return None if self.expiries and self.hides(key) else self.values.get(key)
 
     def expires_at(self, key: bytes) -> int:
-        """When a key expires; -1 without expiry, -2 without key."""
+        """Return the key's expiry time, or -1 if the key has no expiry, or -2 if it does not exist."""
         return -2 if self.visible(key) is None else self.expiries.get(key, -1)
 
     def left_ms(self, key: bytes) -> int:
-        """How long a key has to live, at least 1; -1 without expiry, -2 without key."""
+        """Return the key's time to live, which is at least 1. Return -1 or -2 as expires_at() does."""
         at_ms = self.expires_at(key)
         return at_ms if at_ms < 0 else at_ms - max(self.at_ms, self.reader_ms)
 
@@ -216,7 +224,7 @@ class KeyValue:
 _string = partial(command, on=KeyValue, group="string")
 
 
-# --- writes ---
+# --- Writes ---
 
 
 @_string(
@@ -235,6 +243,7 @@ def set_value(kv: KeyValue, words: Arguments) -> Reply:
 
 
 def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Reply:
+    """Execute a SET that has options."""
     expires_at = None if options.time is None else expiry_ms(options.time, kv.at_ms, "set")
     before = kv.values.get(key)
     refused = (
@@ -244,6 +253,7 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
     )
     if refused:
         return before if options.get else None
+
     if options.keep_expiry:
         kv.put(key, value)
     else:
@@ -331,6 +341,7 @@ def getex(kv: KeyValue, words: Arguments) -> Reply:
     value = kv.values.get(key)
     if value is None:
         return None
+
     if options.time is not None:
         kv.expire_at(key, expiry_ms(options.time, kv.at_ms, "getex"))
     elif options.persist:
@@ -348,6 +359,7 @@ def getex(kv: KeyValue, words: Arguments) -> Reply:
 def mset(kv: KeyValue, words: Arguments) -> Reply:
     if len(words) % 2 == 0:
         return wrong_arity("mset")
+
     for at in range(1, len(words), 2):
         kv.put_for_good(words[at], words[at + 1])
     return OK
@@ -373,6 +385,7 @@ def msetnx(kv: KeyValue, words: Arguments) -> Reply:
         return wrong_arity("msetnx")
     if any(key in kv.values for key in words[1::2]):
         return 0
+
     mset(kv, words)
     return 1
 
@@ -406,8 +419,9 @@ def append(kv: KeyValue, words: Arguments) -> Reply:
     before = len(kv.values.get(key, b""))
     if before + len(tail) > LONGEST_VALUE:
         return Error("ERR string exceeds maximum allowed size")
-    # A BytesIO takes over the value and makes it longer where it is. It copies the value only while
-    # something else refers to it, such as a reply on its way. So the table lets go of it first.
+
+    # A BytesIO takes over the value and extends it in place. It copies the value only if something else still
+    # refers to it, such as a reply that has not been sent. So the table's reference is dropped first.
     buffer = BytesIO(kv.values.get(key, b""))
     kv.put(key, b"")
     buffer.seek(before)
@@ -416,7 +430,7 @@ def append(kv: KeyValue, words: Arguments) -> Reply:
     return before + len(tail)
 
 
-# --- reads ---
+# --- Reads ---
 
 
 @_string("GET key", READ, arity=2, keys=ONE, help="Returns a key's value")
@@ -446,7 +460,7 @@ def strlen(kv: KeyValue, words: Arguments) -> Reply:
     help="Returns a substring of a value",
 )
 def getrange(kv: KeyValue, words: Arguments) -> Reply:
-    """Start and end belong to the part; negative ones count from the value's end."""
+    """Return the bytes from `start` to `end`, both inclusive. A negative offset counts from the end."""
     start, end, value = integer(words[2]), integer(words[3]), kv.visible(words[1]) or b""
     if end < start < 0:
         return b""

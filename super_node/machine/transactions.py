@@ -1,4 +1,4 @@
-"""The data of ~EXEC: a client's transaction in msgpack."""
+"""The argument of the internal command ~EXEC, which is a client's transaction in msgpack."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def encode_transaction(watched: Iterable[tuple[bytes, int]], commands: list[list
 
 
 def decode_transaction(data: bytes) -> MultiTransaction:
-    """Return the transaction in the data of a ~EXEC. Raises BatchFormatError."""
+    """Return the transaction in the data of a ~EXEC. Raise BatchFormatError if the data is invalid."""
     try:
         transaction = _transaction_decoder.decode(data)
     except (msgspec.DecodeError, RecursionError) as error:

@@ -1,10 +1,11 @@
-"""The cluster's users: replicated state, which ACL SETUSER and ACL DELUSER change.
+"""The replicated users, which ACL SETUSER and ACL DELUSER change.
 
-What depends on a node or on its release is checked by the node that the client talks to, which also puts
-hashes in the place of secrets (clients/acl_commands.py). Here an entry is judged by its words and the table
-alone.
+The node that receives such a command runs the checks that depend on that node or on its release. It also
+replaces passwords with their hashes (clients/acl_commands.py). In this module, the outcome depends only on
+the command's arguments and on the table of users.
 
-Owner: the thread that applies entries. Others may look a name up in `lines`, or copy it in one step.
+Only the thread that applies log entries may change the table. Other threads may look up a name in `lines`, or
+copy `lines` in one step.
 """
 
 from __future__ import annotations
@@ -21,7 +22,8 @@ MAX_USERS = 1_000_000
 MAX_USER_BYTES = 8192  # of its rules, as ACL LIST shows them
 MAX_WORDS = 256  # rules of one ACL SETUSER, names of one ACL DELUSER
 
-_RULE = re.compile(rb"[^\x00-\x20\x7f<>][^\x00-\x20\x7f]*")  # one word of a line, and no secret
+# A rule has no spaces or control characters. It does not begin with < or >, which mark a plaintext password.
+_RULE = re.compile(rb"[^\x00-\x20\x7f<>][^\x00-\x20\x7f]*")
 _BAD_NAME = Error("ERR a user's name wants 1 to 64 letters, digits and _ . @ -")
 _DEFAULT = Error("ERR the user default belongs to each node's users file")
 CHANGED = Error("NOAUTH the user has been changed or deleted since this login; the command was not executed")
@@ -30,23 +32,26 @@ TOO_LONG = Error(f"ERR ACL SETUSER takes at most {MAX_WORDS} rules, ACL DELUSER 
 
 
 class UserTable:
-    """lines: each user's rules, as Rights.line has them, by its name. changed: the names of those that were
-    changed or deleted; the Applier empties it."""
+    """The replicated users and their ACL rules."""
 
     __slots__ = ("changed", "lines")
 
     def __init__(self) -> None:
-        self.lines: dict[str, str] = {}
-        self.changed: set[str] = set()
+        self.lines: dict[str, str] = {}  # each user's rules in the format of Rights.line(), by user name
+        self.changed: set[str] = set()  # the changed and deleted users; server/application.py empties it
 
 
 def wrong_rule(place: int, problem: object) -> Error:
-    """The error for the rule that is words[place]. It shows no word: that may be a secret."""
+    """Return the error for the rule in `arguments[position]`.
+
+    The error does not quote the rule, because the rule may be a password."""
     return Error(f"ERR Error in ACL SETUSER modifier {place - 2}: {problem}")
 
 
 def audited_change(name: str, before: str | None, after: str | None) -> tuple[Any, Any]:
-    """Return a user's old and new rules for the audit trail. Passwords are only counted."""
+    """Return a user's old and new rules for the audit trail, with only the number of passwords.
+
+    The old value is None for a new user, and the new value is None for a deleted user."""
     old, new = rights_of(before or ""), rights_of(after or "")
     added = len(set(new.hashes) - set(old.hashes))
 
@@ -92,13 +97,15 @@ _acl = partial(
 
 @_acl("ACL SETUSER username [rule ...]", check=_check_set, help="Creates or modifies a cluster-wide user")
 def set_user(table: UserTable, words: Arguments) -> Reply:
-    """Takes all of the rules, or none."""
+    """Apply all of the rules to the user. If any rule is invalid, change nothing."""
     if error := _check_set(words):
         return error
+
     name = words[2].decode()
     before = table.lines.get(name, "")
     if not before and len(table.lines) >= MAX_USERS:
         return Error(f"ERR the cluster may have at most {MAX_USERS} users")
+
     rights = rights_of(before)
     for place, rule in enumerate(words[3:], 3):
         try:
@@ -108,6 +115,7 @@ def set_user(table: UserTable, words: Arguments) -> Reply:
     line = rights.line()
     if len(line.encode()) > MAX_USER_BYTES:
         return TOO_LARGE
+
     table.lines[name] = line
     if before:
         table.changed.add(name)
@@ -120,9 +128,10 @@ def set_user(table: UserTable, words: Arguments) -> Reply:
     help="Deletes cluster-wide users and closes their connections",
 )
 def delete_users(table: UserTable, words: Arguments) -> Reply:
-    """Answers how many there were."""
+    """Delete the users, and return how many of them existed."""
     if error := _check_delete(words):
         return error
+
     gone = [name for name in map(bytes.decode, words[2:]) if table.lines.pop(name, None) is not None]
     table.changed.update(gone)
     return len(gone)

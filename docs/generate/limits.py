@@ -349,9 +349,9 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             _size(resp.MAX_INLINE_BYTES),
             "The node replies with an error and closes the connection",
         ),
-        ("Value that `APPEND` builds", _size(strings.LONGEST_VALUE), _REJECTED),
-        ("Values that the `COPY` commands of one log entry copy", _size(strings.LONGEST_VALUE), _REJECTED),
-        ("Values in the reply of `MGET`", _size(strings.LONGEST_VALUE), "An error replaces the reply"),
+        ("Value that `APPEND` builds", _size(strings.MAX_VALUE_BYTES), _REJECTED),
+        ("Values that the `COPY` commands of one log entry copy", _size(strings.MAX_VALUE_BYTES), _REJECTED),
+        ("Values in the reply of `MGET`", _size(strings.MAX_VALUE_BYTES), "An error replaces the reply"),
         (
             "Replies to the commands of a pipeline that run together",
             _size(request.MAX_REPLIES_BYTES),
@@ -374,8 +374,8 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             f"""Rejected in `ACL SETUSER`, and elsewhere if keys or channels of more than
             {_size(costs.SHORT_NAME_BYTES)} would make the pattern slow""",
         ),
-        ("Keys that a [script](../redis.md#scripts) may scan", strings.MOST_KEYS_TO_SEARCH, _REJECTED),
-        ("Token of a script's lock on several keys", _size(scripts._LONGEST_SHARED_TOKEN), _REJECTED),
+        ("Keys that a [script](../redis.md#scripts) may scan", strings.MAX_KEYS_TO_SEARCH, _REJECTED),
+        ("Token of a script's lock on several keys", _size(scripts._MAX_SHARED_TOKEN_BYTES), _REJECTED),
         (
             "Repeated invalidations that are queued on a node",
             _size(tracking.MAX_WAITING_BYTES),
@@ -448,7 +448,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("User name, of letters, digits and `_ . @ -`", _longest(rights.NAME, "a"), _REJECTED),
         ("Password", f"At least {users_file.SHORTEST_SECRET} characters", _REJECTED),
         ("Rules of a cluster user, as `ACL LIST` prints them", _size(users.MAX_USER_BYTES), _REJECTED),
-        ("Rules in one `ACL SETUSER`; names in one `ACL DELUSER`", users.MAX_WORDS, _REJECTED),
+        ("Rules in one `ACL SETUSER`; names in one `ACL DELUSER`", users.MAX_ACL_ARGUMENTS, _REJECTED),
         ("Reply of `ACL LIST`", _size(connection.MAX_UNREAD_BYTES), "Rejected. Use `ACL USERS`"),
         ("Users file", _size(users_file.MAX_FILE_BYTES), "The file is rejected"),
         ("Line of the users file", f"{users_file.MAX_LINE:,} characters", "The file is rejected"),

@@ -11,7 +11,7 @@ from functools import partial
 
 from super_node.clients.connection import MAX_UNREAD_BYTES, Connection
 from super_node.commands import ANY, CONNECTION, OK, Arguments, Error, Reply, command, integer, shown
-from super_node.machine.users import MAX_WORDS, TOO_LONG, wrong_rule
+from super_node.machine.users import MAX_ACL_ARGUMENTS, TOO_LONG, wrong_rule
 from super_node.security.users import Denied, User, Users, categories, checked_rule, permitted
 
 _acl = partial(command, kind=CONNECTION, group="server")
@@ -31,7 +31,7 @@ def prepare_for_log(users: Users, arguments: Arguments) -> Error | None:
     Return the error if this node rejects the command, or else None."""
     if users.of_cluster is None:
         return _NO_FILE
-    if len(arguments) > 3 + MAX_WORDS:
+    if len(arguments) > 3 + MAX_ACL_ARGUMENTS:
         return TOO_LONG
 
     is_set_user = arguments[1].upper() == b"SETUSER"

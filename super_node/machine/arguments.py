@@ -33,101 +33,106 @@ class SetOptions(msgspec.Struct, frozen=True, gc=False):
 _TIMES = frozenset((b"EX", b"PX", b"EXAT", b"PXAT"))
 
 
-def set_options(words: list[bytes]) -> SetOptions:
-    """Parse SET's options. Conflicting options are a syntax error. If an option is repeated, the last wins."""
+def set_options(arguments: list[bytes]) -> SetOptions:
+    """Parse SET's options. Conflicting options are a syntax error. A repeated option has its last value."""
     condition: bytes | None = None
     expected: bytes | None = None
-    get = keep_expiry = False
+    get = False
+    keep_expiry = False
     time: tuple[bytes, bytes] | None = None
 
-    at = 0
-    while at < len(words):
-        option = words[at].upper()
+    position = 0
+    while position < len(arguments):
+        option = arguments[position].upper()
         if option in (b"NX", b"XX", b"IFEQ") and condition in (None, option):
             condition = option
             if option == b"IFEQ":
-                at += 1
-                expected = _argument(words, at)
+                position += 1
+                expected = _argument(arguments, position)
         elif option == b"GET":
             get = True
         elif option == b"KEEPTTL" and time is None:
             keep_expiry = True
         elif option in _TIMES and not keep_expiry and (time is None or time[0] == option):
-            at += 1
-            time = (option, _argument(words, at))
+            position += 1
+            time = (option, _argument(arguments, position))
         else:
             raise RefusedError(SYNTAX_ERROR)
-        at += 1
+        position += 1
     return SetOptions(condition, expected, get, keep_expiry, False, time)
 
 
-def getex_options(words: list[bytes]) -> SetOptions:
+def getex_options(arguments: list[bytes]) -> SetOptions:
     """Parse GETEX's options, which are either one kind of expiry time or PERSIST."""
     persist = False
     time: tuple[bytes, bytes] | None = None
 
-    at = 0
-    while at < len(words):
-        option = words[at].upper()
+    position = 0
+    while position < len(arguments):
+        option = arguments[position].upper()
         if option == b"PERSIST" and time is None:
             persist = True
         elif option in _TIMES and not persist and (time is None or time[0] == option):
-            at += 1
-            time = (option, _argument(words, at))
+            position += 1
+            time = (option, _argument(arguments, position))
         else:
             raise RefusedError(SYNTAX_ERROR)
-        at += 1
+        position += 1
     return SetOptions(persist=persist, time=time)
 
 
-def scan_options(words: list[bytes]) -> tuple[bytes, int, bytes]:
+def scan_options(arguments: list[bytes]) -> tuple[bytes, int, bytes]:
     """Parse SCAN's options. Return the pattern, the number of keys to examine, and the type."""
-    pattern, count, of_type = b"*", 10, b"string"
-    for at in range(0, len(words), 2):
-        option, argument = words[at].upper(), _argument(words, at + 1)
+    pattern = b"*"
+    count = 10
+    key_type = b"string"
+
+    for position in range(0, len(arguments), 2):
+        option = arguments[position].upper()
+        argument = _argument(arguments, position + 1)
         if option == b"MATCH":
             pattern = argument
         elif option == b"COUNT":
             count = integer(argument)
         elif option == b"TYPE":
-            of_type = argument.lower()
+            key_type = argument.lower()
         else:
             raise RefusedError(SYNTAX_ERROR)
         if count < 1:
             raise RefusedError(SYNTAX_ERROR)
-    return pattern, count, of_type
+    return pattern, count, key_type
 
 
-def copy_replaces(words: list[bytes]) -> bool:
+def copy_replaces(arguments: list[bytes]) -> bool:
     """Parse COPY's options, and return whether they include REPLACE."""
     replaces = False
-    at = 0
-    while at < len(words):
-        option = words[at].upper()
+    position = 0
+    while position < len(arguments):
+        option = arguments[position].upper()
         if option == b"REPLACE":
             replaces = True
         elif option == b"DB":
-            at += 1
-            if integer(_argument(words, at)) != 0:
+            position += 1
+            if integer(_argument(arguments, position)) != 0:
                 raise RefusedError("ERR DB index is out of range")
         else:
             raise RefusedError(SYNTAX_ERROR)
-        at += 1
+        position += 1
     return replaces
 
 
-def _argument(words: list[bytes], at: int) -> bytes:
-    if at >= len(words):
+def _argument(arguments: list[bytes], position: int) -> bytes:
+    if position >= len(arguments):
         raise RefusedError(SYNTAX_ERROR)
-    return words[at]
+    return arguments[position]
 
 
 def expiry_ms(time: tuple[bytes, bytes], now_ms: int, command: str) -> int:
     """Return the time in ms since the epoch that an EX, PX, EXAT or PXAT option specifies.
 
     `command` is the command's name, for the error message."""
-    unit, word = time
-    number = integer(word)
+    unit, argument = time
+    number = integer(argument)
     if number <= 0:
         raise invalid_expire_time(command)
 
@@ -165,13 +170,13 @@ class ExpireIf(Flag):
 _CONDITIONS = {b"NX": ExpireIf.NX, b"XX": ExpireIf.XX, b"GT": ExpireIf.GT, b"LT": ExpireIf.LT}
 
 
-def expire_conditions(words: list[bytes]) -> ExpireIf:
+def expire_conditions(arguments: list[bytes]) -> ExpireIf:
     """Parse the conditions after `EXPIRE key seconds`."""
     conditions = ExpireIf.ALWAYS
-    for word in words:
-        condition = _CONDITIONS.get(word.upper())
+    for argument in arguments:
+        condition = _CONDITIONS.get(argument.upper())
         if condition is None:
-            shown = word.decode("utf-8", "backslashreplace").replace("\r", " ").replace("\n", " ")
+            shown = argument.decode("utf-8", "backslashreplace").replace("\r", " ").replace("\n", " ")
             raise RefusedError(f"ERR Unsupported option {shown}")
         conditions |= condition
 

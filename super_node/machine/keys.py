@@ -68,12 +68,13 @@ class KeyIndex:
             raise ValueError(f"{buckets} buckets for {len(keys)} keys")
 
         index = cls()
-        index._half = half = 1 << (buckets.bit_length() - 1)
+        half = 1 << (buckets.bit_length() - 1)
+        index._half = half
         table: list[list[bytes]] = [[] for _ in range(buckets)]
         mask = half + half - 1
         for key, hashed in zip(keys, map(crc32, keys), strict=True):
-            at = hashed & mask
-            table[at if at < buckets else at - half].append(key)
+            position = hashed & mask
+            table[position if position < buckets else position - half].append(key)
 
         index._buckets = [_bucket(bucket) for bucket in table]
         index._count = len(keys)
@@ -91,14 +92,14 @@ class KeyIndex:
         """Add a key that is not in the index yet."""
         buckets = self._buckets
         half = self._half
-        at = crc32(key) & (half + half - 1)
-        if at >= len(buckets):  # not split yet
-            at -= half
+        position = crc32(key) & (half + half - 1)
+        if position >= len(buckets):  # the key's bucket has not been split yet
+            position -= half
 
-        bucket = buckets[at]
+        bucket = buckets[position]
         bucket.append(key)
         if len(bucket) >= _CROWDED:
-            buckets[at] = _bucket(bucket)
+            buckets[position] = _bucket(bucket)
 
         self._count += 1
         if self._count > len(buckets) * _LOAD:
@@ -106,8 +107,8 @@ class KeyIndex:
 
     def remove(self, key: bytes) -> None:
         """Remove a key. Raise ValueError or KeyError if the key is not in the index."""
-        at, _ = self._locate(crc32(key))
-        self._buckets[at].remove(key)
+        position, _ = self._locate(crc32(key))
+        self._buckets[position].remove(key)
         self._count -= 1
         if self._count < len(self._buckets) * (_LOAD // 4) and len(self._buckets) > 1:
             self._merge()
@@ -128,9 +129,9 @@ class KeyIndex:
         for _ in range(count * 10):  # bounded as in Redis, so that empty buckets cannot make a call long
             if cursor >> _HASH_BITS:
                 return 0, keys
-            at, bits = self._locate(_reversed_bits(cursor))
-            keys.extend(sorted(self._buckets[at]))
-            cursor = _reversed_bits(at) + (1 << (_HASH_BITS - bits))
+            position, bits = self._locate(_reversed_bits(cursor))
+            keys.extend(sorted(self._buckets[position]))
+            cursor = _reversed_bits(position) + (1 << (_HASH_BITS - bits))
             if len(keys) >= count:
                 break
         return (0 if cursor >> _HASH_BITS else cursor), keys
@@ -146,11 +147,11 @@ class KeyIndex:
     def _split(self) -> None:
         """Add a bucket by splitting the next unsplit bucket. Keys whose next hash bit is 1 move."""
         half = self._half
-        at = len(self._buckets) - half
-        keys = self._buckets[at]
+        position = len(self._buckets) - half
+        keys = self._buckets[position]
         hashes = list(map(crc32, keys))
 
-        self._buckets[at] = _bucket(
+        self._buckets[position] = _bucket(
             [key for key, hashed in zip(keys, hashes, strict=True) if not hashed & half]
         )
         self._buckets.append(
@@ -165,8 +166,8 @@ class KeyIndex:
         if len(self._buckets) == self._half:
             self._half //= 2
         last = self._buckets.pop()
-        at = len(self._buckets) - self._half
-        self._buckets[at] = _bucket([*self._buckets[at], *last])
+        position = len(self._buckets) - self._half
+        self._buckets[position] = _bucket([*self._buckets[position], *last])
 
 
 def _bucket(keys: _Bucket) -> _Bucket:
@@ -194,40 +195,39 @@ class ExpiryTimes:
     is extended often does not fill the heap.
     """
 
-    __slots__ = ("_queue", "at_ms")
+    __slots__ = ("_heap", "at_ms")
 
     def __init__(self) -> None:
         self.at_ms: dict[bytes, int] = {}  # each key's expiry in ms since the epoch; replicated state
-        self._queue: list[tuple[int, bytes]] = []
+        self._heap: list[tuple[int, bytes]] = []
 
     def set(self, key: bytes, at_ms: int) -> None:
         """Set a key's expiry, replacing any previous expiry. Never write a time to `at_ms` directly."""
         before = self.at_ms.get(key)
         self.at_ms[key] = at_ms
         if before is None or at_ms < before:
-            heappush(self._queue, (at_ms, key))
-            if len(self._queue) > 2 * len(self.at_ms) + _SLACK:
-                self._queue = [(at, each) for each, at in self.at_ms.items()]
-                heapify(self._queue)
+            heappush(self._heap, (at_ms, key))
+            if len(self._heap) > 2 * len(self.at_ms) + _SLACK:
+                self.rebuild_derived()
 
     def rebuild_derived(self) -> None:
         """Rebuild the heap from `at_ms`. This is required after `at_ms` has been loaded from a snapshot."""
-        self._queue = [(at, key) for key, at in self.at_ms.items()]
-        heapify(self._queue)
+        self._heap = [(at_ms, key) for key, at_ms in self.at_ms.items()]
+        heapify(self._heap)
 
     def clear(self) -> None:
         self.at_ms.clear()
-        self._queue.clear()
+        self._heap.clear()
 
     def next_ms(self) -> int | None:
         """Return the earliest expiry time of any key, or None if no key expires."""
-        queue = self._queue
-        while queue:
-            at, key = queue[0]
-            actual = self.at_ms.get(key)
-            if actual == at:
-                return at
-            self._put_right(key, actual)
+        heap = self._heap
+        while heap:
+            item_ms, key = heap[0]
+            actual_ms = self.at_ms.get(key)
+            if actual_ms == item_ms:
+                return item_ms
+            self._correct_top(key, actual_ms)
         return None
 
     def take_due(self, now_ms: int) -> list[bytes]:
@@ -237,27 +237,27 @@ class ExpiryTimes:
         because the heap's order differs between nodes. It depends on calls of next_ms(), which are not
         replicated, and on when the node last loaded a snapshot."""
         due: list[tuple[int, bytes]] = []
-        queue = self._queue
-        while queue and queue[0][0] <= now_ms:
-            key = queue[0][1]
-            actual = self.at_ms.get(key)
-            if actual is not None and actual <= now_ms:
+        heap = self._heap
+        while heap and heap[0][0] <= now_ms:
+            key = heap[0][1]
+            actual_ms = self.at_ms.get(key)
+            if actual_ms is not None and actual_ms <= now_ms:
                 del self.at_ms[key]
-                due.append((actual, key))
-                actual = None
+                due.append((actual_ms, key))
+                actual_ms = None
                 if not len(due) & 1023:  # once every 1,024 keys, let other threads run
                     breathe()
-            self._put_right(key, actual)
+            self._correct_top(key, actual_ms)
 
         due.sort()
         return [key for _, key in due]
 
-    def _put_right(self, key: bytes, actual: int | None) -> None:
+    def _correct_top(self, key: bytes, actual_ms: int | None) -> None:
         """Move the heap's top item to the key's actual expiry, or remove it if the key has no expiry."""
-        if actual is None:
-            heappop(self._queue)
+        if actual_ms is None:
+            heappop(self._heap)
         else:
-            heapreplace(self._queue, (actual, key))
+            heapreplace(self._heap, (actual_ms, key))
 
 
 # --- Recent changes ---
@@ -295,27 +295,35 @@ class KeyVersions:
         last = self.recent.get(key)
         return last if last is not None else self.older.get(key, self.floor)
 
-    def turn(self, applied: int) -> dict[bytes, int]:
+    def rotate_if_full(self, applied: int) -> dict[bytes, int]:
         """Add the new keys of `recent` to `weight`, and start a new generation if `recent` is full.
 
         Call this between two entries, with the index of the earlier entry. Return `recent`, which may now be
         another dict.
         """
         recent = self.recent
-        self.weight += sum(map(len, islice(reversed(recent), len(recent) - self.weighed)))
+        new_keys = islice(reversed(recent), len(recent) - self.weighed)
+        self.weight += sum(map(len, new_keys))
         self.weighed = len(recent)
 
         if self.weighed >= GENERATION_KEYS or self.weight >= GENERATION_BYTES:
-            self.floor, self.turned = self.turned, applied
-            self.older, self.recent = recent, {}
-            self.weighed = self.weight = 0
+            self.floor = self.turned
+            self.turned = applied
+            self.older = recent
+            self.recent = {}
+            self.weighed = 0
+            self.weight = 0
+
         self.limit = self.weighed + _WEIGHED_AT_ONCE
         return self.recent
 
     def change_all(self, index: int) -> dict[bytes, int]:
         """Mark every possible key as changed by the entry at `index`. Return the new `recent`."""
-        self.floor = self.turned = index
-        self.older, self.recent = {}, {}
-        self.weighed = self.weight = 0
+        self.floor = index
+        self.turned = index
+        self.older = {}
+        self.recent = {}
+        self.weighed = 0
+        self.weight = 0
         self.limit = _WEIGHED_AT_ONCE
         return self.recent

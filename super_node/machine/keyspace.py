@@ -35,12 +35,13 @@ from super_node.machine.arguments import (
 from super_node.machine.strings import KeyValue
 from super_node.runtime.rules import Rules
 
-_LARGEST_CURSOR = 2**64 - 1
+_MAX_CURSOR = 2**64 - 1
 # Up to this many keys, FLUSHALL marks only the existing keys as changed. With more keys it marks every
 # possible key as changed, so a WATCH on a key that did not exist fails too.
 _FEW_KEYS = 1024
 
-_STRING, _NONE = Simple("string"), Simple("none")
+_STRING = Simple("string")
+_NONE = Simple("none")
 _NO_SUCH_KEY = Error("ERR no such key")
 
 _generic = partial(command, on=KeyValue, group="generic")
@@ -61,9 +62,9 @@ _server = partial(command, on=KeyValue, group="server")
 @_generic(
     "DEL key [key ...]", WRITE, arity=(2, ANY), keys=ALL, help="Deletes keys and returns how many existed"
 )
-def delete(kv: KeyValue, words: Arguments) -> Reply:
+def delete(kv: KeyValue, arguments: Arguments) -> Reply:
     removed = 0
-    for key in words[1:]:
+    for key in arguments[1:]:
         if kv.remove(key) is not None:
             removed += 1
     return removed
@@ -76,8 +77,8 @@ def delete(kv: KeyValue, words: Arguments) -> Reply:
     keys=ONE,
     help="Sets a key's time to live in seconds",
 )
-def expire(kv: KeyValue, words: Arguments) -> Reply:
-    return _expire(kv, words, kv.at_ms, 1000)
+def expire(kv: KeyValue, arguments: Arguments) -> Reply:
+    return _expire(kv, arguments, kv.at_ms, 1000)
 
 
 @_generic(
@@ -87,8 +88,8 @@ def expire(kv: KeyValue, words: Arguments) -> Reply:
     keys=ONE,
     help="Sets a key's time to live in milliseconds",
 )
-def pexpire(kv: KeyValue, words: Arguments) -> Reply:
-    return _expire(kv, words, kv.at_ms, 1)
+def pexpire(kv: KeyValue, arguments: Arguments) -> Reply:
+    return _expire(kv, arguments, kv.at_ms, 1)
 
 
 @_generic(
@@ -99,8 +100,8 @@ def pexpire(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's expiry as a Unix time",
 )
-def expireat(kv: KeyValue, words: Arguments) -> Reply:
-    return _expire(kv, words, 0, 1000)
+def expireat(kv: KeyValue, arguments: Arguments) -> Reply:
+    return _expire(kv, arguments, 0, 1000)
 
 
 @_generic(
@@ -111,18 +112,18 @@ def expireat(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's expiry as a Unix time in ms",
 )
-def pexpireat(kv: KeyValue, words: Arguments) -> Reply:
-    return _expire(kv, words, 0, 1)
+def pexpireat(kv: KeyValue, arguments: Arguments) -> Reply:
+    return _expire(kv, arguments, 0, 1)
 
 
-def _expire(kv: KeyValue, words: Arguments, from_ms: int, unit_ms: int) -> Reply:
+def _expire(kv: KeyValue, arguments: Arguments, from_ms: int, unit_ms: int) -> Reply:
     """Execute a variant of EXPIRE, whose time argument counts units of `unit_ms` from the time `from_ms`."""
-    key = words[1]
-    conditions = expire_conditions(words[3:])
-    duration_ms = integer(words[2]) * unit_ms
+    key = arguments[1]
+    conditions = expire_conditions(arguments[3:])
+    duration_ms = integer(arguments[2]) * unit_ms
     expires_at = from_ms + duration_ms
     if duration_ms < LEAST or expires_at > MOST:
-        raise invalid_expire_time(words[0].decode().lower())
+        raise invalid_expire_time(arguments[0].decode().lower())
 
     if key not in kv.values or not conditions.hold(expires_at, kv.expiries.get(key)):
         return 0
@@ -131,8 +132,9 @@ def _expire(kv: KeyValue, words: Arguments, from_ms: int, unit_ms: int) -> Reply
 
 
 @_generic("PERSIST key", WRITE, arity=2, keys=ONE, help="Removes a key's expiry")
-def persist(kv: KeyValue, words: Arguments) -> Reply:
-    return kv.keep_for_good(words[1])
+def persist(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return kv.persist(key)
 
 
 @_generic(
@@ -143,8 +145,8 @@ def persist(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Renames a key and keeps its expiry",
 )
-def rename(kv: KeyValue, words: Arguments) -> Reply:
-    _, key, new_key = words
+def rename(kv: KeyValue, arguments: Arguments) -> Reply:
+    _, key, new_key = arguments
     if key not in kv.values:
         return _NO_SUCH_KEY
     if key != new_key:
@@ -161,12 +163,14 @@ def rename(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Renames a key if the new name is unused",
 )
-def renamenx(kv: KeyValue, words: Arguments) -> Reply:
-    if words[1] not in kv.values:
+def renamenx(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    new_key = arguments[2]
+    if key not in kv.values:
         return _NO_SUCH_KEY
-    if words[2] in kv.values:
+    if new_key in kv.values:
         return 0
-    rename(kv, words)
+    rename(kv, arguments)
     return 1
 
 
@@ -178,8 +182,10 @@ def renamenx(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Copies a value and its expiry to another key",
 )
-def copy(kv: KeyValue, words: Arguments) -> Reply:
-    source, destination, replaces = words[1], words[2], copy_replaces(words[3:])
+def copy(kv: KeyValue, arguments: Arguments) -> Reply:
+    source = arguments[1]
+    destination = arguments[2]
+    replaces = copy_replaces(arguments[3:])
     if source == destination:
         return Error("ERR source and destination objects are the same")
     if source not in kv.values or (destination in kv.values and not replaces):
@@ -208,8 +214,8 @@ def copy(kv: KeyValue, words: Arguments) -> Reply:
     admin=True,
     help="Deletes all keys; the ledger is not affected",
 )
-def flushall(kv: KeyValue, words: Arguments) -> Reply:
-    if len(words) > 2 or (len(words) == 2 and words[1].upper() not in (b"ASYNC", b"SYNC")):
+def flushall(kv: KeyValue, arguments: Arguments) -> Reply:
+    if len(arguments) > 2 or (len(arguments) == 2 and arguments[1].upper() not in (b"ASYNC", b"SYNC")):
         return SYNTAX_ERROR
 
     if len(kv.values) <= _FEW_KEYS:
@@ -235,25 +241,28 @@ def flushall(kv: KeyValue, words: Arguments) -> Reply:
     help="Counts the keys that exist, as EXISTS does",
 )
 @_generic("EXISTS key [key ...]", READ, arity=(2, ANY), keys=ALL, help="Counts the keys that exist")
-def exists(kv: KeyValue, words: Arguments) -> Reply:
+def exists(kv: KeyValue, arguments: Arguments) -> Reply:
     """Count the keys that exist. A key that is named twice counts twice."""
-    return sum(kv.visible(key) is not None for key in words[1:])
+    return sum(kv.visible(key) is not None for key in arguments[1:])
 
 
 @_generic("TYPE key", READ, arity=2, keys=ONE, help="Returns a key's type: string or none")
-def type_of(kv: KeyValue, words: Arguments) -> Reply:
-    return _NONE if kv.visible(words[1]) is None else _STRING
+def type_of(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return _NONE if kv.visible(key) is None else _STRING
 
 
 @_generic("TTL key", READ, arity=2, keys=ONE, help="Returns a key's time to live in seconds")
-def ttl(kv: KeyValue, words: Arguments) -> Reply:
-    """Rounded; -1 without expiry, -2 without key."""
-    return _seconds(kv.left_ms(words[1]))
+def ttl(kv: KeyValue, arguments: Arguments) -> Reply:
+    """Return the rounded seconds, or -1 if the key has no expiry, or -2 if the key does not exist."""
+    key = arguments[1]
+    return _seconds(kv.ttl_ms(key))
 
 
 @_generic("PTTL key", READ, arity=2, keys=ONE, help="Returns a key's time to live in milliseconds")
-def pttl(kv: KeyValue, words: Arguments) -> Reply:
-    return kv.left_ms(words[1])
+def pttl(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return kv.ttl_ms(key)
 
 
 @_generic(
@@ -264,8 +273,9 @@ def pttl(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a key's expiry as a Unix time",
 )
-def expiretime(kv: KeyValue, words: Arguments) -> Reply:
-    return _seconds(kv.expires_at(words[1]))
+def expiretime(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return _seconds(kv.expires_at(key))
 
 
 @_generic(
@@ -276,8 +286,9 @@ def expiretime(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a key's expiry as a Unix time in ms",
 )
-def pexpiretime(kv: KeyValue, words: Arguments) -> Reply:
-    return kv.expires_at(words[1])
+def pexpiretime(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return kv.expires_at(key)
 
 
 def _seconds(ms: int) -> int:
@@ -286,37 +297,38 @@ def _seconds(ms: int) -> int:
 
 
 @_server("DBSIZE", READ, arity=1, help="Returns the number of keys")
-def dbsize(kv: KeyValue, _words: Arguments) -> Reply:
+def dbsize(kv: KeyValue, _arguments: Arguments) -> Reply:
     hidden = sum(at_ms <= kv.reader_ms for at_ms in kv.expiries.values()) if kv.hides_any() else 0
     return len(kv.values) - hidden
 
 
 @_generic("KEYS pattern", READ, arity=2, slow=True, help="Returns all keys that match a pattern")
-def keys(kv: KeyValue, words: Arguments) -> Reply:
-    return _matching(kv, list(kv.values), words[1])
+def keys(kv: KeyValue, arguments: Arguments) -> Reply:
+    pattern = arguments[1]
+    return _matching(kv, list(kv.values), pattern)
 
 
-def _many_wanted(words: Arguments) -> bool:
+def _has_large_count(arguments: Arguments) -> bool:
     """Return whether SCAN may be asked for 1,000 keys or more: an option is a number with over 3 digits."""
-    return any(len(word) > 3 and word.isdigit() for word in words[2:])
+    return any(len(argument) > 3 and argument.isdigit() for argument in arguments[2:])
 
 
 @_generic(
     "SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]",
     READ,
     arity=(2, ANY),
-    slow=_many_wanted,
+    slow=_has_large_count,
     help="Iterates over the keys, one page at a time",
 )
-def scan(kv: KeyValue, words: Arguments) -> Reply:
+def scan(kv: KeyValue, arguments: Arguments) -> Reply:
     """Return the next cursor and a page of keys. KeyIndex in machine/keys.py explains the cursor."""
-    cursor = words[1]
-    if not cursor.isdigit() or len(cursor) > 20 or int(cursor) > _LARGEST_CURSOR:
+    cursor = arguments[1]
+    if not cursor.isdigit() or len(cursor) > 20 or int(cursor) > _MAX_CURSOR:
         return Error("ERR invalid cursor")
 
-    pattern, count, of_type = scan_options(words[2:])
-    following, found = kv.index.page(int(cursor), count)
-    return [b"%d" % following, _matching(kv, found, pattern) if of_type == b"string" else []]
+    pattern, count, key_type = scan_options(arguments[2:])
+    next_cursor, page = kv.index.page(int(cursor), count)
+    return [b"%d" % next_cursor, _matching(kv, page, pattern) if key_type == b"string" else []]
 
 
 def _matching(kv: KeyValue, keys: list[bytes], pattern: bytes) -> list[Reply]:

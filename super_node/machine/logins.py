@@ -47,15 +47,17 @@ from super_node.runtime.rules import Rules
 from super_node.security.rights import NAME, rights_of
 
 SESSION_S = 12 * 3600
-MAX_LINKS = 5  # of each user; a new link displaces the oldest
-MAX_SESSIONS = 10  # likewise
-MAX_FORMS = 100  # likewise
-MAX_MAILS = 3  # to each user within LINK_S, so a user who gets no further mail has a valid link
+# The limits of tickets per user. A new ticket evicts the oldest ticket of its kind.
+MAX_LINKS = 5
+MAX_SESSIONS = 10
+MAX_FORMS = 100
+# The most mails to one user within LINK_S. A user who is denied another mail therefore has a valid link.
+MAX_MAILS = 3
 MAX_USERS_OF_ADDRESS = 20
 MAX_PROPOSALS = 20
-USERS_A_PAGE = 1000
-_ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # a key pattern
-# The internal writes that nodes forward.
+USERS_PER_PAGE = 1000
+_ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # an ACL key pattern for one owner or one follower
+# The internal writes that a node may submit for its web pages, and forward to the leader.
 FROM_PAGES = (
     b"~LOGIN",
     b"~LOGOUT",
@@ -97,14 +99,17 @@ class Directory(NamedTuple):
 
     def email(self, user: str) -> str:
         """Return the address for the user's login links, or "" if there is none or the user is revoked."""
-        return "" if self.is_revoked(user) else (self.owner(user) or self.login(user)).email
+        if self.is_revoked(user):
+            return ""
+        owner = self.owner(user)
+        return owner.email if owner else self.login(user).email
 
     def is_colleague(self, user: str) -> bool:
         """Return whether the user is a member of the staff other than the acting user."""
         return user != self.context.actor.user and not self.owner(user)
 
     @property
-    def takes_two(self) -> bool:
+    def requires_second_user(self) -> bool:
         """Whether the command comes from a web page while payouts require approval. See machine/staff.py."""
         context = self.context
         is_page = context.actor.in_browser and context.rules >= Rules.TWO_PEOPLE
@@ -141,17 +146,20 @@ class Directory(NamedTuple):
         tickets[:] = valid[-limit:]
 
     def issue_link(self, login: Login, key: bytes, seconds: int, kind: str = "") -> None:
-        """Add a login link. It can evict only links of the same kind, because each retry of a mail adds one."""
+        """Add a login link, which can evict only links of the same kind.
+
+        Each retry of a mail adds a link, and those retries must not evict links of other kinds."""
         if self.context.rules < Rules.MAILED_LINKS:
             kind = ""
-        same = [link for link in login.links if link.value == kind]
-        self.issue(same, MAX_LINKS, key, seconds, kind.encode())
-        login.links = [link for link in login.links if link.value != kind] + same
+        same_kind = [link for link in login.links if link.value == kind]
+        self.issue(same_kind, MAX_LINKS, key, seconds, kind.encode())
+        login.links = [link for link in login.links if link.value != kind] + same_kind
 
     def change_user(self, user: str, rules: Sequence[bytes], *, notifies: bool = True) -> None:
         """Change a user as ACL SETUSER does. Raise RefusedError if the change is rejected."""
         before = self.users.lines.get(user)
-        if isinstance(reply := set_user(self.users, [b"ACL", b"SETUSER", user.encode(), *rules]), Error):
+        reply = set_user(self.users, [b"ACL", b"SETUSER", user.encode(), *rules])
+        if isinstance(reply, Error):
             raise RefusedError(reply)
         self.note_change(user, before, notifies=notifies)
 
@@ -216,7 +224,8 @@ def _is_staff(rules: str) -> bool:
 
 
 def _parse_user(raw: bytes) -> str:
-    if NAME.fullmatch(name := raw.decode("latin-1")) is None:
+    name = raw.decode("latin-1")
+    if NAME.fullmatch(name) is None:
         raise RefusedError("ERR invalid user name: use 1 to 64 of A-Z a-z 0-9 _ . @ -")
     return name
 
@@ -257,7 +266,7 @@ def add(
     if (role == LoginRole.OWNER) != user.startswith(OWNER_PREFIX):
         raise RefusedError(f"ERR the names of owners' users, and no others, begin with '{OWNER_PREFIX}'")
 
-    if role != LoginRole.OWNER and directory.takes_two:
+    if role != LoginRole.OWNER and directory.requires_second_user:
         check_login(directory, user, role, email, rules)
         if _needs_second_user(directory, user, email, rules):
             _propose(directory, user, role, email, rules)
@@ -268,20 +277,20 @@ def add(
 
 def _needs_second_user(directory: Directory, user: str, email: str, rules: Sequence[bytes]) -> bool:
     """Return whether the change could let the acting user log in as another user."""
-    if user == directory.context.actor.user or _is_first_colleague(directory):
+    if user == directory.context.actor.user or _is_sole_staff_member(directory):
         return False
     is_new = user not in (directory.users.lines if rules else directory.ledger.logins.by_user)
     return is_new or directory.is_revoked(user) or email != directory.login(user).email
 
 
-def _is_first_colleague(directory: Directory) -> bool:
+def _is_sole_staff_member(directory: Directory) -> bool:
     """Return whether the acting user has enabled approval, and there has never been another user to ask.
 
     Nobody could then confirm a proposal, so this user may add the first colleague alone."""
     ledger = directory.ledger
-    switch = ledger.settings.values.get(APPROVAL)
+    approval = ledger.settings.values.get(APPROVAL)
     users = {user for user, login in ledger.logins.staff().items() if login.role != LoginRole.AUDITOR}
-    users.add(switch.user if switch else "")
+    users.add(approval.user if approval else "")
     for book in ledger.books.payouts.values():
         users.update(step.user for step in (book.opened, *book.approvals))
 
@@ -383,7 +392,7 @@ def register_link(
     directory: Directory, context: Context, user: UserName, key: SecretHash, seconds: LinkSeconds
 ) -> Reply:
     is_of_colleague = directory.is_colleague(user)
-    if is_of_colleague and directory.takes_two:
+    if is_of_colleague and directory.requires_second_user:
         raise RefusedError(
             f"ERR payouts require two people, so {user} gets a link only by mail or from the command line"
         )
@@ -416,7 +425,7 @@ def revoke(directory: Directory, context: Context, user: UserName) -> Reply:
 
 @_admin("LOGIN RESTORE user", WRITE, help="Lets a revoked user be invited again")
 def restore(directory: Directory, _context: Context, user: UserName) -> Reply:
-    if directory.takes_two and directory.is_revoked(user) and not user.startswith(OWNER_PREFIX):
+    if directory.requires_second_user and directory.is_revoked(user) and not user.startswith(OWNER_PREFIX):
         raise RefusedError(f"ERR payouts require two people: invite {user} again, and have that confirmed")
     restore_user(directory, user)
     return OK
@@ -444,11 +453,11 @@ def list_logins(
     cursor = arguments.integer(raw_cursor, "cursor", low=0)
 
     ledger = directory.ledger
-    of_owners = option is not None
-    total = len(ledger.owners if of_owners else ledger.logins.by_user)
+    lists_owners = option is not None
+    total = len(ledger.owners if lists_owners else ledger.logins.by_user)
     begin = min(cursor, total)
-    end = begin + USERS_A_PAGE
-    if of_owners:
+    end = begin + USERS_PER_PAGE
+    if lists_owners:
         owners = islice(ledger.owners.values(), begin, end)
         rows = [_owner_row(directory, owner) for owner in owners if not owner.is_erased]
     else:

@@ -71,7 +71,7 @@ from super_node.machine.logins import Directory
 from super_node.machine.prerelease_marks import PrereleaseError, wrote_commands
 from super_node.machine.revocations import complete_revocations, remember_deleted_owners
 from super_node.machine.sessions import fingerprint, session_and_number, session_names
-from super_node.machine.strings import LONGEST_VALUE, KeyValue
+from super_node.machine.strings import MAX_VALUE_BYTES, KeyValue
 from super_node.machine.transactions import decode_transaction
 from super_node.machine.users import CHANGED, UserTable
 from super_node.raft.application import ReplicatedMachine
@@ -80,14 +80,14 @@ from super_node.security.rights import mark_of
 
 # A command's function, its minimum arity, its maximum arity, and whether it writes.
 _Row = tuple[Callable[[Arguments], Reply], int, int, bool]
-_Rows = dict[bytes, _Row]
+_Table = dict[bytes, _Row]  # by the command's name, in upper case and in lower case
 
 # Up to these limits, computing a digest takes no longer than forking a child to compute it. See is_small().
 SMALL_WEIGHT = 10_000
 SMALL_BYTES = 1 << 20
 _LEDGER_ROW_WEIGHT = 10
 
-_SMALL_ANSWERS_BYTES = 1 << 20  # what fits beside the largest value
+_SMALL_REPLIES_BYTES = 1 << 20  # the room for other nested replies besides one value of the maximum size
 _LEFT_OUT = Error("ERR the command was carried out, but with its answer that of all would be too large")
 
 
@@ -120,30 +120,30 @@ class Machine(ReplicatedMachine):
         self._bind()
 
     def _bind(self) -> None:
-        """Finds the commands that the machine carries out, and ties each to the state that it works on."""
-        self._logged: _Rows = {}  # may stand in an entry
-        self._inner: _Rows = {}  # may stand inside another command
-        self._reads: _Rows = {}  # may be read
-        for name, each in (*COMMANDS.items(), *INTERNAL.items()):
-            if each.kind is not READ and each.kind is not WRITE:
+        """Build the tables of commands, binding each command's function to the state that it works on."""
+        self._logged: _Table = {}  # the commands that a log entry may contain
+        self._nested: _Table = {}  # the commands that MULTI and ONCE may contain
+        self._reads: _Table = {}  # the commands that read() accepts
+        for name, description in (*COMMANDS.items(), *INTERNAL.items()):
+            if description.kind is not READ and description.kind is not WRITE:
                 continue
 
             function: Callable[[Arguments], Reply]
-            if each.on is Ledger:
-                function = partial(self._with_ledger, each)
-            elif each.on is UserTable:
-                function = partial(self._with_users, each)
-            elif each.on is Directory:
-                function = partial(self._with_directory, each)
+            if description.on is Ledger:
+                function = partial(self._with_ledger, description)
+            elif description.on is UserTable:
+                function = partial(self._with_users, description)
+            elif description.on is Directory:
+                function = partial(self._with_directory, description)
             else:
-                function = MethodType(each.function, self.kv if each.on is KeyValue else self)
+                function = MethodType(description.function, self.kv if description.on is KeyValue else self)
 
-            writes = each.kind is WRITE
-            row = (function, each.fewest, each.most, writes)
+            writes = description.kind is WRITE
+            row = (function, description.fewest, description.most, writes)
             for spelling in (name, name.lower()):
-                if each.nested:
-                    self._inner[spelling] = row
-                if each.nested or writes:
+                if description.nested:
+                    self._nested[spelling] = row
+                if description.nested or writes:
                     self._logged[spelling] = row
                 if not writes:
                     self._reads[spelling] = row
@@ -152,21 +152,25 @@ class Machine(ReplicatedMachine):
         """Return the ledger's view of the entry that is being applied."""
         return Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules, self._actor)
 
-    def _with_ledger(self, found: Command, words: Arguments) -> Reply:
+    def _with_ledger(self, description: Command, arguments: Arguments) -> Reply:
         """Execute a command of the ledger. An owner's login may name only the owner's own followers."""
         self.ledger.events.worked_on += 1
-        if found.name in REFUSED_COMMANDS:
+        if description.name in REFUSED_COMMANDS:
             self.ledger.lineage.require_not_superseded()
-        if self._actor is not UNNAMED and self._actor.owner and found.reach is Reach.FOLLOWER:
-            owner_commands.require_own(self.ledger, self._actor.owner, words[2])
-        reply: Reply = found.function(self.ledger, self.context(), words)
+        if self._actor is not UNNAMED and self._actor.owner and description.reach is Reach.FOLLOWER:
+            follower_id = arguments[2]
+            owner_commands.require_own(self.ledger, self._actor.owner, follower_id)
+
+        reply: Reply = description.function(self.ledger, self.context(), arguments)
         return reply
 
-    def _with_users(self, found: Command, words: Arguments) -> Reply:
+    def _with_users(self, description: Command, arguments: Arguments) -> Reply:
         """Execute ACL SETUSER or ACL DELUSER, and record its changes in the audit trail."""
-        lines, names = self.users.lines, words[2:3] if found.name == b"ACL SETUSER" else words[2:]
-        before = {name: lines.get(name) for name in (each.decode("latin-1") for each in names)}
-        reply: Reply = found.function(self.users, words)
+        lines = self.users.lines
+        raw_names = arguments[2:3] if description.name == b"ACL SETUSER" else arguments[2:]
+        before = {name: lines.get(name) for name in (raw_name.decode("latin-1") for raw_name in raw_names)}
+
+        reply: Reply = description.function(self.users, arguments)
         for name, line in before.items():
             self.directory().note_change(name, line)
         return reply
@@ -175,17 +179,18 @@ class Machine(ReplicatedMachine):
         """Return the state that the commands of machine/logins.py work on."""
         return Directory(self.ledger, self.users, self.context())
 
-    def _with_directory(self, found: Command, words: Arguments) -> Reply:
+    def _with_directory(self, description: Command, arguments: Arguments) -> Reply:
         directory = self.directory()
-        reply: Reply = found.function(directory, directory.context, words)
+        reply: Reply = description.function(directory, directory.context, arguments)
         return reply
 
-    def run_as(self, words: Arguments, *, logged: bool) -> Reply:
+    def run_as(self, arguments: Arguments, *, logged: bool) -> Reply:
         """Execute the command inside ~BY or ~FOR as the user that the wrapper names."""
-        user, role = words[1].decode("latin-1"), words[2].decode("latin-1")
+        user = arguments[1].decode("latin-1")
+        role = arguments[2].decode("latin-1")
         self._actor = Actor(user, role.removeprefix(IN_BROWSER), role.startswith(IN_BROWSER))
         try:
-            return self._carry_out(self._logged if logged else self._reads, words[3:])
+            return self._execute(self._logged if logged else self._reads, arguments[3:])
         finally:
             self._actor = UNNAMED
 
@@ -219,33 +224,34 @@ class Machine(ReplicatedMachine):
         self.applied_term = term
         self.kv.advance(at_ms, index)
 
-        rows = self._logged
+        table = self._logged
         replies: list[Reply] = []
-        for words in commands:
-            if len(words) == 3 and words[0] == b"SET":  # the most frequent write skips the table
-                self.kv.put_for_good(words[1], words[2])
+        for arguments in commands:
+            # SET key value is the most frequent write, so it skips the table.
+            if len(arguments) == 3 and arguments[0] == b"SET":
+                self.kv.put_persistent(arguments[1], arguments[2])
                 replies.append(OK)
                 continue
-            function, fewest, most, writes = rows.get(words[0]) or self._find(rows, words)
+            function, min_arity, max_arity, writes = table.get(arguments[0]) or self._find(table, arguments)
             if writes or want_replies:
-                if fewest <= len(words) <= most:
+                if min_arity <= len(arguments) <= max_arity:
                     try:
-                        replies.append(function(words))
+                        replies.append(function(arguments))
                     except RefusedError as refused:
                         replies.append(refused.error)
                 else:
-                    replies.append(_wrong_use(words))
+                    replies.append(_wrong_use(arguments))
         return replies if want_replies else []
 
-    def _find(self, rows: _Rows, words: Arguments) -> _Row:
+    def _find(self, table: _Table, arguments: Arguments) -> _Row:
         """Return the row of a subcommand, or of a command in mixed case. Raise UnknownCommandError."""
-        name = words[0].upper()
-        if name in CONTAINERS and len(words) > 1:
-            name += b" " + words[1].upper()
+        name = arguments[0].upper()
+        if name in CONTAINERS and len(arguments) > 1:
+            name += b" " + arguments[1].upper()
 
-        row = rows.get(name)
+        row = table.get(name)
         if row is None:
-            shown = b" ".join(words[:2])[:64]
+            shown = b" ".join(arguments[:2])[:64]
             raise UnknownCommandError(
                 f"{shown!r} cannot stand where it does, after entry {self.applied_index}"
             )
@@ -253,32 +259,32 @@ class Machine(ReplicatedMachine):
 
     # --- Reading ---
 
-    def read(self, words: Arguments, now_ms: int) -> Reply:
+    def read(self, arguments: Arguments, now_ms: int) -> Reply:
         """Return the reply to a read of the applied state, hiding the keys that have expired by `now_ms`.
 
         Raise UnknownCommandError if the command is not a read, which is a bug in the caller.
         """
         self.kv.reader_ms = now_ms
-        return self._carry_out(self._reads, words)
+        return self._execute(self._reads, arguments)
 
-    def meets_expired(self, words: Arguments, now_ms: int) -> bool:
+    def meets_expired(self, arguments: Arguments, now_ms: int) -> bool:
         """Return whether this read may touch a key that has expired by `now_ms` but has not been removed."""
         kv = self.kv
         kv.reader_ms = now_ms
         if not kv.hides_any():
             return False
 
-        found = lookup(words)
-        if not isinstance(found, Command) or found.on is not KeyValue:
+        description = lookup(arguments)
+        if not isinstance(description, Command) or description.on is not KeyValue:
             return False
-        return found.keys == NO_KEY or any(kv.hides(key) for key in words[1:])
+        return description.keys == NO_KEY or any(kv.hides(key) for key in arguments[1:])
 
-    def _carry_out(self, rows: _Rows, words: Arguments) -> Reply:
-        function, fewest, most, _ = rows.get(words[0]) or self._find(rows, words)
-        if not fewest <= len(words) <= most:
-            return _wrong_use(words)
+    def _execute(self, table: _Table, arguments: Arguments) -> Reply:
+        function, min_arity, max_arity, _ = table.get(arguments[0]) or self._find(table, arguments)
+        if not min_arity <= len(arguments) <= max_arity:
+            return _wrong_use(arguments)
         try:
-            return function(words)
+            return function(arguments)
         except RefusedError as refused:
             return refused.error
 
@@ -291,11 +297,11 @@ class Machine(ReplicatedMachine):
         make the total too large is replaced with an error. Otherwise, a transaction that reads a large value
         many times would crash all nodes, and crash them again after every restart.
         """
-        rows = self._logged if forwarded else self._inner
+        table = self._logged if forwarded else self._nested
         replies: list[Reply] = []
-        room = LONGEST_VALUE + _SMALL_ANSWERS_BYTES
-        for words in commands:
-            reply = self._carry_out(rows, words)
+        room = MAX_VALUE_BYTES + _SMALL_REPLIES_BYTES
+        for arguments in commands:
+            reply = self._execute(table, arguments)
             size = size_of(reply)
             if size > room:
                 reply = _LEFT_OUT
@@ -357,32 +363,41 @@ class Machine(ReplicatedMachine):
 
         The ledger's events that have not been collected yet are lost with the old state."""
         assert isinstance(other, Machine)
-        self.kv, self.ledger, self.sessions = other.kv, other.ledger, other.sessions
+        self.kv = other.kv
+        self.ledger = other.ledger
+        self.sessions = other.sessions
         self.users = other.users
-        self.applied_index, self.applied_term = other.applied_index, other.applied_term
+        self.applied_index = other.applied_index
+        self.applied_term = other.applied_term
         self.rules = other.rules
-        other._logged, other._inner, other._reads = {}, {}, {}  # their cycles would keep the state alive
+
+        # The other machine's tables form reference cycles, which would keep this state alive.
+        other._logged = {}
+        other._nested = {}
+        other._reads = {}
+
         self.digest_due = False
         self._bind()
 
 
-def _wrong_use(words: Arguments) -> Error:
-    found = lookup(words)
-    assert isinstance(found, Error)  # it judges by the same description
-    return found
+def _wrong_use(arguments: Arguments) -> Error:
+    """Return the error for a command with the wrong number of arguments."""
+    error = lookup(arguments)
+    assert isinstance(error, Error)  # lookup checks the same arity as the machine's tables
+    return error
 
 
 # --- Commands that contain other commands. machine/sessions.py explains the sessions of ONCE ---
 
 
-def _check_once(words: Arguments) -> Error | None:
+def _check_once(arguments: Arguments) -> Error | None:
     """Return the error if `ONCE session seq COMMAND ...` must not be logged, or else None."""
     try:
-        session_and_number(words)
+        session_and_number(arguments)
     except RefusedError as refused:
         return refused.error
 
-    inner = lookup(words[3:])
+    inner = lookup(arguments[3:])
     if isinstance(inner, Error):
         return inner
     if inner.kind not in (READ, WRITE) or not inner.nested:
@@ -401,20 +416,23 @@ def _check_once(words: Arguments) -> Error | None:
     group="transactions",
     help="Runs a command at most once per session and sequence number",
 )
-def once(machine: Machine, words: Arguments) -> Reply:
-    session, number = session_and_number(words)
-    inner = words[3:]
-    mark, now_ms = fingerprint(inner), machine.at_ms
+def once(machine: Machine, arguments: Arguments) -> Reply:
+    session, number = session_and_number(arguments)
+    inner = arguments[3:]
+    inner_fingerprint = fingerprint(inner)
+    now_ms = machine.at_ms
     names = [session]
     if machine.rules >= Rules.SHARED_SESSIONS:
-        session, names = session_names(machine.sessions, words[0], session)
+        spelling = arguments[0]
+        session, names = session_names(machine.sessions, spelling, session)
+
     for name in names:
-        first = machine.sessions.recall(name, number, mark, now_ms)
-        if first is not None:
-            return first[0]
+        stored_replies = machine.sessions.recall(name, number, inner_fingerprint, now_ms)
+        if stored_replies is not None:
+            return stored_replies[0]
 
     (reply,) = machine.run_inside([inner])
-    machine.sessions.keep(session, number, mark, reply, now_ms)
+    machine.sessions.keep(session, number, inner_fingerprint, reply, now_ms)
     return reply
 
 
@@ -425,27 +443,27 @@ _scripting = partial(
 
 @_scripting("EVAL script numkeys [key ...] [arg ...]", WRITE, help="Runs a supported script")
 @_scripting("EVALSHA sha1 numkeys [key ...] [arg ...]", WRITE, help="Runs a supported script by its SHA-1")
-def evaluate(machine: Machine, words: Arguments) -> Reply:
-    return script_table.run(machine.kv, machine.rules, words)
+def evaluate(machine: Machine, arguments: Arguments) -> Reply:
+    return script_table.run(machine.kv, machine.rules, arguments)
 
 
 _internal = partial(command, on=Machine, group="internal")
 
 
 @_internal("~ONCE", WRITE, arity=4, help="Carries out what another node passes on for its clients")
-def forwarded_once(machine: Machine, words: Arguments) -> Reply:
+def forwarded_once(machine: Machine, arguments: Arguments) -> Reply:
     """Execute `~ONCE session seq commands` at most once (raft/sessions.py).
 
     Return an array of all replies, or an error if nothing was executed."""
-    return machine.sessions.apply_once(words, machine.at_ms, machine.run_forwarded)
+    return machine.sessions.apply_once(arguments, machine.at_ms, machine.run_forwarded)
 
 
 @_internal("~EXEC", WRITE, arity=2, help="Carries out a transaction")
-def execute(machine: Machine, words: Arguments) -> Reply:
+def execute(machine: Machine, arguments: Arguments) -> Reply:
     """Execute the transaction in `~EXEC data`. Return null, and execute nothing, if a watched key changed."""
-    transaction = decode_transaction(words[1])
+    transaction = decode_transaction(arguments[1])
     last_change = machine.kv.versions.last_change
-    if any(last_change(key) > seen for key, seen in transaction.watched):
+    if any(last_change(key) > watched_index for key, watched_index in transaction.watched):
         return None
     return machine.run_inside(transaction.commands)
 
@@ -457,47 +475,49 @@ def execute(machine: Machine, words: Arguments) -> Reply:
     rules=Rules.CLUSTER_USERS,
     help="Carries out a command of one of the cluster's users",
 )
-def as_user(machine: Machine, words: Arguments) -> Reply:
+def as_user(machine: Machine, arguments: Arguments) -> Reply:
     """Execute `~AS name mark COMMAND ...`, where `mark` is a hash of the user's ACL rules.
 
     The node that checked the user's permissions may have lagged behind the log. So the command is executed
     only if the user's rules still have that hash."""
-    if mark_of(machine.users.lines.get(words[1].decode("latin-1"), "")) != words[2]:
+    name = arguments[1].decode("latin-1")
+    mark = arguments[2]
+    if mark_of(machine.users.lines.get(name, "")) != mark:
         return CHANGED
-    return machine.run_inside([words[3:]], forwarded=True)[0]
+    return machine.run_inside([arguments[3:]], forwarded=True)[0]
 
 
 @_internal("~BY user role", WRITE, arity=(4, ANY), rules=Rules.OWNERS, help="Carries out a user's command")
-def by_user(machine: Machine, words: Arguments) -> Reply:
+def by_user(machine: Machine, arguments: Arguments) -> Reply:
     """Execute `~BY user role COMMAND ...`. See clients/attribution.py."""
-    return machine.run_as(words, logged=True)
+    return machine.run_as(arguments, logged=True)
 
 
 @_internal("~FOR user role", READ, arity=(4, ANY), rules=Rules.OWNERS, help="Answers a user's read")
-def for_user(machine: Machine, words: Arguments) -> Reply:
-    return machine.run_as(words, logged=False)
+def for_user(machine: Machine, arguments: Arguments) -> Reply:
+    return machine.run_as(arguments, logged=False)
 
 
 # --- Commands on the whole state ---
 
 
 @_internal("~VERSION", READ, arity=1, help="Answers the index that a key watched now must not change after")
-def version(machine: Machine, _words: Arguments) -> Reply:
+def version(machine: Machine, _arguments: Arguments) -> Reply:
     return machine.applied_index
 
 
 @_internal("~EXPIRE", WRITE, arity=1, help="Lets due keys go, as the beginning of every entry does")
-def expire_due(_machine: Machine, _words: Arguments) -> Reply:
+def expire_due(_machine: Machine, _arguments: Arguments) -> Reply:
     return OK
 
 
 @_internal("~RULES", WRITE, arity=2, help="From here on the rules of this version judge: runtime/rules.py")
-def raise_rules(machine: Machine, words: Arguments) -> Reply:
+def raise_rules(machine: Machine, arguments: Arguments) -> Reply:
     """Execute `~RULES version`, which activates a rules version (runtime/rules.py).
 
     The command is idempotent, because two leaders may propose the same version. Raise OtherReleaseError,
     which is fatal, if this release does not support the version."""
-    version = int(words[1])
+    version = int(arguments[1])
     if version > machine.newest_rules:
         raise OtherReleaseError(
             f"entry {machine.applied_index}: the cluster judges by version {version} of the rules from here "
@@ -533,7 +553,7 @@ def activate_rules(machine: Machine, version: int) -> None:
 
 
 @_internal("~DIGEST", WRITE, arity=1, help="Has all members compare their digests after this entry")
-def compare(machine: Machine, _words: Arguments) -> Reply:
+def compare(machine: Machine, _arguments: Arguments) -> Reply:
     machine.digest_due = True
     return OK
 
@@ -549,5 +569,5 @@ def compare(machine: Machine, _words: Arguments) -> Reply:
     group="cluster",
     help="Returns the applied index and a hash of all replicated state",
 )
-def digest(machine: Machine, _words: Arguments) -> Reply:
+def digest(machine: Machine, _arguments: Arguments) -> Reply:
     return [machine.applied_index, machine.digest()]

@@ -49,7 +49,12 @@ from super_node.raft.storage.errors import SnapshotFormatError
 
 T = TypeVar("T")
 
-_HEAD, _VALUES, _EXPIRIES, _SESSIONS, _LEDGER, _END = 1, 2, 3, 5, 6, 7
+_HEAD = 1
+_VALUES = 2
+_EXPIRIES = 3
+_SESSIONS = 5
+_LEDGER = 6
+_END = 7
 _OUTCOME = struct.Struct("<qqqqB")  # a turn's interval, closing time, change of balance, new balance, outcome
 
 
@@ -127,22 +132,28 @@ def load(cluster: str, chunks: Iterable[bytes]) -> Machine:
     Raise SnapshotFormatError for invalid data. Exceptions from iterating over `chunks` propagate.
     """
     machine = Machine(cluster)
-    kv, sessions, ledger = machine.kv, machine.sessions, machine.ledger
-    buckets, section = 1, 0
+    kv = machine.kv
+    sessions = machine.sessions
+    ledger = machine.ledger
+    buckets = 1
+    section = 0
+
     try:
         for section, content in _frames(chunks):
             if section == _HEAD:
                 head = _decode(content, _Head)
-                machine.applied_index, machine.applied_term = head.applied_index, head.applied_term
-                kv.at_ms, buckets = head.at_ms, head.buckets
+                machine.applied_index = head.applied_index
+                machine.applied_term = head.applied_term
+                kv.at_ms = head.at_ms
+                buckets = head.buckets
             elif section == _VALUES:
                 kv.values.update(zip(*_decode(content, tuple[list[bytes], list[bytes]]), strict=True))
             elif section == _EXPIRIES:
                 kv.expiry.at_ms.update(zip(*_decode(content, tuple[list[bytes], list[int]]), strict=True))
             elif section == _SESSIONS:
-                _take_sessions(sessions, _decode(content, list[msgspec.Raw]))
+                _import_sessions(sessions, _decode(content, list[msgspec.Raw]))
             elif section == _LEDGER:
-                _take_ledger(ledger, *_decode(content, tuple[int, msgspec.Raw]))
+                _import_ledger(ledger, *_decode(content, tuple[int, msgspec.Raw]))
         if section != _END:
             raise SnapshotFormatError("the state is cut short")
 
@@ -157,30 +168,30 @@ def load(cluster: str, chunks: Iterable[bytes]) -> Machine:
 
 def _frames(chunks: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
     """Yield the section number and the content of each frame."""
-    waiting = bytearray()
+    buffer = bytearray()
     for chunk in chunks:
-        waiting += chunk
-        while len(waiting) > 4 and len(waiting) >= (end := 5 + int.from_bytes(waiting[:4], "little")):
-            yield waiting[4], bytes(waiting[5:end])
-            del waiting[:end]
+        buffer += chunk
+        while len(buffer) > 4 and len(buffer) >= (end := 5 + int.from_bytes(buffer[:4], "little")):
+            yield buffer[4], bytes(buffer[5:end])
+            del buffer[:end]
 
 
-def _take_sessions(sessions: SessionTable, rows: list[msgspec.Raw]) -> None:
+def _import_sessions(sessions: SessionTable, rows: list[msgspec.Raw]) -> None:
     for row in rows:
         if bytes(row)[:1] == b"\x92":  # a msgpack array of two items, so the row holds tombstones
             hour, marks = _decode(row, tuple[int, bytes])
-            found = [mark for (mark,) in struct.iter_unpack("<Q", marks)]
-            sessions.tombstones.extend(found)
-            sessions.hours.append([hour, len(found)])
+            tombstones = [mark for (mark,) in struct.iter_unpack("<Q", marks)]
+            sessions.tombstones.extend(tombstones)
+            sessions.hours.append([hour, len(tombstones)])
         else:
-            name, last_ms, answers = _decode(row, tuple[bytes, int, list[tuple[int, bytes]]])
+            name, last_ms, replies = _decode(row, tuple[bytes, int, list[tuple[int, bytes]]])
             size = SESSION_COST + len(name)
-            size += sum(ANSWER_COST + len(answer) - PRINT_BYTES for _, answer in answers)
-            sessions.by_name[name] = Session(last_ms, size, dict(answers))
+            size += sum(ANSWER_COST + len(reply) - PRINT_BYTES for _, reply in replies)
+            sessions.by_name[name] = Session(last_ms, size, dict(replies))
             sessions.taken_bytes += size
 
 
-def _take_ledger(ledger: Ledger, kind: int, content: msgspec.Raw) -> None:
+def _import_ledger(ledger: Ledger, kind: int, content: msgspec.Raw) -> None:
     """Import one frame of the ledger.
 
     Kind 0 is the ledger's head, kind 1 has followers, and kind 3 has claims. The other kinds are ignored.
@@ -188,18 +199,20 @@ def _take_ledger(ledger: Ledger, kind: int, content: msgspec.Raw) -> None:
     been written to MongoDB. Those claims and followers can be recognized by their `applied_index` instead."""
     if kind == 0:
         head = _decode(content, _LedgerHead)
-        ledger.policy, ledger.followers.members = head.policy, head.members
-        ledger.intervals.last, ledger.intervals.open = head.last, head.open
+        ledger.policy = head.policy
+        ledger.followers.members = head.members
+        ledger.intervals.last = head.last
+        ledger.intervals.open = head.open
         ledger.outbox.projected_index = head.projected_index
     elif kind == 1:
-        for each in _decode(content, list[_Follower]):
-            _take_follower(ledger, each)
+        for follower in _decode(content, list[_Follower]):
+            _import_follower(ledger, follower)
     elif kind == 3:
         for claim in _decode(content, list[_Claim]):
-            _take_claim(ledger, claim)
+            _import_claim(ledger, claim)
 
 
-def _take_claim(ledger: Ledger, old: _Claim) -> None:
+def _import_claim(ledger: Ledger, old: _Claim) -> None:
     claim = Claim(
         id=old.id,
         node=old.node,
@@ -219,8 +232,9 @@ def _take_claim(ledger: Ledger, old: _Claim) -> None:
         ledger.outbox.rows.append(claim)
 
 
-def _take_follower(ledger: Ledger, old: _Follower) -> None:
-    followers, policy = ledger.followers, ledger.policy
+def _import_follower(ledger: Ledger, old: _Follower) -> None:
+    followers = ledger.followers
+    policy = ledger.policy
     follower = Follower(
         id=old.id,
         kind=MEMBER if old.kind == MEMBER else OUTSIDE,
@@ -241,12 +255,16 @@ def _take_follower(ledger: Ledger, old: _Follower) -> None:
     )
 
     for number in range(max(0, old.outcomes - KEPT_OUTCOMES), old.outcomes):
-        place = number % KEPT_OUTCOMES * _OUTCOME.size
-        interval, at_ms, delta, follower.balance, outcome = _OUTCOME.unpack_from(old.history, place)
+        offset = number % KEPT_OUTCOMES * _OUTCOME.size
+        interval, at_ms, delta, balance, outcome = _OUTCOME.unpack_from(old.history, offset)
+        follower.balance = balance
         follower.remember(interval, at_ms, outcome, delta)
-        follower.answered += outcome == HIT
-        follower.missed += outcome == MISSED
-        follower.excused += outcome == EXCUSED
+        if outcome == HIT:
+            follower.answered += 1
+        elif outcome == MISSED:
+            follower.missed += 1
+        elif outcome == EXCUSED:
+            follower.excused += 1
     follower.balance = old.balance
     if old.earned and not follower.answered:
         follower.answered = 1  # a follower that has never reported could be evicted to make room for another

@@ -18,7 +18,7 @@ class PrereleaseError(OtherReleaseError):
     """A node refuses to run on data of 74e8c6b. The message says how to migrate the data."""
 
     def __init__(self, where: object, *, lacks_entries: bool = False) -> None:
-        """Create the error. If this node `lacks_entries`, the advice is to take the backup on another node."""
+        """Create the error. With `lacks_entries`, the message advises taking the backup on another node."""
         source = " --connect HOST:PORT` (of another node: this one lacks entries)" if lacks_entries else "`"
         super().__init__(
             f"{where}: written by {NAME}, which had other rules than release {VERSION}. Type "
@@ -31,7 +31,9 @@ def wrote_commands(commands: list[list[bytes]]) -> bool:
     """Return whether an entry's commands contain a reward policy of 74e8c6b.
 
     Every leader puts its policy into its first entry."""
-    return any(words[0] in (b"~TERM", b"~OPEN") and _POLICY_KEY in b" ".join(words) for words in commands)
+    return any(
+        arguments[0] in (b"~TERM", b"~OPEN") and _POLICY_KEY in b" ".join(arguments) for arguments in commands
+    )
 
 
 def wrote_entry(data: bytes) -> bool:
@@ -47,6 +49,6 @@ def wrote_state(beginning: bytes) -> bool:
 def refuse_state(chunks: Iterable[bytes], where: object) -> Iterator[bytes]:
     """Yield the chunks of a state unchanged. Raise PrereleaseError if 74e8c6b wrote the state."""
     for number, chunk in enumerate(chunks):
-        if not number and wrote_state(chunk):
+        if number == 0 and wrote_state(chunk):
             raise PrereleaseError(where)
         yield chunk

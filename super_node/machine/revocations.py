@@ -1,6 +1,6 @@
 """Reapplies the revocations of users that the audit trail records.
 
-This is needed after a restore from a backup, and when certain rules versions (runtime/rules.py) are activated.
+This is needed after a restore from a backup, and on activating certain rules versions (runtime/rules.py).
 """
 
 from __future__ import annotations
@@ -45,7 +45,8 @@ def _changes(directory: Directory, *actions: str) -> Iterator[_Change]:
     decode = msgspec.json.Decoder(_User | None).decode
     for entry in directory.ledger.audit_trail.entries:
         if entry.action in actions:
-            old, new = decode(entry.old), decode(entry.new)
+            old = decode(entry.old)
+            new = decode(entry.new)
             if user := new or old:
                 yield _Change(entry.serial, entry.action, user.name, old, new)
 
@@ -53,8 +54,8 @@ def _changes(directory: Directory, *actions: str) -> Iterator[_Change]:
 def remember_deleted_owners(directory: Directory) -> None:
     """Mark the logins of owners whose users were deleted. This runs when Rules.LOGINS is activated."""
     for change in _changes(directory, "user"):
-        is_gone = change.new is None and change.user not in directory.users.lines
-        if is_gone and change.user.startswith(OWNER_PREFIX):
+        is_deleted = change.new is None and change.user not in directory.users.lines
+        if is_deleted and change.user.startswith(OWNER_PREFIX):
             directory.ledger.logins.of(change.user).deleted = True
 
 
@@ -90,7 +91,7 @@ def after_restore(directory: Directory, serial: int) -> None:
         if change.action != "user":
             continue
 
-        _repeat(change, directory.users.lines)
+        _reapply(change, directory.users.lines)
         is_missing = change.user not in directory.users.lines
         if is_missing:
             logins.by_user.pop(change.user, None)
@@ -98,12 +99,13 @@ def after_restore(directory: Directory, serial: int) -> None:
             logins.of(change.user).deleted = is_missing and change.revokes
 
 
-def _repeat(change: _Change, lines: dict[str, str]) -> None:
+def _reapply(change: _Change, lines: dict[str, str]) -> None:
     """Apply a change from the audit trail to the users' rules in `lines`.
 
     The audit trail records only the number of passwords. If a password was removed, it could have been any
     of the user's passwords, so all of them are dropped."""
-    old, new = change.old, change.new
+    old = change.old
+    new = change.new
     if old is None or new is None:
         lines.pop(change.user, None)
     elif change.user in lines:

@@ -31,27 +31,28 @@ _BAD_NUMBER = Error("ERR a sequence number must be an integer from 1 on")
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def session_and_number(words: list[bytes]) -> tuple[bytes, int]:
-    """The session and the sequence number of ONCE's words. Raises RefusedError. Any thread."""
-    if not 1 <= len(words[1]) <= MAX_NAME_BYTES:
+def session_and_number(arguments: list[bytes]) -> tuple[bytes, int]:
+    """Return the session and the sequence number of ONCE, or raise RefusedError. Any thread may call this."""
+    session = arguments[1]
+    if not 1 <= len(session) <= MAX_NAME_BYTES:
         raise RefusedError(_BAD_NAME)
-    if is_node_session(words[1]):
+    if is_node_session(session):
         raise RefusedError(_RESERVED_NAME)
 
     try:
-        number = integer(words[2])
+        number = integer(arguments[2])
     except RefusedError:
         raise RefusedError(_BAD_NUMBER) from None
     if number < 1:
         raise RefusedError(_BAD_NUMBER)
-    return words[1], number
+    return session, number
 
 
 def fingerprint(command: list[bytes]) -> bytes:
     """Return an 8-byte hash of a command that ignores the case of the command's name."""
     name = command[0].upper()
-    names = 2 if name in CONTAINERS else 1
-    folded = [word.upper() for word in command[:names]] + command[names:]
+    name_length = 2 if name in CONTAINERS else 1  # a subcommand's name consists of two arguments
+    folded = [part.upper() for part in command[:name_length]] + command[name_length:]
     return batch_fingerprint(_encode(folded))
 
 
@@ -61,7 +62,9 @@ def session_names(table: SessionTable, spelling: bytes, logged: bytes) -> tuple[
     `spelling` is "ONCE" or "Once", and `logged` is the session's name in the log entry. This function is used
     from rules version 4 on."""
     if spelling == ONCE_WITHOUT_USER:
-        return (_DEFAULT + logged if b":" in logged else logged), [logged, _DEFAULT + logged]
+        stored_name = _DEFAULT + logged if b":" in logged else logged
+        return stored_name, [logged, _DEFAULT + logged]
+
     bare = logged.removeprefix(_DEFAULT)
     if b":" in bare:  # the name without the prefix may be another user's session
         return logged, [logged]

@@ -1,4 +1,4 @@
-"""Serializes the complete replicated state for a snapshot (paper section 7), loads it, and computes its digest.
+"""Writes and loads the replicated state for snapshots (paper section 7), and computes the state's digest.
 
 The stream is a sequence of frames, which is split into chunks at arbitrary positions. A frame consists of the
 content's length (u32, little endian) and the content, which is a msgpack array:
@@ -82,23 +82,24 @@ REPLICATED: dict[str, Any] = {
 }
 
 MAGIC = "super-node-machine"
-_BEFORE_FIRST = 2  # the format is so much more than the version of the rules
+_FORMAT_OFFSET = 2  # the format's number minus the rules version
 CHUNK = 256 << 10
 _DIGEST = "digest"
-_PIECE = 64 << 10
+_FRAME_BYTES = 64 << 10  # a table continues in a new frame once a frame has reached this size
 
 Progress = Callable[[int, int], None]  # is called with the number of rows done and the total number of rows
 M = TypeVar("M", bound=State)
 
 _LENGTH = struct.Struct("<I")
-_encode, _encode_into = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Encoder().encode_into
+_encode = msgspec.msgpack.Encoder().encode
+_encode_into = msgspec.msgpack.Encoder().encode_into
 _any_head = msgspec.msgpack.Decoder(list[Any])
 _head = msgspec.msgpack.Decoder(tuple[str, int, str, int])
 _frame = msgspec.msgpack.Decoder(tuple[str, msgspec.Raw])
 _attributes = {f"ledger.{path}": f"ledger.{name}" for path, name in replicated.ATTRIBUTE_OF_PATH.items()}
 GETTERS = {path: attrgetter(_attributes.get(path, path)) for path in REPLICATED}
 _tables = {path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)}
-_since = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
+_first_version = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
 # Hashers are copied from this one. To create a hasher, OpenSSL takes locks, which a forked child must not do.
 _sha256 = hashlib.sha256()
 
@@ -106,10 +107,11 @@ _sha256 = hashlib.sha256()
 class SnapshotVersionError(SnapshotFormatError, OtherReleaseError):
     """The snapshot has a format that this release does not support."""
 
-    def __init__(self, found: int, newest_rules: int) -> None:
-        first, last = FIRST + _BEFORE_FIRST, newest_rules + _BEFORE_FIRST
+    def __init__(self, version: int, newest_rules: int) -> None:
+        first = FIRST + _FORMAT_OFFSET
+        last = newest_rules + _FORMAT_OFFSET
         super().__init__(
-            f"the state has format version {found}, this release reads {first} to {last}: install the "
+            f"the state has format version {version}, this release reads {first} to {last}: install the "
             "release that wrote it, or a newer one"
         )
 
@@ -138,13 +140,13 @@ def row_count(machine: State) -> int:
 def rules_needed(machine: State) -> int:
     """Return the oldest rules version whose format can hold the ledger, but at least the active version."""
     needed = [machine.rules]
-    unused = SimpleNamespace(ledger=Ledger())
+    empty_state = SimpleNamespace(ledger=Ledger())
     for name in replicated.REPLICATED:
         path = f"ledger.{name}"
         value = GETTERS[path](machine)
-        if _since[path] > machine.rules and value != GETTERS[path](unused):
-            needed.append(_since[path])
-        if _is_older(path, machine.rules):
+        if _first_version[path] > machine.rules and value != GETTERS[path](empty_state):
+            needed.append(_first_version[path])
+        if _needs_downgrade(path, machine.rules):
             needed += {versioned.rules_needed(row) for row in _rows(path, value)}
     return max(needed)
 
@@ -158,20 +160,21 @@ def _rows(path: str, value: Any) -> Iterable[Any]:
 
 def dump(machine: State, on_progress: Progress | None = None) -> Iterator[bytes]:
     """Yield the machine's state in chunks of at most CHUNK bytes. The machine must not change meanwhile."""
-    waiting = bytearray()
+    buffer = bytearray()
     for content in _with_digest(machine, on_progress):
-        waiting += _LENGTH.pack(len(content))
-        waiting += content
-        while len(waiting) >= CHUNK:
-            yield bytes(waiting[:CHUNK])
-            del waiting[:CHUNK]
-    yield bytes(waiting)  # the last frame is not empty, and less than a chunk stays behind it
+        buffer += _LENGTH.pack(len(content))
+        buffer += content
+        while len(buffer) >= CHUNK:
+            yield bytes(buffer[:CHUNK])
+            del buffer[:CHUNK]
+    yield bytes(buffer)  # the remainder, which is shorter than CHUNK
 
 
 def _with_digest(machine: State, on_progress: Progress | None) -> Iterator[bytes]:
     """Yield the content of every frame, including the final frame with the digest."""
     hasher = _sha256.copy()
-    done, total = 0, row_count(machine)
+    done = 0
+    total = row_count(machine)
     for rows, content in _contents(machine):
         hasher.update(content)
         yield content
@@ -183,44 +186,48 @@ def _with_digest(machine: State, on_progress: Progress | None) -> Iterator[bytes
 
 def _contents(machine: State) -> Iterator[tuple[int, bytes]]:
     """Yield the number of rows and the content of each frame, except for the final frame with the digest."""
-    yield 0, _encode((MAGIC, machine.rules + _BEFORE_FIRST, machine.cluster_name, row_count(machine)))
+    yield 0, _encode((MAGIC, machine.rules + _FORMAT_OFFSET, machine.cluster_name, row_count(machine)))
     for path, get in GETTERS.items():
         value = get(machine)
         if path in _tables:
             if value:
-                yield from _pieces(path, value, machine.rules)
-        elif machine.rules >= _since[path]:
-            older = _is_older(path, machine.rules)
-            yield 0, _encode((path, versioned.downgrade(value, machine.rules) if older else value))
+                yield from _table_frames(path, value, machine.rules)
+        elif machine.rules >= _first_version[path]:
+            if _needs_downgrade(path, machine.rules):
+                value = versioned.downgrade(value, machine.rules)
+            yield 0, _encode((path, value))
 
 
 @cache
-def _is_older(path: str, rules: int) -> bool:
+def _needs_downgrade(path: str, rules: int) -> bool:
     """Return whether the structs at this path have fields that this rules version lacks."""
     return bool(versioned.type_at(REPLICATED[path], rules) != REPLICATED[path])
 
 
-def _pieces(path: str, table: Any, rules: int) -> Iterator[tuple[int, bytes]]:
+def _table_frames(path: str, table: Any, rules: int) -> Iterator[tuple[int, bytes]]:
     """Yield the number of rows and the content of each frame of a dict, list or deque.
 
     A frame ends with the row that makes it reach _FRAME_BYTES."""
-    keyed = isinstance(table, MutableMapping)
-    head = b"\x92" + _encode(path) + (b"\xdf" if keyed else b"\xdd")  # msgpack: two items; a map, or an array
-    rows, count = bytearray(), 0
-    source = table.items() if keyed else table
-    if _is_older(path, rules):
+    is_map = isinstance(table, MutableMapping)
+    # In msgpack, 0x92 begins an array of two items. 0xdf begins a map and 0xdd an array, with a 32-bit count.
+    head = b"\x92" + _encode(path) + (b"\xdf" if is_map else b"\xdd")
+    rows = bytearray()
+    count = 0
+    source = table.items() if is_map else table
+    if _needs_downgrade(path, rules):
         source = (versioned.downgrade(row, rules) for row in source)
 
     for row in source:
-        if keyed:
+        if is_map:
             _encode_into(row[0], rows, -1)
             _encode_into(row[1], rows, -1)
         else:
             _encode_into(row, rows, -1)
         count += 1
-        if len(rows) >= _PIECE:
+        if len(rows) >= _FRAME_BYTES:
             yield count, head + count.to_bytes(4, "big") + rows
-            rows, count = bytearray(), 0
+            rows = bytearray()
+            count = 0
     if count:
         yield count, head + count.to_bytes(4, "big") + rows
 
@@ -250,7 +257,7 @@ def _read(machine: State, frames: Iterator[bytes], on_progress: Progress | None)
     """Load all frames into the machine. The last frame must have the correct digest."""
     hasher = _sha256.copy()
     head = next(frames, b"")
-    total = _rows_in_all(machine, head)
+    total = _load_head(machine, head)
     hasher.update(head)
 
     done = 0
@@ -261,13 +268,13 @@ def _read(machine: State, frames: Iterator[bytes], on_progress: Progress | None)
                 raise SnapshotFormatError("the snapshot of the machine is not what was written: wrong digest")
             return
         hasher.update(content)
-        done += _put(machine, path, value)
+        done += _load_value(machine, path, value)
         if on_progress is not None:
             on_progress(done, total)
     raise SnapshotFormatError("the snapshot of the machine is cut short")
 
 
-def _rows_in_all(machine: State, head: bytes) -> int:
+def _load_head(machine: State, head: bytes) -> int:
     """Set the machine's rules version from the first frame, and return the number of rows that follow.
 
     Raise SnapshotFormatError if the snapshot has an unsupported format or belongs to another cluster."""
@@ -276,30 +283,30 @@ def _rows_in_all(machine: State, head: bytes) -> int:
     if magic != MAGIC or not isinstance(version, int):
         raise SnapshotFormatError("not a snapshot of the machine")
 
-    machine.rules = version - _BEFORE_FIRST
+    machine.rules = version - _FORMAT_OFFSET
     if not FIRST <= machine.rules <= machine.newest_rules:
         raise SnapshotVersionError(version, machine.newest_rules)
 
-    _, _, its_cluster, rows = _head.decode(head)
-    if its_cluster != machine.cluster_name:
+    _, _, cluster_name, rows = _head.decode(head)
+    if cluster_name != machine.cluster_name:
         raise SnapshotFormatError(
-            f"the snapshot is of cluster {its_cluster!r}, this node of {machine.cluster_name!r}"
+            f"the snapshot is of cluster {cluster_name!r}, this node of {machine.cluster_name!r}"
         )
     return rows
 
 
-def _put(machine: State, path: str, value: msgspec.Raw) -> int:
+def _load_value(machine: State, path: str, value: msgspec.Raw) -> int:
     """Load one value, or one frame of a table, into the machine. Return the number of rows loaded."""
     if path not in REPLICATED:
         raise SnapshotFormatError(f"the snapshot has the unknown part {path!r}")
 
     decoded: Any = _decoder(path, machine.rules).decode(value)
-    if _is_older(path, machine.rules):
+    if _needs_downgrade(path, machine.rules):
         decoded = versioned.upgrade(decoded)
 
     if path not in _tables:
-        owner, _, name = path.rpartition(".")
-        setattr(attrgetter(owner)(machine) if owner else machine, name, decoded)
+        parent_path, _, name = path.rpartition(".")
+        setattr(attrgetter(parent_path)(machine) if parent_path else machine, name, decoded)
         return 0
 
     table = GETTERS[path](machine)
@@ -317,20 +324,20 @@ def _decoder(path: str, rules: int) -> msgspec.msgpack.Decoder[Any]:
 
 def _frames(chunks: Iterable[bytes]) -> Iterator[bytes]:
     """Yield the content of each frame in the stream."""
-    waiting = bytearray()
+    buffer = bytearray()
     for chunk in chunks:
-        waiting += chunk
-        at = 0
-        while len(waiting) - at >= _LENGTH.size:
-            begin = at + _LENGTH.size
-            end = begin + _LENGTH.unpack_from(waiting, at)[0]
-            if end > len(waiting):
+        buffer += chunk
+        position = 0
+        while len(buffer) - position >= _LENGTH.size:
+            begin = position + _LENGTH.size
+            end = begin + _LENGTH.unpack_from(buffer, position)[0]
+            if end > len(buffer):
                 break
-            with memoryview(waiting) as view:
+            with memoryview(buffer) as view:
                 content = bytes(view[begin:end])
             yield content
-            at = end
-        del waiting[:at]
+            position = end
+        del buffer[:position]
 
-    if waiting:
+    if buffer:
         raise SnapshotFormatError("the snapshot of the machine is cut short")

@@ -38,15 +38,19 @@ from super_node.machine.arguments import SetOptions, expiry_ms, getex_options, s
 from super_node.machine.keys import ExpiryTimes, KeyIndex, KeyVersions
 from super_node.runtime.rules import Rules
 
-LONGEST_VALUE = 64 * 1024 * 1024  # bytes, by APPEND; a SET is bounded by limits.max_request_bytes
-ANSWER_TOO_LARGE = Error(f"ERR the answer would have more than {LONGEST_VALUE} bytes: ask for less at a time")
+MAX_VALUE_BYTES = 64 * 1024 * 1024  # the limit for APPEND; SET is bounded by limits.max_request_bytes
+_REPLY_TOO_LARGE = Error(
+    f"ERR the answer would have more than {MAX_VALUE_BYTES} bytes: ask for less at a time"
+)
 
-MOST_KEYS_TO_SEARCH = 100_000
+MAX_KEYS_TO_SEARCH = 100_000
 _TOO_MANY_TO_SEARCH = (
-    f"ERR this script searches all keys, and scripts may search {MOST_KEYS_TO_SEARCH} at a time: "
+    f"ERR this script searches all keys, and scripts may search {MAX_KEYS_TO_SEARCH} at a time: "
     "delete with SCAN and UNLINK"
 )
-_TOO_MUCH_TO_COPY = f"ERR at most {LONGEST_VALUE} bytes may be copied at a time: send this COPY again, alone"
+_TOO_MUCH_TO_COPY = (
+    f"ERR at most {MAX_VALUE_BYTES} bytes may be copied at a time: send this COPY again, alone"
+)
 _OVERFLOW = Error("ERR increment or decrement would overflow")
 
 
@@ -56,18 +60,22 @@ class WorkBudget:
     A short command such as COPY can cause much work, which every node does, and repeats after a restart. The
     budget is not replicated state, because an entry is always applied in one step."""
 
-    __slots__ = ("_entry", "_error", "_most", "_spent")
+    __slots__ = ("_entry", "_error", "_limit", "_spent")
 
-    def __init__(self, most: int, error: str) -> None:
-        self._most, self._error = most, error
-        self._entry = self._spent = 0
+    def __init__(self, limit: int, error: str) -> None:
+        self._limit = limit
+        self._error = error
+        self._entry = 0  # the index of the entry to which `_spent` belongs
+        self._spent = 0
 
     def spend(self, entry: int, amount: int) -> None:
         """Charge `amount` to the entry with this index. Raise RefusedError if that exceeds its budget."""
         spent = amount + (self._spent if entry == self._entry else 0)
-        if spent > self._most:
+        if spent > self._limit:
             raise RefusedError(self._error)
-        self._entry, self._spent = entry, spent
+
+        self._entry = entry
+        self._spent = spent
 
 
 class KeyValue:
@@ -94,16 +102,18 @@ class KeyValue:
     def __init__(self) -> None:
         self.values: dict[bytes, bytes] = {}
         self.expiry = ExpiryTimes()
-        self.at_ms = 0
-        self.reader_ms = 0
-        self.entry: Any = 0  # as an int, compiled code would allocate a copy for each key in `changed`
+        self.at_ms = 0  # the log time, in ms since the epoch
+        self.reader_ms = 0  # the time by which the current read decides whether a key has expired
+        # The index of the entry that is being applied. If its type were int, compiled code would allocate a
+        # copy for each key in `changed`.
+        self.entry: Any = 0
         self.versions = KeyVersions()
-        self.changed = self.versions.recent
-        self.expiries = self.expiry.at_ms
-        self.expired = 0
-        self.index = KeyIndex()
-        self.copied = WorkBudget(LONGEST_VALUE, _TOO_MUCH_TO_COPY)
-        self.searched = WorkBudget(MOST_KEYS_TO_SEARCH, _TOO_MANY_TO_SEARCH)
+        self.changed = self.versions.recent  # for each recently changed key, the index of its last change
+        self.expiries = self.expiry.at_ms  # each key's expiry in ms since the epoch; set it with expire_at()
+        self.expired = 0  # the number of keys that have expired
+        self.index = KeyIndex()  # for SCAN
+        self.copied = WorkBudget(MAX_VALUE_BYTES, _TOO_MUCH_TO_COPY)  # counts bytes
+        self.searched = WorkBudget(MAX_KEYS_TO_SEARCH, _TOO_MANY_TO_SEARCH)  # counts keys
 
     def advance(self, at_ms: int, entry: int) -> None:
         """Begin the entry with the index `entry`. Advance the log time to `at_ms`, and remove expired keys.
@@ -114,7 +124,7 @@ class KeyValue:
         self.reader_ms = self.at_ms
 
         if len(self.changed) >= self.versions.limit:
-            self.changed = self.versions.turn(entry - 1)
+            self.changed = self.versions.rotate_if_full(entry - 1)
         self.entry = entry
 
         if self.expiries:
@@ -143,7 +153,7 @@ class KeyValue:
             self.index.add(key)
         self.changed[key] = self.entry
 
-    def put_for_good(self, key: bytes, value: bytes) -> None:
+    def put_persistent(self, key: bytes, value: bytes) -> None:
         """Set a key's value, and remove its expiry."""
         self.put(key, value)
         if self.expiries:
@@ -169,11 +179,11 @@ class KeyValue:
 
     def put_until(self, key: bytes, value: bytes, at_ms: int | None) -> None:
         """Set a key's value and its expiry. If `at_ms` is None, the key does not expire."""
-        self.put_for_good(key, value)
+        self.put_persistent(key, value)
         if at_ms is not None:
             self.expire_at(key, at_ms)
 
-    def keep_for_good(self, key: bytes) -> int:
+    def persist(self, key: bytes) -> int:
         """Remove a key's expiry. Return 1 if the key had an expiry, or else 0."""
         if self.expiries.pop(key, None) is None:
             return 0
@@ -215,7 +225,7 @@ class KeyValue:
         """Return the key's expiry time, or -1 if the key has no expiry, or -2 if it does not exist."""
         return -2 if self.visible(key) is None else self.expiries.get(key, -1)
 
-    def left_ms(self, key: bytes) -> int:
+    def ttl_ms(self, key: bytes) -> int:
         """Return the key's time to live, which is at least 1. Return -1 or -2 as expires_at() does."""
         at_ms = self.expires_at(key)
         return at_ms if at_ms < 0 else at_ms - max(self.at_ms, self.reader_ms)
@@ -235,10 +245,13 @@ _string = partial(command, on=KeyValue, group="string")
     keys=ONE,
     help="Sets a key's value, optionally with a condition or an expiry",
 )
-def set_value(kv: KeyValue, words: Arguments) -> Reply:
-    if len(words) > 3:
-        return _set_with(kv, words[1], words[2], set_options(words[3:]))
-    kv.put_for_good(words[1], words[2])
+def set_value(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    value = arguments[2]
+    if len(arguments) > 3:
+        return _set_with(kv, key, value, set_options(arguments[3:]))
+
+    kv.put_persistent(key, value)
     return OK
 
 
@@ -246,12 +259,12 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
     """Execute a SET that has options."""
     expires_at = None if options.time is None else expiry_ms(options.time, kv.at_ms, "set")
     before = kv.values.get(key)
-    refused = (
+    condition_fails = (
         (options.condition == b"NX" and before is not None)
         or (options.condition == b"XX" and before is None)
         or (options.condition == b"IFEQ" and before != options.expected)
     )
-    if refused:
+    if condition_fails:
         return before if options.get else None
 
     if options.keep_expiry:
@@ -269,8 +282,11 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value with an expiry in seconds",
 )
-def setex(kv: KeyValue, words: Arguments) -> Reply:
-    kv.put_until(words[1], words[3], expiry_ms((b"EX", words[2]), kv.at_ms, "setex"))
+def setex(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    seconds = arguments[2]
+    value = arguments[3]
+    kv.put_until(key, value, expiry_ms((b"EX", seconds), kv.at_ms, "setex"))
     return OK
 
 
@@ -282,8 +298,11 @@ def setex(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value with an expiry in milliseconds",
 )
-def psetex(kv: KeyValue, words: Arguments) -> Reply:
-    kv.put_until(words[1], words[3], expiry_ms((b"PX", words[2]), kv.at_ms, "psetex"))
+def psetex(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    milliseconds = arguments[2]
+    value = arguments[3]
+    kv.put_until(key, value, expiry_ms((b"PX", milliseconds), kv.at_ms, "psetex"))
     return OK
 
 
@@ -295,9 +314,11 @@ def psetex(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value and returns the previous value",
 )
-def getset(kv: KeyValue, words: Arguments) -> Reply:
-    before = kv.values.get(words[1])
-    kv.put_for_good(words[1], words[2])
+def getset(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    value = arguments[2]
+    before = kv.values.get(key)
+    kv.put_persistent(key, value)
     return before
 
 
@@ -309,22 +330,28 @@ def getset(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Deletes a key, optionally depending on its value",
 )
-def delex(kv: KeyValue, words: Arguments) -> Reply:
-    key = words[1]
-    if len(words) > 2:
-        if len(words) != 4:
+def delex(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    if len(arguments) > 2:
+        if len(arguments) != 4:
             return wrong_arity("delex")
-        condition = words[2].upper()
+        condition = arguments[2].upper()
         if condition not in (b"IFEQ", b"IFNE"):
             return Error("ERR Invalid condition. Use IFEQ or IFNE")
-        if (kv.values.get(key) == words[3]) != (condition == b"IFEQ"):
+
+        operand = arguments[3]
+        is_equal = kv.values.get(key) == operand
+        must_be_equal = condition == b"IFEQ"
+        if is_equal != must_be_equal:
             return 0
+
     return int(kv.remove(key) is not None)
 
 
 @_string("GETDEL key", WRITE, arity=2, keys=ONE, help="Returns a key's value and deletes the key")
-def getdel(kv: KeyValue, words: Arguments) -> Reply:
-    return kv.remove(words[1])
+def getdel(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return kv.remove(key)
 
 
 @_string(
@@ -335,9 +362,9 @@ def getdel(kv: KeyValue, words: Arguments) -> Reply:
     keys=ONE,
     help="Returns a key's value and changes its expiry",
 )
-def getex(kv: KeyValue, words: Arguments) -> Reply:
-    key = words[1]
-    options = getex_options(words[2:])
+def getex(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    options = getex_options(arguments[2:])
     value = kv.values.get(key)
     if value is None:
         return None
@@ -345,7 +372,7 @@ def getex(kv: KeyValue, words: Arguments) -> Reply:
     if options.time is not None:
         kv.expire_at(key, expiry_ms(options.time, kv.at_ms, "getex"))
     elif options.persist:
-        kv.keep_for_good(key)
+        kv.persist(key)
     return value
 
 
@@ -356,12 +383,12 @@ def getex(kv: KeyValue, words: Arguments) -> Reply:
     keys=KEY_VALUES,
     help="Sets several keys atomically",
 )
-def mset(kv: KeyValue, words: Arguments) -> Reply:
-    if len(words) % 2 == 0:
+def mset(kv: KeyValue, arguments: Arguments) -> Reply:
+    if len(arguments) % 2 == 0:
         return wrong_arity("mset")
 
-    for at in range(1, len(words), 2):
-        kv.put_for_good(words[at], words[at + 1])
+    for position in range(1, len(arguments), 2):
+        kv.put_persistent(arguments[position], arguments[position + 1])
     return OK
 
 
@@ -380,75 +407,82 @@ def mset(kv: KeyValue, words: Arguments) -> Reply:
     keys=KEY_VALUES,
     help="Sets several keys atomically if none of them exists",
 )
-def msetnx(kv: KeyValue, words: Arguments) -> Reply:
-    if len(words) % 2 == 0:
+def msetnx(kv: KeyValue, arguments: Arguments) -> Reply:
+    if len(arguments) % 2 == 0:
         return wrong_arity("msetnx")
-    if any(key in kv.values for key in words[1::2]):
+    if any(key in kv.values for key in arguments[1::2]):
         return 0
 
-    mset(kv, words)
+    mset(kv, arguments)
     return 1
 
 
 @_string("INCR key", WRITE, arity=2, keys=ONE, help="Increments an integer by one")
-def incr(kv: KeyValue, words: Arguments) -> Reply:
-    return kv.add(words[1], 1)
+def incr(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return kv.add(key, 1)
 
 
 @_string("DECR key", WRITE, arity=2, keys=ONE, help="Decrements an integer by one")
-def decr(kv: KeyValue, words: Arguments) -> Reply:
-    return kv.add(words[1], -1)
+def decr(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return kv.add(key, -1)
 
 
 @_string("INCRBY key increment", WRITE, arity=3, keys=ONE, help="Increments an integer by an amount")
-def incrby(kv: KeyValue, words: Arguments) -> Reply:
-    return kv.add(words[1], integer(words[2]))
+def incrby(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    increment = integer(arguments[2])
+    return kv.add(key, increment)
 
 
 @_string("DECRBY key decrement", WRITE, arity=3, keys=ONE, help="Decrements an integer by an amount")
-def decrby(kv: KeyValue, words: Arguments) -> Reply:
-    decrement = integer(words[2])
+def decrby(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    decrement = integer(arguments[2])
     if decrement == LEAST:
         return Error("ERR decrement would overflow")
-    return kv.add(words[1], -decrement)
+    return kv.add(key, -decrement)
 
 
 @_string("APPEND key value", WRITE, arity=3, keys=ONE, help="Appends bytes to a key's value")
-def append(kv: KeyValue, words: Arguments) -> Reply:
-    _, key, tail = words
-    before = len(kv.values.get(key, b""))
-    if before + len(tail) > LONGEST_VALUE:
+def append(kv: KeyValue, arguments: Arguments) -> Reply:
+    _, key, tail = arguments
+    old_length = len(kv.values.get(key, b""))
+    if old_length + len(tail) > MAX_VALUE_BYTES:
         return Error("ERR string exceeds maximum allowed size")
 
     # A BytesIO takes over the value and extends it in place. It copies the value only if something else still
     # refers to it, such as a reply that has not been sent. So the table's reference is dropped first.
     buffer = BytesIO(kv.values.get(key, b""))
     kv.put(key, b"")
-    buffer.seek(before)
+    buffer.seek(old_length)
     buffer.write(tail)
     kv.values[key] = buffer.getvalue()
-    return before + len(tail)
+    return old_length + len(tail)
 
 
 # --- Reads ---
 
 
 @_string("GET key", READ, arity=2, keys=ONE, help="Returns a key's value")
-def get(kv: KeyValue, words: Arguments) -> Reply:
-    return kv.visible(words[1])
+def get(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return kv.visible(key)
 
 
 @_string("MGET key [key ...]", READ, arity=(2, ANY), keys=ALL, help="Returns the values of several keys")
-def mget(kv: KeyValue, words: Arguments) -> Reply:
-    found = [kv.visible(key) for key in words[1:]]
-    if sum([len(value) for value in found if value is not None]) > LONGEST_VALUE:
-        return ANSWER_TOO_LARGE
-    return [*found]
+def mget(kv: KeyValue, arguments: Arguments) -> Reply:
+    values = [kv.visible(key) for key in arguments[1:]]
+    if sum([len(value) for value in values if value is not None]) > MAX_VALUE_BYTES:
+        return _REPLY_TOO_LARGE
+    return [*values]
 
 
 @_string("STRLEN key", READ, arity=2, keys=ONE, help="Returns the length of a value in bytes")
-def strlen(kv: KeyValue, words: Arguments) -> Reply:
-    return len(kv.visible(words[1]) or b"")
+def strlen(kv: KeyValue, arguments: Arguments) -> Reply:
+    key = arguments[1]
+    return len(kv.visible(key) or b"")
 
 
 @_string(
@@ -459,10 +493,15 @@ def strlen(kv: KeyValue, words: Arguments) -> Reply:
     rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a substring of a value",
 )
-def getrange(kv: KeyValue, words: Arguments) -> Reply:
+def getrange(kv: KeyValue, arguments: Arguments) -> Reply:
     """Return the bytes from `start` to `end`, both inclusive. A negative offset counts from the end."""
-    start, end, value = integer(words[2]), integer(words[3]), kv.visible(words[1]) or b""
+    key = arguments[1]
+    start = integer(arguments[2])
+    end = integer(arguments[3])
+    value = kv.visible(key) or b""
     if end < start < 0:
         return b""
-    first, last = [at if at >= 0 else max(0, len(value) + at) for at in (start, end)]
+
+    first = start if start >= 0 else max(0, len(value) + start)
+    last = end if end >= 0 else max(0, len(value) + end)
     return value[first : min(last + 1, len(value))]

@@ -19,8 +19,8 @@ from super_node.runtime.rules import Rules
 from super_node.security.rights import NAME, Rights, rights_of
 
 MAX_USERS = 1_000_000
-MAX_USER_BYTES = 8192  # of its rules, as ACL LIST shows them
-MAX_WORDS = 256  # rules of one ACL SETUSER, names of one ACL DELUSER
+MAX_USER_BYTES = 8192  # the limit for a user's rules, as ACL LIST shows them
+MAX_ACL_ARGUMENTS = 256  # the most rules in one ACL SETUSER, and the most names in one ACL DELUSER
 
 # A rule has no spaces or control characters. It does not begin with < or >, which mark a plaintext password.
 _RULE = re.compile(rb"[^\x00-\x20\x7f<>][^\x00-\x20\x7f]*")
@@ -28,7 +28,7 @@ _BAD_NAME = Error("ERR a user's name wants 1 to 64 letters, digits and _ . @ -")
 _DEFAULT = Error("ERR the user default belongs to each node's users file")
 CHANGED = Error("NOAUTH the user has been changed or deleted since this login; the command was not executed")
 TOO_LARGE = Error(f"ERR a user's rules may have at most {MAX_USER_BYTES} bytes")
-TOO_LONG = Error(f"ERR ACL SETUSER takes at most {MAX_WORDS} rules, ACL DELUSER as many names")
+TOO_LONG = Error(f"ERR ACL SETUSER takes at most {MAX_ACL_ARGUMENTS} rules, ACL DELUSER as many names")
 
 
 class UserTable:
@@ -41,46 +41,52 @@ class UserTable:
         self.changed: set[str] = set()  # the changed and deleted users; server/application.py empties it
 
 
-def wrong_rule(place: int, problem: object) -> Error:
+def wrong_rule(position: int, problem: object) -> Error:
     """Return the error for the rule in `arguments[position]`.
 
     The error does not quote the rule, because the rule may be a password."""
-    return Error(f"ERR Error in ACL SETUSER modifier {place - 2}: {problem}")
+    return Error(f"ERR Error in ACL SETUSER modifier {position - 2}: {problem}")
 
 
 def audited_change(name: str, before: str | None, after: str | None) -> tuple[Any, Any]:
     """Return a user's old and new rules for the audit trail, with only the number of passwords.
 
     The old value is None for a new user, and the new value is None for a deleted user."""
-    old, new = rights_of(before or ""), rights_of(after or "")
+    old = rights_of(before or "")
+    new = rights_of(after or "")
     added = len(set(new.hashes) - set(old.hashes))
 
-    def shown(rights: Rights) -> dict[str, Any]:
-        rules = [word for word in rights.line().split(" ") if not word.startswith("#")]
+    def describe(rights: Rights) -> dict[str, Any]:
+        rules = [rule for rule in rights.line().split(" ") if not rule.startswith("#")]
         return {"name": name, "rules": " ".join(rules), "passwords": len(rights.hashes)}
 
-    return before and shown(old), after and shown(new) | {"new_passwords": added}
+    old_value = describe(old) if before else None
+    new_value = describe(new) | {"new_passwords": added} if after else None
+    return old_value, new_value
 
 
-def _check_set(words: Arguments) -> Error | None:
-    if len(words) > 3 + MAX_WORDS:
+def _check_set(arguments: Arguments) -> Error | None:
+    if len(arguments) > 3 + MAX_ACL_ARGUMENTS:
         return TOO_LONG
-    if NAME.fullmatch(words[2].decode("latin-1")) is None:
+    name = arguments[2]
+    if NAME.fullmatch(name.decode("latin-1")) is None:
         return _BAD_NAME
-    for place, rule in enumerate(words[3:], 3):
+
+    for position, rule in enumerate(arguments[3:], 3):
         if len(rule) > MAX_USER_BYTES:
             return TOO_LARGE
         if _RULE.fullmatch(rule) is None or rule.decode("utf-8", "replace").encode() != rule:
-            return wrong_rule(place, "wants one word of UTF-8 text, without spaces")
-    return _DEFAULT if words[2] == b"default" else None
+            return wrong_rule(position, "wants one word of UTF-8 text, without spaces")
+    return _DEFAULT if name == b"default" else None
 
 
-def _check_delete(words: Arguments) -> Error | None:
-    if len(words) > 2 + MAX_WORDS:
+def _check_delete(arguments: Arguments) -> Error | None:
+    if len(arguments) > 2 + MAX_ACL_ARGUMENTS:
         return TOO_LONG
-    if not all(NAME.fullmatch(name.decode("latin-1")) for name in words[2:]):
+    names = arguments[2:]
+    if not all(NAME.fullmatch(name.decode("latin-1")) for name in names):
         return _BAD_NAME
-    return _DEFAULT if b"default" in words[2:] else None
+    return _DEFAULT if b"default" in names else None
 
 
 _acl = partial(
@@ -96,22 +102,22 @@ _acl = partial(
 
 
 @_acl("ACL SETUSER username [rule ...]", check=_check_set, help="Creates or modifies a cluster-wide user")
-def set_user(table: UserTable, words: Arguments) -> Reply:
+def set_user(table: UserTable, arguments: Arguments) -> Reply:
     """Apply all of the rules to the user. If any rule is invalid, change nothing."""
-    if error := _check_set(words):
+    if error := _check_set(arguments):
         return error
 
-    name = words[2].decode()
+    name = arguments[2].decode()
     before = table.lines.get(name, "")
     if not before and len(table.lines) >= MAX_USERS:
         return Error(f"ERR the cluster may have at most {MAX_USERS} users")
 
     rights = rights_of(before)
-    for place, rule in enumerate(words[3:], 3):
+    for position, rule in enumerate(arguments[3:], 3):
         try:
             rights.take(rule.decode())
         except ValueError as problem:
-            raise RefusedError(wrong_rule(place, problem)) from None
+            raise RefusedError(wrong_rule(position, problem)) from None
     line = rights.line()
     if len(line.encode()) > MAX_USER_BYTES:
         return TOO_LARGE
@@ -127,11 +133,11 @@ def set_user(table: UserTable, words: Arguments) -> Reply:
     check=_check_delete,
     help="Deletes cluster-wide users and closes their connections",
 )
-def delete_users(table: UserTable, words: Arguments) -> Reply:
+def delete_users(table: UserTable, arguments: Arguments) -> Reply:
     """Delete the users, and return how many of them existed."""
-    if error := _check_delete(words):
+    if error := _check_delete(arguments):
         return error
 
-    gone = [name for name in map(bytes.decode, words[2:]) if table.lines.pop(name, None) is not None]
-    table.changed.update(gone)
-    return len(gone)
+    deleted = [name for name in map(bytes.decode, arguments[2:]) if table.lines.pop(name, None) is not None]
+    table.changed.update(deleted)
+    return len(deleted)

@@ -259,7 +259,7 @@ def test_refreshing_or_replacing_times_does_not_fill_the_queue() -> None:
     for at in range(20_000):
         times.set(b"lock", 2 * 10**9 + at)
         times.at_ms.pop(b"lock")
-    assert len(times._queue) <= 2 * 2 + 1024
+    assert len(times._heap) <= 2 * 2 + 1024
     assert times.next_ms() == 10**9 - 99_999
 
 

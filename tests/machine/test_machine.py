@@ -6,7 +6,7 @@ import pytest
 
 from super_node.commands import COMMANDS, Error, Kind
 from super_node.machine.machine import Machine, OutOfOrderError, UnknownCommandError
-from super_node.machine.strings import LONGEST_VALUE
+from super_node.machine.strings import MAX_VALUE_BYTES
 from super_node.machine.transactions import encode_transaction
 from super_node.raft.batch import encode_commands
 from tests.machine.machine_support import Driver
@@ -119,7 +119,7 @@ def test_nothing_but_reads_is_read(run: Driver) -> None:
 
 def test_no_entry_makes_an_answer_of_any_size(run: Driver) -> None:
     """ONCE s 1 MGET a a a ... with a value of 64 MiB made every node pack gigabytes, at each start again."""
-    large = bytes(LONGEST_VALUE)
+    large = bytes(MAX_VALUE_BYTES)
     run("SET", "a", large)
     answer = run("ONCE", "s", 1, "MGET", *["a"] * 1000)
     assert isinstance(answer, Error) and "more than" in answer
@@ -130,5 +130,5 @@ def test_no_entry_makes_an_answer_of_any_size(run: Driver) -> None:
         [b"~ONCE", b"~2.run.1", b"1", encode_commands(commands)],
     ):
         first, *rest, length = run(*words)  # type: ignore[misc]
-        assert first == large and length == LONGEST_VALUE
+        assert first == large and length == MAX_VALUE_BYTES
         assert all(isinstance(each, Error) and "carried out" in each for each in rest)

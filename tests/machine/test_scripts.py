@@ -113,7 +113,7 @@ def test_the_window_slides_with_the_time_of_the_log(run: Driver) -> None:
 
 
 def test_a_search_of_all_keys_has_a_limit_for_each_entry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.machine.strings.MOST_KEYS_TO_SEARCH", 2)
+    monkeypatch.setattr("super_node.machine.strings.MAX_KEYS_TO_SEARCH", 2)
     run = newest()
     clear = ("EVALSHA", sha(scripts.delete_matching), 1, "a*")
     run("MSET", "a1", 1, "a2", 1, "b", 1)

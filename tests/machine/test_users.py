@@ -13,7 +13,7 @@ import super_node.server.assembly  # noqa: F401  # all commands are known
 from super_node.clients.loggable import may_be_logged
 from super_node.commands import COMMANDS, Error
 from super_node.machine.machine import Machine
-from super_node.machine.users import CHANGED, MAX_USER_BYTES, MAX_WORDS, TOO_LARGE, TOO_LONG
+from super_node.machine.users import CHANGED, MAX_ACL_ARGUMENTS, MAX_USER_BYTES, TOO_LARGE, TOO_LONG
 from super_node.security.rights import mark_of
 from super_node.security.users import User, checked_rule, hash_of, permitted
 from tests.machine.machine_support import Driver, RealRedis
@@ -73,8 +73,8 @@ def test_applying_does_not_ask_which_commands_this_release_has(run: Driver) -> N
             for verb in ("SETUSER", "DELUSER")
             for name in ("default", "a:b", "", "x" * 65, "a\n")
         ),
-        ["SETUSER", "ann", *["on"] * (MAX_WORDS + 1)],
-        ["DELUSER", *["ann"] * (MAX_WORDS + 1)],
+        ["SETUSER", "ann", *["on"] * (MAX_ACL_ARGUMENTS + 1)],
+        ["DELUSER", *["ann"] * (MAX_ACL_ARGUMENTS + 1)],
     ],
 )
 def test_what_no_leader_takes_changes_nothing_in_the_log_either(run: Driver, words: list[Any]) -> None:
@@ -93,7 +93,7 @@ def test_limits(run: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     assert (
         run("ACL", "SETUSER", "a", "on", *(f"~{each * (MAX_USER_BYTES // 3)}" for each in "xyz")) == TOO_LARGE
     )
-    assert run("ACL", "SETUSER", "a", *["on"] * (MAX_WORDS + 1)) == TOO_LONG
+    assert run("ACL", "SETUSER", "a", *["on"] * (MAX_ACL_ARGUMENTS + 1)) == TOO_LONG
     assert run.machine.users.lines == before
     for _ in range(MAX_USER_BYTES // 100):  # the same again takes no more room
         assert run("ACL", "SETUSER", "a", *["+get", "-get", f"#{hash_of(ONE)}"] * 20) == "OK"

@@ -144,7 +144,7 @@ def stored() -> dict[str, Fields]:
             "footer": snapshot_format._FOOTER.format,
         },
         **{
-            f"state in a snapshot {rules + snapshot._BEFORE_FIRST}": state(
+            f"state in a snapshot {rules + snapshot._FORMAT_OFFSET}": state(
                 tuple(
                     type_at(kind, rules)
                     for kind in (

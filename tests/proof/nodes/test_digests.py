@@ -17,8 +17,8 @@ import sys
 sys.path.insert(0, {root!r})
 from super_node.machine.strings import KeyValue
 
-honest = KeyValue.put_for_good
-KeyValue.put_for_good = lambda kv, key, value: honest(kv, key, b"flipped" if key == b"poison" else value)
+honest = KeyValue.put_persistent
+KeyValue.put_persistent = lambda kv, key, value: honest(kv, key, b"flipped" if key == b"poison" else value)
 import super_node
 sys.exit(super_node.main())
 """

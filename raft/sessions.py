@@ -106,7 +106,7 @@ def batch_fingerprint(encoded_commands: bytes) -> bytes:
 
 
 class SessionTable:
-    """All sessions, and the tombstones of those that have expired."""
+    """All sessions, and the tombstones of the expired sessions."""
 
     __slots__ = ("_limits", "_tombstone_set", "by_name", "hours", "taken_bytes", "tombstones")
 

@@ -47,8 +47,8 @@ class LogClock:
     - If this node's wall clock is wrong, the other members' clocks correct it: see compare().
     - The corrected clock can still jump, for example when all clocks jump together. Log time then continues
       at the pace of the monotonic clock, so a brief error has no lasting effect. Log time follows the jump
-      once the jump has persisted for a tenth of its size. That delay is never longer than this process had
-      used the earlier time, because the host may have booted with a wrong clock.
+      once the jump has persisted for a tenth of its size. If the clock was stable for less time
+      before the jump, the delay is only that long, because the host may have booted with a wrong clock.
     - If log time is ahead of the clocks, it runs a tenth slower until the clocks have caught up.
     - Log time follows a clock that is more than AGREEMENT_MS away only if a majority of the voters' clocks
       agree. Until then log time is *held*: it follows a member's clock that is within AGREEMENT_MS, or else
@@ -113,7 +113,7 @@ class LogClock:
 
         Every node calls this in each iteration, to detect jumps. `now` is monotonic ms. `applied_ms` is the
         log time of the last applied entry, which a former leader with another clock may have set. `leads` is
-        whether this node is the leader, so that its previous result may be in the log."""
+        true on the leader, whose previous result may be in the log already."""
         corrected_ms = self._corrected_time(now)
         continued_ms = self._continued_time(now, applied_ms, leads)
         time_ms = self._agreed_time(corrected_ms, continued_ms, now, leads)
@@ -160,7 +160,7 @@ class LogClock:
         return applied_ms + now - self._applied_since
 
     def _agreed_time(self, time_ms: float, continued_ms: float, now: float, leads: bool) -> float:
-        """Return `time_ms`, unless log time would jump there without a majority. Then hold log time."""
+        """Return `time_ms`, or the held log time if `time_ms` is a large jump that no majority confirms."""
         members = self._members
         self.held = False
         if members is None or abs(time_ms - continued_ms) <= AGREEMENT_MS:

@@ -9,9 +9,9 @@ with some of its pongs. Each member compares its own latest digest with the peer
 
 * If a majority of the voters share a digest that differs from this node's digest, this node has *diverged*.
   It raises DivergedError and exits, because it must not serve clients, vote, lead or send its state.
-* If no majority shares a digest, there is no verdict. This happens if two nodes disagree in a cluster of two,
-  if all digests differ, or if a voter is unreachable or has computed no digest. Each member logs the
-  difference and continues. The leader does not decide, because its data is as likely to be damaged as any.
+* If no majority shares a digest, there is no verdict. This can happen in a cluster of two nodes, if all
+  digests differ, or if a voter is unreachable or has computed no digest. Each member logs the difference and
+  continues. The leader's digest has no precedence, because the leader's data is equally likely to be damaged.
 
 Learners send and check their digests too, but do not count towards a majority.
 """
@@ -267,7 +267,7 @@ class Digester:
         self._machine = machine
         self._fork = fork
         self.child: Job | None = None
-        self._index = 0
+        self._index = 0  # the log index of the running job's digest
         self._poll_at_s = 0.0
 
     @property

@@ -130,7 +130,7 @@ class Forwarding:
         return (bool(self.queue) or bool(self.alone)) and bool(self._free) and self._has_leader()
 
     def flush(self, now: float) -> None:
-        """Resend the Forwards that await no reply. Then send queued requests while sessions are free."""
+        """Retry the Forwards whose last attempt failed. Then send queued requests while sessions are free."""
         if not self._has_leader():
             return
 

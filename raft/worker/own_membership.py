@@ -62,7 +62,6 @@ class OwnMembership:
     def _is_member(self) -> bool:
         """Return whether the committed configuration has this node with its current data directory.
 
-        The directory's identity is compared because a new node replays configurations from before it joined.
-        """
+        The directory must match too, because a new node replays configurations from before it joined."""
         server = self._state.committed_configuration.server(self._state.node_id)
         return server is not None and server.identity == self._state.identity

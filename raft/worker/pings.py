@@ -15,15 +15,15 @@ from super_node.runtime.figures import Figures
 REMEMBERED_PINGS = 32  # per peer; a pong for an older ping is ignored
 MISSED_PINGS = 2  # a peer is *silent* after more than this many consecutive pings without a pong
 
-# A peer's *distance* is the shortest of several round trips, because the longer round trips include queueing,
-# pauses and retransmissions. These are the numbers of round trips that are compared.
+# A peer's *distance* is the shortest of its latest round trips, because the longer round trips include
+# queueing, pauses and retransmissions. The timeouts and the choice of the leader use different sample sizes.
 TIMEOUT_SAMPLES = 3  # few, because the timeouts must adapt quickly to a longer route
 DISTANCE_SAMPLES = 30  # many, because the leadership must not move only because a node is busy
 
 # The timeouts adapt to a round trip that is rounded down to this step, so a local network leaves them as
 # configured.
 STEP_MS = 10
-MAX_ROUND_TRIP_MS = 1000  # the timeouts do not adapt to a longer round trip
+MAX_ROUND_TRIP_MS = 1000  # the longest round trip that the timeouts adapt to
 _NO_METRICS = Figures()
 
 

@@ -62,7 +62,7 @@ class SnapshotReceiver:
     """Receives one snapshot at a time. Owned by the worker, except that _load runs on its own thread.
 
     The state machine is loaded before the file is renamed into place. A snapshot may have valid checksums but
-    a content that this release cannot load. Such a snapshot stops the node, but the node's previous data is
+    content that this release cannot load. Such a snapshot stops the node, but the node's previous data is
     intact, so the node can restart. The file is fsynced as it arrives, so the final rename is quick for any
     size.
 
@@ -165,7 +165,7 @@ class SnapshotReceiver:
             )
 
         file = incoming.file
-        if 0 <= offset <= file.size < offset + len(data):
+        if 0 <= offset <= file.size < offset + len(data):  # the chunk contains the next missing byte
             file.write(data[file.size - offset : source.total - offset])
         if self.loading:
             log.info("received the snapshot of entry %d: loading it", source.last_index)

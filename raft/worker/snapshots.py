@@ -36,12 +36,16 @@ log = logging.getLogger(__name__)
 # REPLAY_MS_PER_ROW for each row of the state. The latter is about what a row adds to the cost of a snapshot.
 REPLAY_MS = 1000.0
 REPLAY_MS_PER_ROW = 0.005
+
 # A *cooldown* follows each snapshot, and multiplies that time limit by COOLDOWN_FACTOR. The limit is only
 # raised and not suspended, because a slow snapshot must not make a restart slow.
 COOLDOWN_DURATIONS = 10  # the cooldown's length, as a multiple of the snapshot's duration
 COOLDOWN_FACTOR = 3
-# A snapshot is also due when the entries since the last snapshot exceed both this size and that snapshot's.
+
+# A snapshot is also due when the entries since the last snapshot reach this size. If the last snapshot is
+# larger than this, its size is the limit instead.
 LOG_BYTES = 64 << 20
+
 POLL_MS = 20.0  # how often a running job is polled
 COMPACT_EVERY_MS = 20.0  # the pause between removing two log files; each removal fsyncs the directory
 RETRY_MS = 60_000.0  # the pause after a failure that is not fatal; a client's request ignores it
@@ -90,7 +94,7 @@ class Snapshots:
         # the last finished snapshot.
         self._work_at_start = (0.0, 0)
         self._work_covered = (0.0, 0)
-        self._waiters: list[tuple[int, Request]] = []  # each request, after the index that it needs covered
+        self._waiters: list[tuple[int, Request]] = []  # (index that the snapshot must cover, request)
         self._replies: list[tuple[Request, Reply]] = []  # queued for deliver()
         self._poll_at = 0.0
         self._retry_at = 0.0

@@ -17,7 +17,7 @@ from super_node.runtime.figures import Figures
 LOOK_S = 1.0  # how often the meter thread samples the metrics
 SLOW_S: Final = 0.1  # an fsync or a command that takes longer raises an alert
 QUIET_S = 60.0  # tell_seldom logs at most one alert of a kind within this time
-KEPT_TROUBLES = 50  # the number of recent alerts that are kept
+KEPT_ALERTS = 50  # the number of recent alerts that are kept
 
 # Kinds of alerts, as /metrics names them.
 SLOW_FSYNC = "slow_fsync"
@@ -27,11 +27,11 @@ CLOCK = "clock"
 log = logging.getLogger(__name__)
 
 
-class Alert(NamedTuple):
+class RaisedAlert(NamedTuple):
     """An alert for the node's operator."""
 
     at_ms: int  # the wall clock when the alert was raised
-    what: str  # the alert's text
+    text: str
 
 
 class Histogram:
@@ -63,8 +63,8 @@ class RaftMeter:
         self.round_trips: dict[int, Histogram] = {}  # by peer
         self.leader_changes = 0
         self.figures = Figures()  # the latest sample of the node's metrics, which each pong carries
-        self.troubles: deque[Alert] = deque(maxlen=KEPT_TROUBLES)  # the recent alerts, newest last
-        self.told: dict[str, int] = dict.fromkeys((SLOW_FSYNC, FULL_DISK, CLOCK), 0)  # alert counts by kind
+        self.alerts: deque[RaisedAlert] = deque(maxlen=KEPT_ALERTS)  # the recent alerts, newest last
+        self.alert_counts: dict[str, int] = dict.fromkeys((SLOW_FSYNC, FULL_DISK, CLOCK), 0)  # by kind
         self._clock = clock
         # By kind: when tell_seldom last logged an alert, and the alert count at that time.
         self._last_logged: dict[str, tuple[float, int]] = {}
@@ -77,8 +77,8 @@ class RaftMeter:
 
     def tell(self, kind: str, text: str, level: int = logging.WARNING, logger: logging.Logger = log) -> None:
         """Raise an alert: log it, count it and keep its text."""
-        self.told[kind] += 1
-        self.troubles.append(Alert(time.time_ns() // 1_000_000, text))
+        self.alert_counts[kind] += 1
+        self.alerts.append(RaisedAlert(time.time_ns() // 1_000_000, text))
         logger.log(level, "%s", text)
 
     def tell_seldom(self, kind: str, text: str) -> None:
@@ -86,9 +86,9 @@ class RaftMeter:
         logged_s, logged_count = self._last_logged.get(kind, (-QUIET_S, 0))
         now_s = self._clock()
         if now_s - logged_s < QUIET_S:
-            self.told[kind] += 1
+            self.alert_counts[kind] += 1
             return
 
-        suppressed = self.told[kind] - logged_count
+        suppressed = self.alert_counts[kind] - logged_count
         self.tell(kind, f"{text} ({suppressed} more before it)" if suppressed else text)
-        self._last_logged[kind] = (now_s, self.told[kind])
+        self._last_logged[kind] = (now_s, self.alert_counts[kind])

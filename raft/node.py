@@ -690,7 +690,7 @@ class RaftNode:
             if hang_error is not None:
                 self._disk_hangs = True
                 if self._disk.abandon(self._owner):
-                    self.answer_all()
+                    self.fail_all_requests()
                 else:
                     self.end_worker()  # another thread hangs, so the worker fails the requests as it ends
                 raise HungDiskError(hang_error)
@@ -845,7 +845,7 @@ class RaftNode:
 
     # --- clients get replies even if the loop cannot run ----------------------------------------------
 
-    def answer_all(self) -> None:
+    def fail_all_requests(self) -> None:
         """Fail every waiting request and close the clients' connections, because the node stops.
 
         Called by the worker, or by the disk-watch thread if the worker hangs."""
@@ -895,11 +895,11 @@ def raft_node_worker(raft_node: RaftNode) -> None:
     except HungDiskError:
         raise  # the disk-watch thread now owns the requests and sockets
     except BaseException:
-        raft_node.answer_all()
+        raft_node.fail_all_requests()
         raise
     finally:
         raft_node.parts.digests.close()
 
-    raft_node.answer_all()
+    raft_node.fail_all_requests()
     network.flush()
     raft_node.parts.close()

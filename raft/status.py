@@ -15,7 +15,7 @@ from super_node.runtime.program import VERSION
 from super_node.runtime.rules import FIRST
 from super_node.settings import Member
 
-APPLYING = 100  # a node with more unapplied entries than this is catching up, and not merely busy
+MAX_NORMAL_LAG = 100  # a node with more unapplied entries is catching up, and not merely busy
 
 
 class Heard(msgspec.Struct, frozen=True):
@@ -105,13 +105,13 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
         return node_label(self.sites, node_id, noun)
 
 
-def entries_under_way(round_trip_ms: float) -> float:
+def normal_lag_entries(round_trip_ms: float) -> float:
     """Return how many entries a healthy node may lag behind because of the writes in flight.
 
     The estimate assumes one new entry per millisecond of the round trip."""
-    return APPLYING + round_trip_ms
+    return MAX_NORMAL_LAG + round_trip_ms
 
 
 def is_recovering(status: NodeStatus) -> bool:
     """Return whether the node has more unapplied entries than the writes in flight can explain."""
-    return status.last_log_index - status.applied_index > entries_under_way(status.timing.round_trip_ms)
+    return status.last_log_index - status.applied_index > normal_lag_entries(status.timing.round_trip_ms)

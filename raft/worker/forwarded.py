@@ -11,7 +11,7 @@ from super_node.raft.failures import REPLY_TOO_LARGE
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.request import Request, Target
 from super_node.raft.sessions import is_node_session
-from super_node.raft.worker.writes import WORD_BYTES
+from super_node.raft.worker.writes import ARGUMENT_OVERHEAD
 from super_node.runtime.replies import Error, Reply
 
 MAX_COMMANDS = 4096  # in one Forward; nodes of older releases send up to this many
@@ -27,7 +27,7 @@ def request_in(message: Forward, application: Application, send_reply: SendReply
     commands = message.commands
     if not 0 < len(commands) <= MAX_COMMANDS or not all(commands):
         return None
-    size = sum([sum(map(len, command)) + WORD_BYTES * len(command) for command in commands])
+    size = sum([sum(map(len, command)) + ARGUMENT_OVERHEAD * len(command) for command in commands])
     if size > MAX_FORWARD_BYTES:
         return None
 

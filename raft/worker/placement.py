@@ -26,7 +26,7 @@ from math import inf
 from super_node.raft.core.state import CoreState, Role
 from super_node.raft.meter import SLOW_S, RaftMeter
 from super_node.raft.peers.messages import Standing
-from super_node.raft.status import entries_under_way
+from super_node.raft.status import normal_lag_entries
 from super_node.raft.worker.link_history import LinkHistory, is_degraded
 from super_node.raft.worker.pings import PingBoard
 
@@ -76,7 +76,7 @@ class Placement:
         self._transferred_term = 0  # the last term that began with a transfer
         self._leader: int | None = None  # the last known leader
         self._target: int | None = None  # the target of this node's transfer, until the outcome is known
-        self._failures: dict[int, tuple[float, float]] = {}  # by node: the last failure's time, the backoff
+        self._failures: dict[int, tuple[float, float]] = {}  # by node: (time of last failure, backoff)
 
     def standing(self) -> Standing | None:
         """Return this node's standing, or None if it does not reach a majority of the voters."""
@@ -162,8 +162,11 @@ class Placement:
             return None
 
         ranked = sorted(better, key=lambda peer: (-better[peer].priority, better[peer].majority_ms, peer))
-        ready = (peer for peer in ranked if self._is_caught_up(peer) and not self._is_in_backoff(peer, now))
-        best = next(ready, None)
+        best = None
+        for peer in ranked:
+            if self._is_caught_up(peer) and not self._is_in_backoff(peer, now):
+                best = peer
+                break
         if best is None or now - self._better_since_ms[best] < SETTLE_MS:
             return None
 
@@ -178,7 +181,7 @@ class Placement:
         return best
 
     def _better_voters(self) -> dict[int, Standing]:
-        """Return the healthy voters that would be better leaders. Only a leader finds any."""
+        """Return the healthy voters that would be better leaders. The result is empty on a non-leader."""
         state = self._state
         own = self.standing() if state.role is Role.LEADER else None
         if own is None:
@@ -237,7 +240,7 @@ class Placement:
         state = self._state
         progress = state.progress[peer]
         missing = state.log.last_index - progress.match_index
-        return not progress.probing and missing <= entries_under_way(state.options.round_trip_ms)
+        return not progress.probing and missing <= normal_lag_entries(state.options.round_trip_ms)
 
     def _count_failure(self, peer: int, now: float) -> None:
         failed_ms, backoff_ms = self._failures.get(peer, (-inf, 0.0))

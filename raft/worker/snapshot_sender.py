@@ -135,12 +135,14 @@ class SnapshotSender:
         if not 0 <= message.wanted <= stream.info.bytes:
             raise ProtocolViolation(f"node {peer} requests byte {message.wanted} of {stream.info.bytes}")
 
-        # An unchanged offset is the response to a duplicate chunk, or the peer currently accepts no data
-        # because its disk is full or it is loading. Sending a chunk now would duplicate every later chunk in
-        # the first case, and cause a busy loop in the second.
+        # Ignore an unchanged offset. If the peer has received a duplicate chunk, another chunk would cause
+        # every later chunk to be duplicated too. If the peer accepts no data at present (its disk is full, or
+        # it is loading), another chunk would start a busy loop.
         if message.wanted == stream.wanted:
             return
-        if not stream.wanted < message.wanted <= stream.sent or message.wanted == stream.info.bytes:
+
+        acknowledges_chunk = stream.wanted < message.wanted <= stream.sent
+        if not acknowledges_chunk or message.wanted == stream.info.bytes:
             self._resume(peer, message.wanted, now)
             return
 

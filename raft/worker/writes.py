@@ -25,7 +25,7 @@ MAX_ENTRY_COMMANDS = 1024  # counted with Request.weight(); limited because a no
 MAX_ENTRY_BYTES = 512 * 1024  # the encoded size; a larger request gets its own entry
 GATHER_MS = 2.0  # short, so that new writes do not wait for the responses of distant peers
 EXPECTED_SHARE = 0.9  # the next entry waits for this fraction of the active clients
-WORD_BYTES: Final = 5  # the maximum encoding overhead for each argument of a command
+ARGUMENT_OVERHEAD: Final = 5  # the most bytes that encoding adds to each argument of a command
 
 
 class InFlight:
@@ -110,7 +110,7 @@ class Proposals:
             weight += request.weight()
             for command in request.commands:
                 for argument in command:
-                    size += len(argument) + WORD_BYTES
+                    size += len(argument) + ARGUMENT_OVERHEAD
             if count and (size > MAX_ENTRY_BYTES or weight > MAX_ENTRY_COMMANDS):
                 break
             count += 1

@@ -86,7 +86,7 @@ class Meter(RaftMeter):
 
         self.problems: tuple[Problem, ...] = ()  # the cluster's, at the last look
         self.history = History()
-        self.told = dict.fromkeys(
+        self.alert_counts = dict.fromkeys(
             (SLOW_COMMAND, SLOW_FSYNC, NO_QUORUM, BAN, FULL_DISK, DATABASE, CERTIFICATE, CLOCK), 0
         )
         self.slow_commands: deque[SlowCommand] = deque(maxlen=KEPT_COMMANDS)  # the newest last

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from super_node.raft.status import APPLYING
+from super_node.raft.status import MAX_NORMAL_LAG
 
 PREFIX = "supernode_"
 
@@ -83,7 +83,8 @@ GROUPS = {
         "raft_applied_index": _gauge("Index of the last log entry that this node has applied"),
         "raft_snapshot_index": _gauge("Index of the last log entry in this node's newest snapshot"),
         "raft_recovering": _gauge(
-            f"1 if more than {APPLYING} log entries, plus one per ms of round trip, are not applied here"
+            f"1 if more than {MAX_NORMAL_LAG} log entries, plus one per ms of round trip, "
+            "are not applied here"
         ),
         "raft_peer_lag_entries": _gauge("Log entries that a peer lacks; only the leader has series", "peer"),
     },

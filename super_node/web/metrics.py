@@ -83,7 +83,7 @@ def _server(status: NodeStatus, meter: Meter) -> Iterator[Metric]:
     yield _metric("server_proposals_applied_total", status.applied_index)
     yield _metric("server_proposals_failed_total", sum(meter.errors.get(code, 0) for code in _NOT_EXECUTED))
     yield _metric("server_proposals_pending", status.pending_requests)
-    yield _labelled("troubles_total", meter.told)
+    yield _labelled("troubles_total", meter.alert_counts)
     problems = _family("problem_since_timestamp_seconds")
     for problem in meter.problems:
         problems.add_metric([problem.code, problem.subject], problem.since / 1000)

@@ -76,7 +76,7 @@ class ClusterOverview:
             "fleet": ledger.fleet,
             "database": {"waiting_rows": status.database_lag, "enabled": status.database_state != "disabled"},
             "ledger_age_s": round(now_s - self._read_at_s, 3) if self._read_at_s else None,
-            "troubles": [{"at": each.at_ms, "what": each.what} for each in tuple(self._meter.troubles)],
+            "troubles": [{"at": alert.at_ms, "what": alert.text} for alert in tuple(self._meter.alerts)],
             "history": {"step_s": History.STEP_S, "next": history.next, **history.since(since)},
         }
         return json_page(shown)

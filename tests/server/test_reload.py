@@ -63,22 +63,22 @@ def test_the_node_and_notify_warn_of_the_ca_and_of_client_certificates(
     problems = expiring_certificates(node.settings, later.timestamp())
     details = [each.sentence() for each in problems]
     assert [each.subject for each in problems] == expiring
-    assert [each.what for each in node.meter.troubles][:-1] == details  # the last is the node's own
+    assert [each.text for each in node.meter.alerts][:-1] == details  # the last is the node's own
 
 
 def test_a_certificate_that_ends_soon_is_told_of_once_a_day(node: RaftNode, tmp_path: Path) -> None:
     for _ in range(3):
         assembly_of(node).refresh()
-    (trouble,) = node.meter.troubles
-    assert trouble.what.startswith("this node's certificate expires in 20 days: ")
-    assert "certs node 1" in trouble.what
+    (alert,) = node.meter.alerts
+    assert alert.text.startswith("this node's certificate expires in 20 days: ")
+    assert "certs node 1" in alert.text
     node.clock.ahead_ms = DAY_MS  # type: ignore[attr-defined]
     assembly_of(node).refresh()
-    assert len(node.meter.troubles) == 2
+    assert len(node.meter.alerts) == 2
     renew(tmp_path)
     node.clock.ahead_ms = 2 * DAY_MS  # type: ignore[attr-defined]
     assembly_of(node).refresh()
-    assert len(node.meter.troubles) == 2, "the new one is in force"
+    assert len(node.meter.alerts) == 2, "the new one is in force"
 
 
 def test_the_users_file_is_read_again_and_a_wrong_one_changes_nothing(

@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from super_node.raft.meter import FULL_DISK, KEPT_TROUBLES, LOOK_S, QUIET_S, Histogram
+from super_node.raft.meter import FULL_DISK, KEPT_ALERTS, LOOK_S, QUIET_S, Histogram
 from super_node.status import Figures, History
 from super_node.status.meter import BAN, KEPT_COMMANDS, Meter, percentile_ms
 
@@ -79,11 +79,11 @@ def told(caplog: pytest.LogCaptureFixture) -> list[str]:
 def test_a_trouble_is_told_in_the_same_words_everywhere(caplog: pytest.LogCaptureFixture) -> None:
     meter = Meter()
     meter.tell(FULL_DISK, "the disk is full", logging.ERROR)
-    assert told(caplog) == [meter.troubles[0].what] == ["the disk is full"]
-    assert meter.told[FULL_DISK] == 1
-    for _ in range(KEPT_TROUBLES):
+    assert told(caplog) == [meter.alerts[0].text] == ["the disk is full"]
+    assert meter.alert_counts[FULL_DISK] == 1
+    for _ in range(KEPT_ALERTS):
         meter.tell(FULL_DISK, "again")
-    assert {each.what for each in meter.troubles} == {"again"}
+    assert {each.text for each in meter.alerts} == {"again"}
 
 
 def test_crowds_are_counted_and_told_once(caplog: pytest.LogCaptureFixture) -> None:
@@ -95,7 +95,7 @@ def test_crowds_are_counted_and_told_once(caplog: pytest.LogCaptureFixture) -> N
     now += QUIET_S
     meter.tell_seldom(BAN, "banned x")
     assert told(caplog)[1:] == ["banned x (999 more before it)"]
-    assert meter.told[BAN] == 1001
+    assert meter.alert_counts[BAN] == 1001
 
 
 def test_a_slow_command_is_kept_cut_as_redis_cuts_it() -> None:

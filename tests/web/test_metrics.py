@@ -94,7 +94,7 @@ def test_a_ban_is_counted_and_told(nodes: Nodes) -> None:
     eventually(lambda: samples(page(nodes)).get("supernode_bans_total{reason=misses}"), "a ban", 30)
     for node in nodes.by_id.values():
         told = eventually(
-            lambda node=node: [each.what for each in node.meter.troubles if "banned" in each.what],  # type: ignore[misc]
+            lambda node=node: [each.text for each in node.meter.alerts if "banned" in each.text],  # type: ignore[misc]
             "word of the ban",
             10,
         )

@@ -523,7 +523,7 @@ def test_a_request_of_a_turn_that_fails_hears_that_it_was_not_executed() -> None
     bench.node.post(lambda _now: print(1 / 0))
     with pytest.raises(ZeroDivisionError):
         bench.node.iterate([], [waiter.request])
-    bench.node.answer_all()
+    bench.node.fail_all_requests()
     assert is_error(waiter.answer, "CLUSTERDOWN")
 
 

@@ -106,7 +106,7 @@ def test_held_log_time_keeps_its_pace_and_the_status_names_the_clocks(wrong_ms: 
     ahead_s = dict(status.clocks_ahead_s)
     assert status.log_time_held and ahead_s.keys() == {1, 2}
     assert ahead_s[1] - ahead_s[2] == pytest.approx(wrong_ms / 1000, abs=2)
-    assert sum("no majority of the clocks" in each.what for each in bench.node.meter.troubles) == 1
+    assert sum("no majority of the clocks" in each.text for each in bench.node.meter.alerts) == 1
 
 
 def test_after_a_short_stop_held_log_time_follows_the_clock_that_is_near_it() -> None:

@@ -97,7 +97,7 @@ class AdapterSimulation(Simulation):
         node = host.node
         if node.process is None or host.turn is not None:
             return ""
-        node.process.answer_all()
+        node.process.fail_all_requests()
         self.workload.read_futures()
         self.workload.check_stopped(node)
         node.check_notices(leads=False)

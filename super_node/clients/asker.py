@@ -57,9 +57,10 @@ class UserAsker:
         return reply
 
     def ask_all(self, commands: Sequence[Sequence[str]]) -> list[Any]:
-        """Send the commands as a pipeline and return their replies. An error reply is a ClusterError object.
+        """Send the commands as a pipeline and return their replies.
 
-        Raise ClusterError if the cluster is still unavailable after `retry_s`."""
+        An error reply is returned as a ClusterError. Raise ClusterError if the node does not reply, or if the
+        cluster is still unavailable after `retry_s`."""
         deadline = time.monotonic() + self._retry_s
         while True:
             replies = self._exchange(commands)

@@ -95,7 +95,7 @@ class Dispatcher:
 
 
 class _Plan:
-    """A batch that cannot take the fast path, so that each command is checked on its own.
+    """A batch that cannot take the fast path. Each command is checked on its own.
 
     A command either gets its reply at once, or joins the batch's request, or is left to the client-handler
     thread. The plan puts the replies from these three sources back into the order of the commands.
@@ -138,7 +138,7 @@ class _Plan:
 
         taken = len(self._replies) + len(self._local)
         connection.backlog = commands[taken:]
-        if not taken:
+        if not taken:  # the first command has to wait until the node has caught up with the log
             return catching_up.request(connection, briefly=self._need is Need.BRIEFLY)
 
         if commands[taken - 1][0] in PLAIN:  # even if the command has the wrong arity, as in Redis
@@ -161,7 +161,7 @@ class _Plan:
 
         request = ClientRequest(self._request_commands, self._writes, connection.protocol, self._on_replies)
         connection.request = request
-        # Only a replicated user has a mark. clients/logins.py explains the two checks for such a user.
+        # Only a replicated user has a mark, a hash of the user's rules. clients/logins.py explains this.
         if self._user.mark and not self._writes:
             request.stays = True
             request.on_done = self._on_replies_unless_revoked
@@ -177,9 +177,10 @@ class _Plan:
         return request
 
     def _take(self, arguments: Arguments) -> bool:
-        """Check a command, and then reject it, queue it in a transaction, begin it, or defer it.
+        """Check a command and add it to the batch. Return whether the batch can take more commands.
 
-        A deferred command is left for the next batch. Return whether the batch can take more commands."""
+        The command is rejected, queued in a transaction, or begun. If it cannot run yet, it is left for the
+        next batch instead."""
         connection = self._connection
         # Each check that rejects the command replaces `command` with the error.
         command = permitted(connection.user, arguments)
@@ -195,7 +196,7 @@ class _Plan:
             if self._need is Need.MUST and isinstance(connection.caught_up, Error):
                 command = connection.caught_up
         if connection.caught_up is OK and connection.last_command != b"RAFT BACKUP":
-            connection.caught_up = None
+            connection.caught_up = None  # this command has used up the success
 
         if not isinstance(command, Error) and command.reach is Reach.MESSAGE:
             command = pubsub.why_not_published(connection, arguments) or command
@@ -222,7 +223,8 @@ class _Plan:
     def _needs_next_batch(self, command: Command, arguments: Arguments) -> bool:
         """Return whether the command cannot join the batch's request.
 
-        A write takes all reads of its request into the log, so a write must not share it with a bulk read."""
+        If a request has a write, its reads are logged too. So a write must not share a request with a bulk
+        read."""
         if _needs_own_batch(command, arguments):
             return True
         if command.kind is WRITE or command.name == b"EXEC":
@@ -313,7 +315,7 @@ def _needs_own_batch(command: Command, arguments: Arguments) -> bool:
 
 
 def _prepare(connection: Connection, command: Command, arguments: Arguments) -> Error | None:
-    """Check a command that has a `check`, and rewrite its arguments in place into the form that is logged.
+    """Run the command's `check`, and rewrite its arguments in place into the form that is logged.
 
     Return the error if the command must not be logged, or else None."""
     error = prepare_for_log(connection.server.users, arguments) if command.on is UserTable else None

@@ -142,9 +142,9 @@ class ClientPort:
 
         Batches grow while their replies are small, and shrink when the replies are large. Back-pressure works
         only between batches, so the node may have to buffer a whole batch's replies for a client."""
-        connection.caught_up = (
-            None  # a failure to catch up applied only to the commands that were read before
-        )
+        # An earlier failure to catch up with the log does not apply to new commands (clients/catching_up.py).
+        connection.caught_up = None
+
         parser = connection.parser
         data = b""
         if connection.waiting and not parser.ready and (parser.error is None or connection.refused):
@@ -171,7 +171,7 @@ class ClientPort:
                 return []
 
             self._server.meter.bytes_in += len(data)
-            # After a short read the kernel has no more input, and epoll will report any later input.
+            # After a short read, the kernel has no more input, and epoll will report any later input.
             has_more = len(data) == READ_BYTES if connection.tls is None else connection.tls.more
             connection.waiting = connection.hangup or has_more
 

@@ -168,7 +168,8 @@ _BULK = ord("$")
 _ARGUMENT_COUNTS = {b"*%d" % count: count for count in range(1, 129)}  # by a command's first line
 _TWO = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
 _THREE = b"*3\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
-# The lines of a command with three arguments. With longer commands, split_commands may stop before its limit.
+# The number of lines in a command with three arguments. If the commands are longer, split_commands may return
+# fewer commands than its limit allows.
 _USUAL_LINES = 7
 
 
@@ -228,7 +229,7 @@ class RequestParser:
         position = 0
         steps = 0
         self._needed_bytes = 0
-        tried_fast_path = False  # it is tried only once, so that it is not called again for each argument
+        tried_fast_path = False  # once read_commands has stopped, it is not retried for each argument
         while position < len(data) and len(commands) < limit and not self._needed_bytes and steps < MAX_STEPS:
             steps += 1
             if not tried_fast_path and not self._arguments_left:

@@ -1,7 +1,7 @@
 """CLIENT TRACKING: lets a client with client-side caching connect, but keeps its cache empty.
 
 A node tracks no keys. However, node-redis and redis-py fail to connect if CLIENT TRACKING is rejected. So the
-node replies OK, and invalidates each key that the client reads before it sends the read's reply. Both
+node replies OK. Before it replies to a read, it then sends an invalidation of the keys in that read. Both
 libraries put a placeholder into their cache before they send a read. They do not cache the reply if an
 invalidation has removed the placeholder. Other libraries may cache the reply anyway, and so does node-redis 5
 after a connection failure. So only the libraries in _LIBRARIES get OK.

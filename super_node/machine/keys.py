@@ -145,7 +145,7 @@ class KeyIndex:
         return low, half.bit_length() - 1
 
     def _split(self) -> None:
-        """Add a bucket by splitting the next unsplit bucket. Keys whose next hash bit is 1 move."""
+        """Split the next unsplit bucket. The keys whose next hash bit is 1 move to a new bucket."""
         half = self._half
         position = len(self._buckets) - half
         keys = self._buckets[position]
@@ -184,7 +184,7 @@ def _reversed_bits(number: int) -> int:
 
 # --- Expiry times ---
 
-_SLACK = 1024  # the heap is rebuilt when it has more than two items per key plus this many
+_SLACK = 1024  # the heap is rebuilt when its size exceeds 2 * the number of keys + _SLACK
 
 
 class ExpiryTimes:
@@ -198,11 +198,12 @@ class ExpiryTimes:
     __slots__ = ("_heap", "at_ms")
 
     def __init__(self) -> None:
-        self.at_ms: dict[bytes, int] = {}  # each key's expiry in ms since the epoch; replicated state
+        # Each key's expiry in ms since the epoch. This is replicated state. Add a time only through set().
+        self.at_ms: dict[bytes, int] = {}
         self._heap: list[tuple[int, bytes]] = []
 
     def set(self, key: bytes, at_ms: int) -> None:
-        """Set a key's expiry, replacing any previous expiry. Never write a time to `at_ms` directly."""
+        """Set a key's expiry, replacing any previous expiry."""
         before = self.at_ms.get(key)
         self.at_ms[key] = at_ms
         if before is None or at_ms < before:
@@ -233,8 +234,8 @@ class ExpiryTimes:
     def take_due(self, now_ms: int) -> list[bytes]:
         """Return the keys that expire at or before `now_ms`, earliest first, and forget their expiry times.
 
-        The order of the result becomes replicated state, as the order of KeyVersions. So the keys are sorted,
-        because the heap's order differs between nodes. It depends on calls of next_ms(), which are not
+        The keys are recorded in KeyVersions in this order, so the order must be the same on every node. They
+        are sorted for that reason. The heap's own order depends on calls of next_ms(), which are not
         replicated, and on when the node last loaded a snapshot."""
         due: list[tuple[int, bytes]] = []
         heap = self._heap
@@ -269,7 +270,9 @@ _WEIGHED_AT_ONCE = 64  # the lengths of new keys are added up after this many ke
 
 
 class KeyVersions:
-    """For each key, the index of the entry that changed it last. EXEC compares this with the index of WATCH.
+    """Records for each key the index of the log entry that last changed it.
+
+    EXEC compares that index with the index at which the key was watched.
 
     Only the latest changes are stored, in two generations. When `recent` is full, it becomes `older`, and the
     previous `older` is discarded. A key that is in neither generation has not changed after `floor`. So a

@@ -309,7 +309,7 @@ def keys(kv: KeyValue, arguments: Arguments) -> Reply:
 
 
 def _has_large_count(arguments: Arguments) -> bool:
-    """Return whether SCAN may be asked for 1,000 keys or more: an option is a number with over 3 digits."""
+    """Return whether SCAN seems to ask for 1,000 keys or more, judging by the digits of its options."""
     return any(len(argument) > 3 and argument.isdigit() for argument in arguments[2:])
 
 

@@ -296,6 +296,7 @@ def _is_sole_staff_member(directory: Directory) -> bool:
 
     if users != {directory.context.actor.user}:
         return False
+    # Revoking a user from the users file deletes that user's login, and leaves only this audit entry.
     return not any(entry.action == AuditAction.USER_LOGOUT for entry in ledger.audit_trail.entries)
 
 

@@ -164,7 +164,9 @@ def renew_if_positive(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Re
 
 @_script(b"GET PTTL PEXPIRE", takes="token ms replace")
 def extend_if_mine(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
-    """Set the lock's time to live to the result of _extended_ms. Return 0 if that is None, or else 1."""
+    """Extend the lock as _extended_ms describes, and return 1.
+
+    Return 0 instead if the lock does not have this token, or has no expiry."""
     key = keys[0]
     ms = _extended_ms(kv, key, arguments)
     if ms is None:
@@ -372,7 +374,7 @@ def hit(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
 
 @_script(b"SET INCR PTTL PEXPIRE", takes="renew ms")
 def hit_or_restart(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
-    """Act like `hit`, but restart a counter that has no expiry at 1."""
+    """Act like `hit`, but if the counter has no expiry, reset it to 1."""
     key = keys[0]
     renews = arguments[0] == b"1"
     ms = arguments[1]
@@ -383,7 +385,7 @@ def hit_or_restart(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply
 
 @_script(b"SET INCR PTTL", takes="ms")
 def hit_in_window(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
-    """Count a hit without renewing the expiry. Restart a counter that has no expiry at 1."""
+    """Count a hit without renewing the expiry. If the counter has no expiry, reset it to 1."""
     key = keys[0]
     ms = arguments[0]
     if key in kv.expiries:
@@ -395,8 +397,8 @@ def hit_in_window(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
 def hit_with_backoff(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """Count a hit. The first hit sets the time to live to `ms`.
 
-    If `renew` is true, so does each hit beyond the limit. Otherwise, if `doubling` is true, the hits beyond
-    the limit set the time to live to `ms`, 2 * `ms`, 4 * `ms` and so on."""
+    If `renew` is true, each hit beyond the limit sets it to `ms` again. Otherwise, if `doubling` is true, the
+    hits beyond the limit set it to `ms`, 2 * `ms`, 4 * `ms` and so on."""
     key = keys[0]
     ms = integer(arguments[0])
     total = _counter(kv, key) + 1

@@ -1,9 +1,11 @@
-"""Proposed staff logins. While payouts require approval, a second user must confirm each staff login that is
-set up on a web page.
+"""Proposed staff logins, which wait for a second user's confirmation.
 
+While payouts require approval, a second user must confirm each staff login that is set up on a web page.
 Otherwise one operator could approve payouts alone, by inviting a second account or by redirecting another
-user's login links. `LOGIN ADD` in machine/logins.py stores the proposal. Nothing else changes until a user
-confirms the proposal with `LOGIN DECIDE`.
+user's login links.
+
+`LOGIN ADD` in machine/logins.py stores the proposal. Nothing else changes until a user confirms the proposal
+with `LOGIN DECIDE`.
 """
 
 from __future__ import annotations

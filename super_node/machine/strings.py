@@ -57,8 +57,8 @@ _OVERFLOW = Error("ERR increment or decrement would overflow")
 class WorkBudget:
     """Limits how much of one kind of work a log entry may cause.
 
-    A short command such as COPY can cause much work, which every node does, and repeats after a restart. The
-    budget is not replicated state, because an entry is always applied in one step."""
+    A short command such as COPY can cause much work. Every node does that work, and does it again after a
+    restart. The budget is not replicated state, because an entry is always applied in one step."""
 
     __slots__ = ("_entry", "_error", "_limit", "_spent")
 

@@ -50,9 +50,9 @@ MAX_PUSH_BYTES = 8 * 1024 * 1024  # replaces MAX_UNREAD_BYTES for a subscriber, 
 PRE_AUTH_ARGUMENTS = 10  # the most arguments in one command
 PRE_AUTH_ARGUMENT_BYTES = 16 * 1024  # the longest argument
 PRE_AUTH_UNREAD_BYTES = 64 * 1024  # replaces MAX_UNREAD_BYTES
-GRACE_S = 10.0  # how long a client has to log in, and how long it may keep sending after a protocol error
 PRE_AUTH_LOOKUPS = 8  # the most lookups of replicated users; each costs the leader a round trip to a quorum
 MAX_WRONG_PASSWORDS = 3  # a connection is closed after this many failed logins
+GRACE_S = 10.0  # how long a client has to log in, and how long it may keep sending after a protocol error
 
 
 class Connection:

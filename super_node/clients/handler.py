@@ -1,4 +1,4 @@
-"""The client-handler thread, which does the work whose duration a client controls.
+"""The client-handler thread, which does the work that a client can make arbitrarily slow.
 
 The worker, which is the thread that runs the Raft loop, must never wait for such work. So this thread
 executes the commands about a connection or about this node, such as HELLO, AUTH, INFO, CLIENT LIST and
@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 
 MAX_EVENTS = 100_000  # the most events that may wait for this thread
 _EVENTS_S = 0.005  # the time slice for events in each round
-_MESSAGES_S = 0.0005  # the time slice for other nodes' messages, and the one for this node's publishers
+_MESSAGES_S = 0.0005  # the time slice for other nodes' messages; local publishers get an equal slice
 # The pause after a full slice of messages. Without it, the worker waits 5 ms for the GIL after each syscall.
 _PAUSE_S = 0.0001
 _TOO_MUCH = encode_reply(Error("ERR not carried out: the answers before it are too large"), 2)
@@ -51,8 +51,9 @@ class Handler:
         self._stopping = False
 
     def finish(self, connection: Connection, replies: list[bytes], local: LocalCommands) -> None:
-        """Queue a job that executes the `local` commands, merges their replies into `replies`, and
-        delivers the result."""
+        """Have this thread finish a batch.
+
+        The thread executes the `local` commands, inserts their replies into `replies`, and delivers them."""
         self._post(partial(self._finish, _Batch(connection, replies, local)))
 
     def unsubscribe(self, connection: Connection) -> None:
@@ -63,7 +64,7 @@ class Handler:
     def publish(self, channel: str, payload: str) -> None:
         """Send an event to every subscriber of the channel on this node."""
         name = channel.encode()
-        # Events rarely have a subscriber, and closing an interval of scoring can publish 10,000 of them.
+        # Check before queueing: one round of scoring can publish 10,000 events, usually to no subscriber.
         if self._server.subscriptions.may_have_subscriber(name):
             self._events.append((name, payload.encode()))
             self._work.set()
@@ -112,7 +113,7 @@ class Handler:
                     thread.start()
                     return
             batch.step()
-        batch.connection.deliver(batch.answers)
+        batch.connection.deliver(batch.replies)
 
     def _run_slow_command(self, batch: _Batch) -> None:
         """Execute one slow command on a thread of its own, so that only its connection has to wait."""
@@ -122,7 +123,7 @@ class Handler:
     def _deliver_events(self) -> None:
         server = self._server
         if len(self._events) > MAX_EVENTS:
-            # Events have been lost. Disconnect the subscribers, because they could not detect the gap.
+            # Events have been lost. Disconnect the subscribers, because they would not notice the loss.
             self._events.clear()
             for connection in server.subscriptions.subscribers():
                 connection.drop(f"more than {MAX_EVENTS} messages wait to be published")
@@ -153,7 +154,7 @@ class Handler:
         return False
 
     def _serve_publishers(self) -> bool:
-        """Publish until the time slice is used up or the mailbox is full. Return whether it was used up."""
+        """Publish for one time slice, or until the mailbox is full. Return whether the slice was used up."""
         deadline = time.monotonic() + _MESSAGES_S
         while self._publishers and not self._mailbox.full:
             batch = self._publishers.popleft()
@@ -169,7 +170,7 @@ class _Batch:
 
     def __init__(self, connection: Connection, replies: list[bytes], local: LocalCommands) -> None:
         self.connection = connection
-        self.answers = replies
+        self.replies = replies
         self.local = deque(local.items())  # the remaining commands, each with the position of its reply
         self.room = MAX_UNREAD_BYTES  # the bytes that are left for their replies
 
@@ -195,7 +196,7 @@ class _Batch:
             self.connection.drop("its command failed")
             self.local.clear()
         else:
-            self.answers.insert(position, reply)
+            self.replies.insert(position, reply)
             self.room -= len(reply)
 
 

@@ -34,16 +34,17 @@ def depends_on_users(connection: Connection, command: Command, arguments: Argume
     queue = connection.queue
     if queue is None:
         return _needs_latest_users(connection, command, arguments)
-    return command.name == b"EXEC" and any(
-        _needs_latest_users(connection, *queued) for queued in queue.local.values()
-    )
+    if command.name != b"EXEC":
+        return False
+    return any(_needs_latest_users(connection, *queued) for queued in queue.local.values())
 
 
 def _needs_latest_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
     if command.name in _LOGINS:
         return any(map(connection.server.users.is_up_to_cluster, _names_in(arguments)))
     if connection.user.mark and (command.admin or command.kind is not CONNECTION):
-        # Commands such as RAFT REMOVE, RAFT BACKUP and SLOWLOG pass neither check in the module's docstring.
+        # RAFT REMOVE, RAFT BACKUP, SLOWLOG and similar commands are neither logged nor linearizable reads, so
+        # nothing else would notice that the user has changed.
         return True
     if command.name in _ABOUT_ONE_USER:
         name = arguments[2].decode("latin-1")

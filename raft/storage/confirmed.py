@@ -1,11 +1,15 @@
-"""The file `confirmed.json`: what the members have confirmed to this node (raft/peers/confirmations.py).
+"""The file `confirmed.json`, which stores the term and the index that each peer has confirmed to this node.
+
+raft/peers/confirmations.py explains how these *marks* reveal a node that was restored to an older state.
 
     {"marks": {"identity of a data directory": [term, index], …}, "cluster_id": "…", "crc": CRC32C}
 
-cluster_id: "" until it is committed. The log has it too, but does not tell a starting node what is committed.
-crc: of the marks' JSON, followed by cluster_id.
+`cluster_id` is "" until the cluster's id is committed. The log also contains the id, but a starting node
+cannot tell from its log which entries are committed. `crc` covers the JSON of `marks`, followed by
+`cluster_id`.
 
-Raft does not depend on it. A node without it starts, and learns it anew from its peers.
+Raft does not depend on this file. If the file is missing, the node starts, and collects the marks again from
+its peers.
 """
 
 from __future__ import annotations
@@ -22,13 +26,13 @@ from super_node.raft.storage.errors import DiskFullError
 
 NAME = "confirmed.json"
 MAX_BYTES = 1 << 20
-Marks = dict[str, tuple[int, int]]
+Marks = dict[str, tuple[int, int]]  # (term, index) by the identity of a data directory
 
 log = logging.getLogger(__name__)
 
 
 class Confirmed(msgspec.Struct, frozen=True):
-    """The file's content. Without the checksum a flipped bit here would have a sound peer refused."""
+    """The file's content. Without the checksum, a flipped bit could cause a healthy peer to be refused."""
 
     marks: Marks
     crc: int
@@ -40,15 +44,17 @@ def _sealed(marks: Marks, cluster_id: str) -> Confirmed:
 
 
 class ConfirmedFile:
-    """The file and what it holds. One thread at a time. Raises StorageError if the disk fails."""
+    """The file and its current content. Not thread-safe. The methods raise StorageError if the disk fails."""
 
     def __init__(self, directory: Path) -> None:
         self._path = directory / NAME
         self.marks: Marks = {}
         self.cluster_id = ""
+
         content = read_file(Disk(), self._path, MAX_BYTES)
         if content is None:
             return
+
         with suppress(msgspec.MsgspecError, UnicodeDecodeError):
             found = msgspec.json.decode(content, type=Confirmed)
             if found == _sealed(found.marks, found.cluster_id):
@@ -57,8 +63,9 @@ class ConfirmedFile:
         log.warning("%s: damaged, and rewritten: check the disk", self._path)
 
     def save(self, marks: Marks, cluster_id: str) -> None:
-        """Write the file if the marks or the id have changed. An empty cluster_id keeps the saved one.
-        If the disk is full, the old file stays."""
+        """Write the file if the marks or the cluster id have changed.
+
+        An empty `cluster_id` keeps the saved id. If the disk is full, the old file stays."""
         news = marks, cluster_id or self.cluster_id
         if news != (self.marks, self.cluster_id):
             with suppress(DiskFullError):

@@ -1,7 +1,10 @@
-"""Every file operation of the storage goes through a Disk, so that tests and the simulator can put a faulty
-one in its place. The real one is a thin name for the system calls: no buffering, no retry, OSError as it
-comes. It notes each call while it is under way, since a thread that hangs in one cannot tell so itself
-(raft/worker/disk_trouble.py).
+"""Disk, the storage's only access to the file system, and helpers that read and replace small files.
+
+Tests and the simulator replace the Disk with one that injects faults. The real Disk is a thin wrapper around
+the system calls. It does not buffer or retry, and it passes OSError on unchanged.
+
+The Disk records each call while the call is in progress. A thread that hangs in a system call cannot report
+that itself, so a watchdog thread reads these records (raft/worker/disk_trouble.py).
 """
 
 from __future__ import annotations
@@ -18,31 +21,34 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from super_node.raft.storage.errors import DiskFullError, HungDiskError, StorageError
 
-FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the errors that a node outlives
-LARGE_FILE_BYTES = 64 << 20  # its space is given back a moment after unlink() has returned
+FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the only write errors that a node survives
+LARGE_FILE_BYTES = 64 << 20  # The space of a file this large is freed in the background, after unlink().
 
 T = TypeVar("T")
-DiskCall = list[Any]  # what, for people; a path or a descriptor; when it began, in monotonic seconds
+# A call in progress: [the operation's name for messages, a path or a descriptor, start in monotonic seconds].
+DiskCall = list[Any]
 
 
 class SyncError(OSError):
-    """The bytes were taken, but not made durable: the kernel may have dropped them."""
+    """The write succeeded, but the fdatasync failed. The kernel may have dropped the bytes."""
 
 
 class Disk:
-    """The real file system. Any thread may call. Sizes and offsets are in bytes.
-
-    under_way: the call that each thread is in, by the thread's identifier; any thread may look."""
+    """The real file system. Any thread may call its methods. Sizes and offsets are in bytes."""
 
     def __init__(self) -> None:
+        # The call in progress in each thread, by thread id. Any thread may read this dictionary.
         self.under_way: dict[int, DiskCall] = {}
-        self._abandoned: int | None = None  # the thread, once it knows
+        self._abandoned: int | None = None  # the id of an abandoned thread, once its call has returned
 
     def abandon(self, thread: int) -> bool:
-        """Have the call in which that thread hangs raise HungDiskError when it returns, and all its later
-        ones: what the thread owns is the caller's now. False: it is in no call. Any thread.
+        """Abandon a thread that hangs in a call, so that the caller can take over that thread's state.
 
-        Whoever takes the note out of under_way first has won, and dict.pop is atomic."""
+        The hanging call raises HungDiskError when it returns, and so do all later calls of that thread.
+        Return False, and change nothing, if the thread is not in a call. Any thread may call this method.
+
+        This method races with the return of the call. The first to remove the record from `under_way` wins,
+        and dict.pop is atomic."""
         return self.under_way.pop(thread, None) is not None
 
     def _too_late(self) -> NoReturn:
@@ -50,7 +56,7 @@ class Disk:
         raise HungDiskError("the disk responded too late")
 
     def watched(self, what: str, where: Path | int, call: Callable[..., T], *arguments: object) -> T:
-        """call(*arguments), noted as under way."""
+        """Return call(*arguments), and record the call in `under_way` while it runs."""
         thread = get_ident()
         self.under_way[thread] = [what, where, monotonic()]
         try:
@@ -60,10 +66,10 @@ class Disk:
                 self._too_late()
 
     def write(self, fd: int, data: bytes, offset: int, *, sync: bool = False) -> float:
-        """One pwrite and, with sync, one fdatasync. Returns the seconds that the latter took.
+        """Write `data` with one pwrite. If `sync` is true, also call fdatasync, and return its seconds.
 
-        Raises OSError, ENOSPC for a short count: on Linux that is what it means. SyncError if the fdatasync
-        fails."""
+        Return 0.0 without `sync`. Raise SyncError if the fdatasync fails, and OSError if the write fails.
+        A short write raises ENOSPC, because on Linux it means that the disk is full."""
         thread = get_ident()
         self.under_way[thread] = call = ["write", fd, monotonic()]
         try:
@@ -72,8 +78,10 @@ class Disk:
                 raise OSError(errno.ENOSPC, f"short write: {written} of {len(data)} bytes")
             if not sync:
                 return 0.0
+
             began = monotonic()
-            call[:] = "fdatasync", fd, began  # in place: a new note would undo abandon()
+            # Update the record in place. Inserting a new record would undo a concurrent abandon().
+            call[:] = "fdatasync", fd, began
             try:
                 self.fdatasync(fd)
             except OSError as error:
@@ -83,7 +91,8 @@ class Disk:
             if self.under_way.pop(thread, None) is None or thread == self._abandoned:
                 self._too_late()
 
-    # The two halves of write(), for a faulty disk to replace. The real ones cost no Python frame.
+    # The two system calls of write(), which a faulty disk overrides. As static methods, the real calls need
+    # no Python frame.
     if TYPE_CHECKING:
 
         def pwrite(self, fd: int, data: bytes, offset: int) -> int: ...
@@ -93,12 +102,12 @@ class Disk:
         fdatasync = staticmethod(os.fdatasync)
 
     def open(self, path: Path, *, create: bool = False) -> int:
-        """A descriptor for reading and writing; create=True makes a new file and refuses an existing one."""
+        """Open a file for reading and writing. With `create`, create the file, and fail if it exists."""
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT | os.O_EXCL if create else 0)
         return self.watched("open", path, os.open, path, flags, 0o600)
 
     def close(self, fd: int) -> None:
-        """The descriptor is gone even if this raises."""
+        """Close the descriptor. It is closed even if this method raises."""
         self.watched("close", fd, os.close, fd)
 
     def fsync(self, fd: int) -> None:
@@ -106,11 +115,11 @@ class Disk:
         self.watched("fsync", fd, os.fsync, fd)
 
     def truncate(self, fd: int, length: int) -> None:
-        """Durable only after fsync."""
+        """Truncate the file to `length`. The change is durable only after fsync()."""
         self.watched("truncate", fd, os.ftruncate, fd, length)
 
     def pread(self, fd: int, count: int, offset: int) -> bytes:
-        """Exactly count bytes, fewer only at the end of the file."""
+        """Read `count` bytes at `offset`. The result is shorter only at the end of the file."""
         pieces = []
         while count and (piece := self.watched("read", fd, os.pread, fd, count, offset)):
             pieces.append(piece)
@@ -118,25 +127,26 @@ class Disk:
         return b"".join(pieces)
 
     def size(self, fd: int) -> int:
-        """The file's length."""
+        """Return the file's length."""
         return self.watched("stat", fd, os.fstat, fd).st_size
 
     def rename(self, old: Path, new: Path) -> None:
-        """Replaces new if it exists; durable only after fsync_dir."""
+        """Rename a file, and replace `new` if it exists. The change is durable only after fsync_dir()."""
         self.watched("rename", old, os.rename, old, new)
 
     def unlink(self, path: Path) -> None:
-        """Durable only after fsync_dir. Raises FileNotFoundError."""
+        """Remove a file, or raise FileNotFoundError. The change is durable only after fsync_dir()."""
         self.watched("unlink", path, _unlink, path)
 
     def listdir(self, directory: Path) -> list[str]:
-        """The names in a directory, in no order."""
+        """Return the names in a directory, in arbitrary order."""
         return self.watched("list", directory, os.listdir, directory)
 
     def exists(self, path: Path) -> bool:
-        """Whether there is such a file or directory. Raises OSError if the disk cannot tell.
+        """Return whether the file or directory exists. Raise OSError if the disk fails.
 
-        Path.exists() answers False then (to EIO from Python 3.14 on): a node would start without its vote."""
+        Path.exists() can return False on a disk error (for EIO, since Python 3.14). A node would then start
+        without its stored vote."""
         try:
             self.watched("stat", path, path.stat)
         except FileNotFoundError:
@@ -144,11 +154,13 @@ class Disk:
         return True
 
     def mkdir(self, directory: Path) -> None:
-        """Make one directory, for the owner only; durable only after fsync_dir of its parent."""
+        """Create a directory that only its owner can use. It is durable after fsync_dir() of its parent."""
         directory.mkdir(mode=0o700)
 
     def free_bytes(self, directory: Path) -> int:
-        """How much may still be written there, as far as the file system tells (quotas it does not)."""
+        """Return the free space of the directory's file system, or a huge number if that is unknown.
+
+        The result does not take quotas into account."""
         try:
             there = self.watched("statvfs", directory, os.statvfs, directory)
         except OSError:
@@ -164,9 +176,9 @@ class Disk:
             os.close(fd)
 
     def lock(self, path: Path) -> int | None:
-        """Hold an exclusive lock on a file until its descriptor, the result, is closed or the process ends.
+        """Lock a file exclusively, and return its descriptor. Closing the descriptor or exiting unlocks it.
 
-        Returns None if another process (or another descriptor of this one) holds it.
+        Return None if another process, or another descriptor of this process, holds the lock.
         """
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
@@ -181,7 +193,7 @@ class Disk:
 
 
 class ReadOnlyDisk(Disk):
-    """A disk that skips the repairs of a normal start, and rejects writes."""
+    """A Disk that changes nothing. It silently skips the repairs of a normal start, and rejects writes."""
 
     def open(self, path: Path, *, create: bool = False) -> int:
         if create:
@@ -204,9 +216,12 @@ class ReadOnlyDisk(Disk):
     def fsync_dir(self, directory: Path) -> None: ...
 
     def lock(self, path: Path) -> int | None:
-        """Take a shared lock, which works on a read-only file system. Nobody can hold a missing file's."""
+        """Take a shared lock, which also works on a read-only file system.
+
+        If the lock file is missing, no process holds the lock, and the result is a placeholder descriptor."""
         if not self.exists(path):
             return self.open(Path(os.devnull))
+
         fd = self.open(path)
         try:
             fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -222,12 +237,12 @@ class ReadOnlyDisk(Disk):
 
 
 def is_full(error: OSError) -> bool:
-    """Whether the error says that there is no space left (on the disk or in the quota)."""
+    """Return whether the error means that the disk is full or the quota is exhausted."""
     return error.errno in FULL
 
 
 def read_part(disk: Disk, path: Path, count: int | None = None, offset: int = 0) -> bytes:
-    """So many bytes of a file that is not open; None: all. Raises OSError."""
+    """Open a file and return `count` bytes from `offset`. None reads the whole file. Raise OSError."""
     fd = disk.open(path)
     try:
         return disk.pread(fd, disk.size(fd) if count is None else count, offset)
@@ -236,7 +251,7 @@ def read_part(disk: Disk, path: Path, count: int | None = None, offset: int = 0)
 
 
 def ensure_directory(disk: Disk, directory: Path) -> None:
-    """Make the directory and its missing parents, durably. Raises StorageError naming the one that failed."""
+    """Create the directory and its missing parents, durably. Raise StorageError with the path that failed."""
     missing = []
     try:
         while not disk.exists(directory):
@@ -244,25 +259,29 @@ def ensure_directory(disk: Disk, directory: Path) -> None:
             directory = directory.parent
     except OSError as error:
         raise StorageError(f"{directory}: cannot create or find the data directory: {error}") from error
+
     for path in reversed(missing):
         try:
-            with contextlib.suppress(FileExistsError):  # another node was faster
+            with contextlib.suppress(FileExistsError):  # Another node may have just created it.
                 disk.mkdir(path)
             disk.fsync_dir(path.parent)
         except OSError as error:
             raise StorageError(f"{path}: cannot create the data directory: {error}") from error
 
 
-# Replacing a small file so that after any crash either the old or the new content is there, whole.
+# --- small files, which are replaced atomically -----------------------------------------------------------
 
 
 def replace_file(disk: Disk, path: Path, content: bytes, *, reserved: bool = False) -> None:
-    """Write a new file beside it, fsync, rename over the old one, fsync the directory.
+    """Replace a file so that, after any crash, it has either all of its old or all of its new content.
 
-    reserved: reserve_file() has made that file, and nothing was written to it since: it takes no space more.
+    Write a temporary file, fsync it, rename it over the old file, and fsync the directory. Pass `reserved` if
+    reserve_file() has created the temporary file and nothing has been written to it since. The write then
+    needs no additional space.
 
-    Raises DiskFullError (the old content is still in force) or StorageError (before the rename the old one
-    is; a failed directory fsync leaves it unknown which one a power loss would bring back).
+    Raise DiskFullError if the disk is full, in which case the old content stays. Raise StorageError on other
+    failures. A failure before the rename also leaves the old content. After a failed fsync of the directory,
+    it is unknown which content would survive a power loss.
     """
     temporary = path.with_name(path.name + ".tmp")
     try:
@@ -277,6 +296,7 @@ def replace_file(disk: Disk, path: Path, content: bytes, *, reserved: bool = Fal
         if is_full(error):
             raise DiskFullError(f"{path}: the disk is full") from error
         raise StorageError(f"{path}: cannot write the file: {error}") from error
+
     try:
         disk.fsync_dir(path.parent)
     except OSError as error:
@@ -284,8 +304,9 @@ def replace_file(disk: Disk, path: Path, content: bytes, *, reserved: bool = Fal
 
 
 def reserve_file(disk: Disk, path: Path, size: int) -> bool:
-    """Make the file that the next replace_file() writes, with room for its content: that one then works on a
-    full disk, too. Returns whether there was space; whatever else is wrong replace_file() finds out."""
+    """Allocate the temporary file for the next replace_file(), which then works even on a full disk.
+
+    Return False if the allocation fails. If the cause is not a full disk, replace_file() will report it."""
     try:
         fd = _new(disk, path.with_name(path.name + ".tmp"))
         try:
@@ -299,17 +320,17 @@ def reserve_file(disk: Disk, path: Path, size: int) -> bool:
 
 def _new(disk: Disk, path: Path) -> int:
     with contextlib.suppress(FileNotFoundError):
-        disk.unlink(path)  # never write on in a file whose fsync may have failed
+        disk.unlink(path)  # Never reuse a file, because an earlier fsync of it may have failed.
     return disk.open(path, create=True)
 
 
 def read_file(disk: Disk, path: Path, max_bytes: int) -> bytes | None:
-    """The content, made durable first. None if there is no such file.
+    """Make a file durable and return its content. Return None if the file does not exist.
 
-    What a crash left between rename and directory fsync is acted upon from now on, so a later power loss
-    must not undo it.
+    A crash between the rename and the directory's fsync can leave content that is not durable yet. The node
+    is about to act on that content, so a later power loss must not undo it.
 
-    Raises StorageError, also if the file is larger than max_bytes.
+    Raise StorageError if the file cannot be read or is larger than `max_bytes`.
     """
     try:
         if not disk.exists(path):
@@ -323,16 +344,21 @@ def read_file(disk: Disk, path: Path, max_bytes: int) -> bytes | None:
         disk.fsync_dir(path.parent)
     except OSError as error:
         raise StorageError(f"{path}: cannot read the file: {error}") from error
+
     if len(content) > max_bytes:
         raise StorageError(f"{path}: larger than {max_bytes} bytes")
     return content
 
 
 def _unlink(path: Path) -> None:
-    """Whoever lets go of a file last waits until its blocks are free: of a large one a thread does."""
+    """Remove a file. The blocks of a large file are freed in a background thread.
+
+    The call that drops the last reference to a file waits until the file's blocks are freed. For a large
+    file, this function therefore holds a descriptor across the unlink, and a new thread closes it."""
     if path.lstat().st_size < LARGE_FILE_BYTES:
         path.unlink()
         return
+
     fd = os.open(path, os.O_PATH | os.O_CLOEXEC)
     try:
         path.unlink()

@@ -1,4 +1,4 @@
-"""What can go wrong with a node's disk. Every message names the file and, where there is one, the byte."""
+"""The errors of a node's storage. Each message names the file, and the byte offset if there is one."""
 
 from __future__ import annotations
 
@@ -8,27 +8,26 @@ from super_node.runtime.rules import OtherReleaseError
 
 
 class StorageError(Exception):
-    """The disk has failed, or the data directory is unusable. The node does not start, or stops.
+    """The disk has failed, or the data directory is unusable. The node stops, or does not start.
 
-    After a failed write or fsync nothing is tried again on the same file: the kernel may have dropped the
-    bytes and marked the pages clean, so that a second fsync would lie.
+    A failed write or fsync is never retried on the same file. The kernel may have dropped the bytes and
+    marked the pages clean, so a second fsync could succeed without writing them.
     """
 
 
 class DamageError(StorageError):
-    """What this node once had safe on its disk is lost or cannot be read back. It must not go on, or it could
-    break its promises to the others. `super-node replace` has them give it everything again."""
+    """Data that was durable on this node's disk is lost or unreadable.
+
+    The node must not continue, because it could contradict its earlier votes and acknowledgements.
+    `super-node replace` lets it receive all data again from the other members."""
 
 
 class CorruptFileError(DamageError):
-    """A file of this node is damaged.
-
-    file: the damaged file; offset: the byte in it at which the damage was noticed; reason: what is wrong.
-    """
+    """A file of this node is damaged."""
 
     def __init__(self, file: Path, offset: int, reason: str) -> None:
         self.file = file
-        self.offset = offset
+        self.offset = offset  # the byte at which the damage was detected
         self.reason = reason
         super().__init__(f"{file}: damaged at byte {offset}: {reason}. The file was left as it is")
 
@@ -38,20 +37,22 @@ class CorruptLogError(CorruptFileError):
 
 
 class CorruptSnapshotError(CorruptFileError):
-    """A snapshot is damaged and nothing else on this disk can stand in for it."""
+    """A snapshot is damaged, and no older snapshot or log on this disk can replace it."""
 
 
 class SnapshotRefusedError(Exception):
-    """A snapshot that is being received is not what it should be. Nothing of it is kept; the node goes on,
-    and the same snapshot may be received again from its beginning."""
+    """A snapshot received from the leader is invalid.
+
+    The node discards the received data and continues. It can receive the same snapshot again from the start.
+    """
 
 
 class CompactedError(IndexError):
-    """The entry is no longer in the log: a snapshot covers it. Never answered with a made-up term."""
+    """The entry is no longer in the log, because a snapshot covers it. The log never guesses its term."""
 
 
 class FormatVersionError(StorageError, OtherReleaseError):
-    """A file was written in another format version; the message names both versions and the fix."""
+    """A file has a different format version. The message names both versions and the fix."""
 
     def __init__(self, file: Path, found: int, wanted: int) -> None:
         self.file = file
@@ -64,7 +65,7 @@ class FormatVersionError(StorageError, OtherReleaseError):
 
 
 class IdentityError(StorageError):
-    """The data directory belongs to another node or cluster, or nobody can tell to whom."""
+    """The data directory belongs to another node or cluster, or its owner is unknown."""
 
 
 class DirectoryLockedError(StorageError):
@@ -72,18 +73,19 @@ class DirectoryLockedError(StorageError):
 
 
 class HungDiskError(Exception):
-    """The disk does not answer. Fatal."""
+    """The disk does not respond. The node must stop."""
 
 
 class DiskFullError(Exception):
-    """No space left (ENOSPC or EDQUOT) before anything was promised. Recoverable: the log is as it was before
-    the call that failed, and the same call works once there is space again. Not a StorageError, so that
-    `except StorageError` means "stop the node"."""
+    """No space is left (ENOSPC or EDQUOT), and none of the affected data has been acknowledged.
+
+    The node can recover. The log is as it was before the failed call, and the same call succeeds once there
+    is space. This class is not a StorageError, so that `except StorageError` always means "stop the node"."""
 
 
 class NoSnapshotError(Exception):
-    """The machine cannot provide its state now. The node continues, and keeps its log."""
+    """The state machine cannot provide its state now. The node continues, and keeps its log."""
 
 
 class SnapshotFormatError(ValueError):
-    """The content of a snapshot is not a state of this application, or not one of this cluster."""
+    """A snapshot's content is not a state of this application, or belongs to another cluster."""

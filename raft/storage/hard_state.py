@@ -1,14 +1,14 @@
-"""currentTerm and votedFor on disk (paper figure 2): a node that forgot them could vote twice in a term.
+"""currentTerm and votedFor on disk (paper figure 2). A node that forgot them could vote twice in a term.
 
-The file `hard-state`, 40 bytes, little endian, replaced atomically:
+The file `hard-state` has 40 bytes, and is replaced atomically. All numbers are little-endian.
 
-     0  magic    8 bytes  "SNHARDST"
-     8  version  u32      1
-    12  crc      u32      CRC32C of the other 36 bytes
-    16  term     u64
-    24  voted    u8       1: voted_for holds a node id; 0: no vote in this term, voted_for is 0
-    25  zeros    7 bytes
-    32  voted_for u64
+     0  magic      8 bytes  "SNHARDST"
+     8  version    u32      1
+    12  crc        u32      CRC32C of the other 36 bytes
+    16  term       u64
+    24  voted      u8       1 if the node has voted in this term, otherwise 0
+    25  zeros      7 bytes
+    32  voted_for  u64      the candidate's node id, or 0 if `voted` is 0
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _LAYOUT = struct.Struct("<8sIIQB7sQ")
 
 
 def encode_hard_state(state: HardState) -> bytes:
-    """The file's content."""
+    """Return the file's content for this term and vote."""
     vote = state.voted_for
     fields = (state.term, int(vote is not None), bytes(7), vote or 0)
     blank = _LAYOUT.pack(MAGIC, VERSION, 0, *fields)
@@ -40,10 +40,11 @@ def encode_hard_state(state: HardState) -> bytes:
 
 
 def decode_hard_state(content: bytes, file: Path) -> HardState:
-    """The inverse. Raises CorruptFileError, FormatVersionError."""
+    """Decode the file's content. Raise CorruptFileError or FormatVersionError, which name `file`."""
     if len(content) != _LAYOUT.size:
         end = min(len(content), _LAYOUT.size)
         raise CorruptFileError(file, end, f"{len(content)} bytes instead of {_LAYOUT.size}")
+
     magic, version, crc, term, voted, zeros, vote = _LAYOUT.unpack(content)
     if magic != MAGIC or google_crc32c.value(content[:12] + content[16:]) != crc:
         raise CorruptFileError(file, 0, "wrong magic or checksum")
@@ -51,45 +52,50 @@ def decode_hard_state(content: bytes, file: Path) -> HardState:
         raise FormatVersionError(file, version, VERSION)
     if voted > 1 or zeros != bytes(7) or (not voted and vote):
         raise CorruptFileError(file, 24, "impossible content")
+
     return HardState(term, vote if voted else None)
 
 
 class HardStateFile:
-    """The file and the value it holds. Owned by the raft worker.
+    """The file `hard-state` and its current value. The Raft worker thread owns this object.
 
-    The next file is there before it is needed, so that a node can vote while its disk is full."""
+    The space for the next write is reserved in advance, so that a node can vote while its disk is full."""
 
     def __init__(self, directory: Path, disk: Disk | None = None) -> None:
         self.path = directory / NAME
         self._disk = disk or Disk()
         self._failure: StorageError | None = None
-        self._reserved = False
+        self._reserved = False  # whether the temporary file for the next save() is allocated
         self.state = HardState(0, None)
 
     def load(self) -> HardState:
-        """Read the file; HardState(0, None) if there is none. Raises StorageError if it cannot be trusted."""
+        """Read the file, or return HardState(0, None) if it is missing. Raise StorageError if it is bad."""
         content = read_file(self._disk, self.path, 4096)
         self.state = HardState(0, None) if content is None else decode_hard_state(content, self.path)
         self._reserved = reserve_file(self._disk, self.path, _LAYOUT.size)
         return self.state
 
     def save(self, state: HardState) -> None:
-        """Replace the file, durably on return. Call load() first.
+        """Replace the file durably. Call load() first.
 
-        Raises InvariantViolation for a lower term or another vote in the same term; DiskFullError (the old
-        state is still in force); StorageError (then every later save raises it too).
+        Raise InvariantViolation for a lower term, or for a different vote in the same term. Raise
+        DiskFullError if the disk is full, in which case the old state stays. Raise StorageError on any other
+        failure, and then in every later call too.
         """
         if self._failure is not None:
             raise StorageError(str(self._failure)) from self._failure
+
         old = self.state
         require(state.term >= old.term, f"{self.path}: term {state.term} after term {old.term}")
         kept = state.term > old.term or old.voted_for is None or state.voted_for == old.voted_for
         require(kept, f"{self.path}: vote {state.voted_for} after {old.voted_for} in term {old.term}")
+
         reserved, self._reserved = self._reserved, False
         try:
             replace_file(self._disk, self.path, encode_hard_state(state), reserved=reserved)
         except StorageError as error:
             self._failure = error
             raise
+
         self.state = state
         self._reserved = reserve_file(self._disk, self.path, _LAYOUT.size)

@@ -1,4 +1,7 @@
-"""Whose data directory this is: a node must never go on with another node's vote and log."""
+"""The file `identity.json`, which names the owner of a data directory, and the directory's lock.
+
+A node must never run with another node's vote and log.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +28,11 @@ from super_node.raft.storage.errors import (
 NAME = "identity.json"
 LOCK_NAME = "lock"
 VERSION = 2
-MAX_BYTES = 4 << 20  # the founding list of more servers than any cluster has
+MAX_BYTES = 4 << 20  # enough for far more founding members than any cluster has
 
 
 class Founder(msgspec.Struct, frozen=True):
-    """A founding member as it stands in identity.json: Server without an identity, its fields named."""
+    """A founding member in identity.json. It is a Server without an identity, stored with field names."""
 
     id: int
     host: str
@@ -39,39 +42,42 @@ class Founder(msgspec.Struct, frozen=True):
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """The content of identity.json. created_at: ISO 8601, for people only.
-
-    identity: the random name of this directory: whoever comes with another one under the same node id has
-    lost its vote and its log. founding: the members as config.yaml had them when the directory was made; they
-    are the configuration at index 0. Their ids must never change, or nodes would count different quorums for
-    the same entries; their addresses: see correct_addresses. A node that is not among them joins their
-    cluster: it has no vote before their log gives it one, and never founds a cluster. cluster_id: "" unless a
-    restore gave the cluster a new one.
-    """
+    """The content of identity.json."""
 
     format_version: int
-    cluster: str
+    cluster: str  # the cluster's name
     node_id: int
-    created_at: str
+    created_at: str  # in ISO 8601, for information only
+
+    # The random name of this directory. A server that presents another identity under the same node id has
+    # lost its vote and its log.
     identity: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{32}\Z")]
+
+    # The members that config.yaml listed when the directory was created. They are the configuration at index
+    # 0. Their ids must never change, or nodes would use different quorums for the same entries. Only
+    # correct_addresses() changes their addresses. A node that is not among these members joins their
+    # cluster. Such a node cannot vote until the log makes it a voter, and never founds a cluster.
     founding: tuple[Founder, ...]
-    cluster_id: str
+
+    cluster_id: str  # "", unless a restore has given the cluster a new id
 
     def founding_servers(self) -> tuple[Server, ...]:
-        """The founding members with ascending ids, as the core wants them."""
+        """Return the founding members sorted by id, as a Configuration requires."""
         servers = (Server(*msgspec.structs.astuple(founder)) for founder in self.founding)
         return tuple(sorted(servers, key=lambda server: server.id))
 
 
 class _Versioned(msgspec.Struct):
+    """The one field that identity.json has in every format version."""
+
     format_version: int
 
 
 class DirectoryLock:
-    """Keeps a second process out of a data directory. The kernel frees it on any exit."""
+    """A lock that keeps a second process out of a data directory. The kernel releases it on any exit."""
 
     def __init__(self, directory: Path, disk: Disk | None = None) -> None:
-        """Raises DirectoryLockedError, StorageError."""
+        """Take the lock. Raise DirectoryLockedError if it is held, or StorageError if the disk fails."""
         self._disk = disk or Disk()
         self.path = directory / LOCK_NAME
         try:
@@ -89,7 +95,7 @@ class DirectoryLock:
 
 
 def decode_identity(content: bytes, file: Path) -> Identity:
-    """Raises DamageError, FormatVersionError; both name the file."""
+    """Decode the content of identity.json. Raise DamageError or FormatVersionError, which name `file`."""
     try:
         version = msgspec.json.decode(content, type=_Versioned).format_version
         if version != VERSION:
@@ -102,10 +108,13 @@ def decode_identity(content: bytes, file: Path) -> Identity:
 def check_identity(
     directory: Path, cluster: str, node_id: int, *, founding: Sequence[Server] = (), disk: Disk | None = None
 ) -> Identity:
-    """Make sure that an existing directory belongs to this node; a new one is made to belong to it.
+    """Check that the directory belongs to this node, and return its Identity.
 
-    founding: for a new identity; an existing one keeps its own. Raises IdentityError saying what was found
-    and what is wanted, DamageError, FormatVersionError, StorageError, DiskFullError.
+    A new directory gets a new Identity with the members in `founding`. An existing Identity keeps its own
+    founding members.
+
+    Raise IdentityError if the directory has another owner. Also raise DamageError, FormatVersionError,
+    StorageError or DiskFullError.
     """
     disk = disk or Disk()
     path = directory / NAME
@@ -118,6 +127,7 @@ def check_identity(
                 f"node {node_id} of cluster {cluster!r}"
             )
         return new_identity(directory, cluster, node_id, founding=founding, disk=disk)
+
     found = decode_identity(content, path)
     if owner := other_mode(found.cluster, cluster):
         raise IdentityError(f"{path}: this directory belongs to {owner}: choose another storage.data_dir")
@@ -126,6 +136,7 @@ def check_identity(
             f"{path}: this directory belongs to node {found.node_id} of cluster {found.cluster!r}, "
             f"wanted node {node_id} of cluster {cluster!r}"
         )
+
     return found
 
 
@@ -139,8 +150,10 @@ def new_identity(
     name: str | None = None,
     disk: Disk | None = None,
 ) -> Identity:
-    """Give a directory without data an identity of its own, in place of any that it had. name: if the random
-    name is known already; founding, cluster_id: see Identity. Raises StorageError, DiskFullError."""
+    """Write and return a new Identity for a directory without data, replacing any previous Identity.
+
+    `name` is the directory's random name, if that has already been chosen. Identity describes `founding` and
+    `cluster_id`. Raise StorageError or DiskFullError."""
     identity = Identity(
         format_version=VERSION,
         cluster=cluster,
@@ -157,9 +170,13 @@ def new_identity(
 def correct_addresses(
     directory: Path, identity: Identity, founding: Sequence[Server], disk: Disk | None = None
 ) -> Identity:
-    """For a node whose log is empty: write the addresses of founding (config.yaml's) over those noted before.
-    A wrong one would otherwise keep the cluster from ever having a leader. A node that joins keeps those that
-    its cluster told. Raises IdentityError if the ids differ."""
+    """Replace the founding members' stored addresses with those in `founding`, which come from config.yaml.
+
+    Call this function only while the node's log is empty. Without it, a wrong address would keep the cluster
+    from ever electing a leader. A node that joins a cluster keeps the addresses that it received from that
+    cluster.
+
+    Return the Identity that is now stored. Raise IdentityError if the members' ids differ."""
     path, founders = directory / NAME, _founders(founding)
     ours, theirs = (sorted(each.id for each in some) for some in (identity.founding, founders))
     if identity.node_id not in ours or not theirs or identity.founding == founders:
@@ -171,6 +188,7 @@ def correct_addresses(
             f"{mode_of(identity.cluster).add}. If the cluster has never had a leader you can stop all its "
             "nodes and remove their data directories instead"
         )
+
     corrected = msgspec.structs.replace(identity, founding=founders)
     _write(disk or Disk(), path, corrected)
     return corrected
@@ -189,6 +207,7 @@ def _listed(ids: Sequence[int]) -> str:
 
 
 def _is_data(name: str) -> bool:
+    """Return whether `name` is the name of the hard state, of a log segment or of a snapshot."""
     return (
         name == hard_state.NAME
         or segments.first_index_of(name) is not None

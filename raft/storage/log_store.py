@@ -1,7 +1,10 @@
-"""The durable log of one node: append, truncate, read. Format and crash rules: record.py.
+"""The durable log of one node. raft/storage/record.py specifies the file format and the crash rules.
 
-Owned by the raft worker; only the segment preparer runs beside it. Every change is durable on return. Entries
-are read from the files: the newest ones are in the core's memory (raft/core/log.py).
+The Raft worker thread owns the log. Only the segment preparer (raft/storage/preparer.py) runs in another
+thread. Every change is durable when its method returns.
+
+The store has no cache and always reads from the files, because the core keeps the newest entries in memory
+(raft/core/log.py).
 """
 
 from __future__ import annotations
@@ -23,18 +26,16 @@ from super_node.raft.storage.recovery import Recovery, remove_all
 from super_node.raft.storage.segments import Segment, TermIndex
 
 SEGMENT_BYTES = 16 << 20
-LOW_BYTES = 2 << 20  # a full disk leaves the log less than this: a leader should hand over
+# With less space than this left for the log, the disk is nearly full and a leader should transfer leadership.
+LOW_BYTES = 2 << 20
 _CONFIGURATION: Final[int] = EntryKind.CONFIGURATION.value
 
 
 class LogStore:
-    """The log on disk. Satisfies raft.core.log.LogReader.
+    """The log on disk. This class implements raft.core.log.LogReader.
 
-    first_index: of the oldest entry that can be read; one after the snapshot's when the log is empty.
-    last_index: of the newest entry; first_index - 1 when the log is empty.
-
-    After any StorageError out of append, truncate_* or reset the store is dead: each of them raises
-    StorageError from then on. Reading goes on working.
+    Once a change of the log has raised StorageError, the store has *failed*. From then on append(),
+    truncate_prefix(), truncate_suffix() and reset() all raise StorageError. Reading still works.
     """
 
     def __init__(
@@ -48,15 +49,20 @@ class LogStore:
         disk: Disk | None = None,
         prepare_ahead: bool = True,
     ) -> None:
-        """Open the log in an existing directory, verifying every record; all that is found is durable then.
+        """Open the log in an existing directory, verify every record, and make all records durable.
 
-        segment_bytes: size of a segment file. fsync=False: append() does not sync, and a power loss may cost
-        acknowledged entries (segment files are still made and cut durably). prepare_ahead=False: no thread.
-        snapshot_index, snapshot_term: the last entry that the snapshot in force covers; the log must reach
-        back to it. A log that ends before it, or has another entry there, is emptied: the snapshot came from
-        a leader, and a crash left the log (paper figure 13).
+        `segment_bytes` is the size of a segment file. If `prepare_ahead` is false, no thread creates segment
+        files in advance.
 
-        Raises CorruptLogError, FormatVersionError, StorageError.
+        If `fsync` is false, append() does not sync, so a power loss can lose acknowledged entries. Segment
+        files are still created and truncated durably.
+
+        `snapshot_index` and `snapshot_term` identify the last entry that the current snapshot covers. There
+        must be no gap between that entry and the log. If the log ends before that entry, or has a different
+        entry at that index, the log is discarded. Such a log remains when a crash interrupts the installation
+        of a leader's snapshot (paper figure 13).
+
+        Raise CorruptLogError, FormatVersionError or StorageError.
         """
         if segment_bytes < HEADER_SIZE + RECORD_OVERHEAD:
             raise ValueError(f"segment_bytes {segment_bytes} has no room for a record")
@@ -64,8 +70,9 @@ class LogStore:
         self._directory = directory
         self._segment_bytes = segment_bytes
         self._fsync = fsync
-        self._sealed_index = 0
+        self._sealed_index = 0  # the last index at the latest seal()
         self._failure: StorageError | None = None
+
         found = Recovery(disk, directory, snapshot_index, snapshot_term)
         found.run(fsync)
         self.first_index = found.base_index + 1
@@ -76,7 +83,7 @@ class LogStore:
         self._preparer = SegmentPreparer(disk, directory, segment_bytes) if prepare_ahead else None
 
     def close(self) -> None:
-        """Stop the preparer, close the files."""
+        """Stop the preparer and close the files."""
         self._failure = self._failure or StorageError(f"{self._directory}: the log is closed")
         if self._preparer is not None:
             self._preparer.close()
@@ -85,30 +92,36 @@ class LogStore:
             segments.close(self._disk, segment)
 
     def check_alive(self) -> None:
-        """Raises StorageError if a write, a sync or the thread that makes files ahead has failed. Cheap,
-        for housekeeping: else a node that writes nothing would outlive a fault."""
+        """Raise StorageError if a write, an fsync or the segment preparer has failed.
+
+        The check is cheap, and the node runs it periodically. Otherwise a node that writes nothing would
+        keep running after a failure."""
         if self._preparer is not None and self._failure is None:
             self._failure = self._preparer.failure
         if self._failure is not None:
             raise StorageError(str(self._failure)) from self._failure
 
     def room(self) -> tuple[int | None, bool]:
-        """How many bytes the log can still take, and whether that is next to nothing. None while there is
-        space for another segment; else what the last one has left."""
+        """Return how many more bytes the log can take, and whether the disk is nearly full.
+
+        The number is None while the disk has space for another segment. Otherwise it is the space that is
+        left in the last segment."""
         if self._preparer is None or not self._preparer.full:
             return None, False
+
         left = self._segments[-1].capacity - self._segments[-1].end if self._segments else 0
         return left, left < min(LOW_BYTES, self._segment_bytes // 4)
 
     # --- writing
 
     def append(self, entries: Sequence[Entry]) -> tuple[int, float]:
-        """Write entries that follow directly on the last one: one write and one fdatasync for each segment
-        that they reach, normally one. Returns the bytes written, and the seconds spent in fdatasync.
+        """Write entries that directly follow the last entry. Return the bytes and the seconds of fdatasync.
 
-        Raises DiskFullError (the log is as before, try again later), InvariantViolation (entries do not
-        follow; the log is as before) or StorageError (the store is dead: a failed fsync is never tried
-        again).
+        Each segment that receives entries gets one write and one fdatasync. Normally that is one segment.
+
+        Raise DiskFullError if the disk is full. The log is then unchanged, and the caller may retry later.
+        Raise InvariantViolation, also with the log unchanged, if the entries do not follow the last entry.
+        Raise StorageError if the store has failed. A failed fsync is never retried.
         """
         if self._failure is not None or (self._preparer is not None and self._preparer.failure is not None):
             self.check_alive()
@@ -125,16 +138,19 @@ class LogStore:
             rest, synced = entries[self.last_index - before :], self.last_index if self._fsync else 0
             if not self._segments or self._is_sealed():
                 self._roll(rest[0], synced, before)
+
             segment = self._segments[-1]
             pieces, offsets, end = encode_records(rest, synced, segment.end, segment.capacity)
-            if not offsets:
+            if not offsets:  # The next record does not fit into this segment.
                 self._roll(rest[0], synced, before)
                 continue
+
             assert segment.fd is not None
             try:
                 seconds += self._disk.write(segment.fd, b"".join(pieces), segment.end, sync=self._fsync)
             except OSError as error:
                 raise self._write_failed(segment, error, before) from error
+
             size += end - segment.end
             segment.offsets.extend(offsets)
             segment.end = end
@@ -147,26 +163,34 @@ class LogStore:
         return size, seconds
 
     def seal(self) -> None:
-        """Have the next entry begin a new file, so that truncate_prefix can remove all present entries."""
+        """Make the next entry begin a new segment, so that truncate_prefix() can remove all current ones."""
         self._sealed_index = self.last_index
 
     def _is_sealed(self) -> bool:
-        """On a full disk, the rest of the last file is still used."""
+        """Return whether seal() requires a new segment for the next entry.
+
+        On a full disk the seal is ignored, so that the rest of the last segment is still used."""
         ends_here = self._segments[-1].first_index <= self._sealed_index <= self.last_index
         return ends_here and self.room()[0] is None
 
     def _write_failed(self, segment: Segment, error: OSError, before: int) -> Exception:
-        """What append() raises. A full disk is outlived unless the fdatasync told of it: then bytes that
-        were taken are lost. before: the last index when the append began."""
+        """Handle a failed write, and return the exception that append() raises.
+
+        If the write found the disk full, truncate the log to `old_last_index`, where the append began. Any
+        other error fails the store. That includes a full disk reported by fdatasync, because bytes that the
+        kernel had accepted are then lost."""
         if is_full(error) and not isinstance(error, SyncError):
             self._cut(before + 1)
             return DiskFullError(f"{segment.path}: the disk is full")
+
         what = "fsync failed" if isinstance(error, SyncError) else "cannot write"
         self._failure = StorageError(f"{segment.path}: {what}: {error}")
         return self._failure
 
     def _roll(self, entry: Entry, synced: int, before: int) -> None:
-        """Begin a new segment with this entry. A segment without records that is too small is replaced."""
+        """Begin a new segment for `entry`. If the last segment has no records, the new one replaces it.
+
+        If the disk is full, truncate the log to `old_last_index` and raise DiskFullError."""
         size = segments.size_for(self._segment_bytes, record_size(len(entry.data)))
         with self._change():
             try:
@@ -180,6 +204,7 @@ class LogStore:
                     raise StorageError(f"{path}: cannot create the segment: {error}") from error
                 self.truncate_suffix(before + 1)
                 raise DiskFullError(f"{path}: the disk is full") from error
+
             if self._segments:
                 segments.close(self._disk, self._segments[-1])
                 if self._segments[-1].first_index == entry.index:
@@ -187,9 +212,9 @@ class LogStore:
             self._segments.append(segment)
 
     def truncate_suffix(self, from_index: int) -> None:
-        """Remove every entry from from_index on; none for last_index + 1.
+        """Remove all entries from `from_index` on. Remove nothing if `from_index` is last_index + 1.
 
-        Raises InvariantViolation for an index outside the log, StorageError (the store is dead).
+        Raise InvariantViolation for any other index outside the log, or StorageError if the store fails.
         """
         self.check_alive()
         in_log = self.first_index <= from_index <= self.last_index + 1
@@ -198,25 +223,32 @@ class LogStore:
             self._cut(from_index)
 
     def _cut(self, from_index: int) -> None:
-        """Remove from_index and all bytes behind it: whole files newest first, then one is cut."""
+        """Remove the entry at `from_index` and all later bytes.
+
+        Delete the later segments, newest first, and then truncate the last remaining segment."""
         with self._change():
             while len(self._segments) > 1 and self._segments[-1].first_index >= from_index:
                 segments.remove(self._disk, self._directory, self._segments[-1])
                 self._segments.pop()
             segments.cut(self._disk, self._segments[-1], from_index)
+
         self.last_index = from_index - 1
         self._terms.cut(from_index)
 
     def truncate_prefix(self, upto_index: int, *, max_files: int | None = None) -> bool:
-        """Give up entries up to upto_index, which a durable snapshot covers: whole files only, oldest first,
-        never the one that is being written, so that entries up to upto_index may stay.
+        """Remove entries up to `upto_index`, which a durable snapshot must cover.
 
-        max_files: how many to remove at most now (each takes an fsync of the directory). Returns whether
-        more could go. Nothing changes for an upto_index before the log. Raises InvariantViolation for one
-        behind it, StorageError (the store is dead).
+        Only whole segments are removed, oldest first, and the last segment always stays. Some entries up to
+        `upto_index` may therefore remain. An `upto_index` before the log's start changes nothing.
+
+        `max_files` limits the segments that this call removes, because each needs an fsync of the directory.
+        Return True if that limit has left segments that could be removed.
+
+        Raise InvariantViolation if `upto_index` is beyond the log's end, or StorageError if the store fails.
         """
         self.check_alive()
         require(upto_index <= self.last_index, f"prefix to {upto_index}, log ends at {self.last_index}")
+
         removed = 0
         while len(self._segments) > 1 and self._segments[0].last_index <= upto_index:
             if max_files is not None and removed >= max_files:
@@ -230,10 +262,10 @@ class LogStore:
         return False
 
     def reset(self, index: int, term: int) -> None:
-        """Empty the log: a durable snapshot, whose last entry is this one, stands for it (figure 13, step 7).
+        """Discard the whole log, which a durable snapshot replaces (paper figure 13, step 7).
 
-        The log goes on at index + 1; a crash in here is put right by the next open. Raises StorageError (the
-        store is dead).
+        `index` and `term` identify the snapshot's last entry, and the log continues at `index` + 1. If a
+        crash interrupts this method, the next start completes it. Raise StorageError if the store fails.
         """
         with self._change():
             remove_all(self._disk, self._directory, self._segments)
@@ -242,7 +274,7 @@ class LogStore:
 
     @contextmanager
     def _change(self) -> Iterator[None]:
-        """Around a change of the files: a dead store makes none, and one that fails kills the store."""
+        """Guard a change of the files. Refuse it if the store has failed. Fail the store if it fails."""
         self.check_alive()
         try:
             yield
@@ -253,24 +285,27 @@ class LogStore:
     # --- reading
 
     def term(self, index: int) -> int:
-        """The term of the entry at index, from first_index - 1 (0 if that is 0) to last_index.
+        """Return the term of the entry at `index`, which ranges from first_index - 1 to last_index.
 
-        Raises CompactedError before, IndexError behind.
+        Index 0 has term 0. Raise CompactedError for a lower index, and IndexError for a higher index.
         """
         if self.first_index - 1 <= index <= self.last_index:
             return self._terms.term(index)
         raise self._outside(index, index + 1)
 
     def entries(self, lo: int, hi: int, max_bytes: int) -> tuple[Entry, ...]:
-        """Entries lo to hi - 1: at least one if lo < hi, then as many as fit into max_bytes of data.
+        """Return the entries from `lo` to `hi` - 1, as many as fit into `max_bytes` of data.
 
-        Checksums are verified. Raises CompactedError for what is before the log, IndexError for what is
-        behind it, CorruptLogError, StorageError.
+        Unless the range is empty, the result has at least one entry. The checksums are verified.
+
+        Raise CompactedError if the range begins before the log, and IndexError if it ends after the log.
+        Raise CorruptLogError or StorageError if the files cannot be read.
         """
         if lo >= hi:
             return ()
         if lo < self.first_index or hi > self.last_index + 1:
             raise self._outside(lo, hi)
+
         chosen: list[Entry] = []
         while lo < hi:
             segment = self._segments[bisect_right(self._segments, lo, key=lambda each: each.first_index) - 1]
@@ -283,9 +318,9 @@ class LogStore:
         return tuple(chosen)
 
     def configurations(self) -> list[Entry]:
-        """All entries of kind CONFIGURATION in the log, oldest first; a snapshot carries the one before.
+        """Return the log's CONFIGURATION entries, oldest first. Raise the same errors as entries().
 
-        Raises as entries().
+        The configuration that precedes these entries is in the snapshot.
         """
         return [entry for index in self._terms.configurations for entry in self.entries(index, index + 1, 0)]
 

@@ -1,4 +1,4 @@
-"""Everything that a node keeps on disk, opened in order: lock, identity, hard state, snapshots, log."""
+"""Everything that a node keeps on disk, opened in this order: lock, identity, hard state, snapshots, log."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from super_node.raft.storage.snapshots import SnapshotStore
 
 @dataclass(eq=False)
 class NodeStorage:
-    """Make one with NodeStorage.open. Owned by the raft worker."""
+    """A node's open data directory. Create it with NodeStorage.open(). The Raft worker thread owns it."""
 
     _lock: DirectoryLock
     identity: Identity
@@ -39,22 +39,24 @@ class NodeStorage:
         disk: Disk | None = None,
         prepare_ahead: bool = True,
     ) -> NodeStorage:
-        """Open the data directory of node node_id, making it if it is new.
+        """Open the data directory of node `node_id`, and create the directory if it does not exist.
 
-        founding: the founding members, which a new directory notes; of an existing one only their addresses
-        are changed, and only while its log is empty. Other arguments as for LogStore.
+        A new directory records the founding members in `founding`. In an existing directory only their
+        addresses are updated, and only while the log is empty. LogStore describes the later arguments.
 
-        Raises DirectoryLockedError, IdentityError, FormatVersionError, DamageError, StorageError,
-        DiskFullError (only while a new directory is set up). After an error nothing stays open.
+        Raise DirectoryLockedError, IdentityError, FormatVersionError, DamageError or StorageError. Raise
+        DiskFullError only while setting up a new directory. After an error, no file stays open.
         """
         disk = disk or Disk()
         ensure_directory(disk, directory)
         lock = DirectoryLock(directory, disk)
+
         log = None
         try:
             identity = check_identity(directory, cluster, node_id, founding=founding, disk=disk)
             hard_state = HardStateFile(directory, disk)
             hard_state.load()
+
             snapshots = SnapshotStore.open(directory, cluster, disk=disk)
             snapshot = snapshots.latest()
             log = LogStore(
@@ -66,6 +68,7 @@ class NodeStorage:
                 disk=disk,
                 prepare_ahead=prepare_ahead,
             )
+
             snapshots.check_log(log.last_index)
             _check_terms(hard_state, log)
             _check_configurations(directory, log)
@@ -76,19 +79,20 @@ class NodeStorage:
                 log.close()
             lock.release()
             raise
+
         return cls(lock, identity, hard_state, snapshots, log)
 
     @property
     def hard_state(self) -> HardState:
-        """Term and vote as they are on disk."""
+        """The term and the vote that are on disk."""
         return self._hard_state.state
 
     def save_hard_state(self, state: HardState) -> None:
-        """Durable on return. See HardStateFile.save for the errors."""
+        """Store the term and the vote durably. HardStateFile.save() describes the errors."""
         self._hard_state.save(state)
 
     def close(self) -> None:
-        """Close everything and let go of the directory."""
+        """Close the files and release the directory's lock."""
         try:
             self.log.close()
         finally:
@@ -96,8 +100,10 @@ class NodeStorage:
 
 
 def _check_configurations(directory: Path, log: LogStore) -> None:
-    """No leader proposes and no follower takes one that cannot be read: where the checksum is right, a
-    program is at fault. Raises DamageError."""
+    """Raise DamageError if a configuration in the log cannot be decoded.
+
+    No leader proposes such an entry, and no follower accepts it. Its checksum is correct, so the cause is a
+    bug in a program."""
     for entry in log.configurations():
         try:
             decode_configuration(entry.data)
@@ -109,8 +115,9 @@ def _check_configurations(directory: Path, log: LogStore) -> None:
 
 
 def _check_terms(hard_state: HardStateFile, log: LogStore) -> None:
-    """The term is saved before any entry of that term: a log that is ahead means that hard-state was lost.
-    Raises DamageError."""
+    """Raise DamageError if the log's last term is higher than the stored term.
+
+    A term is saved before any entry of that term, so such a log means that the hard state was lost."""
     last_term = log.term(log.last_index)
     if last_term > hard_state.state.term:
         raise DamageError(

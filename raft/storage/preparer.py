@@ -1,7 +1,8 @@
-"""The segment preparer: a thread that keeps one zero-filled file ready, for the worker to rename.
+"""The segment preparer, a thread that keeps one zero-filled file ready to become the log's next segment.
 
-It is the first to learn that the disk is full: what the log has left then is the rest of its last file. So
-the node stops taking entries before one of them finds no room, and tries on until there is space again.
+The preparer is the first to notice that the disk is full. At that time, the log can still use the rest of its
+last segment. The node can therefore stop accepting entries before a write fails. The preparer keeps retrying
+until there is space again.
 """
 
 from __future__ import annotations
@@ -23,32 +24,35 @@ logger = logging.getLogger(__name__)
 
 
 class SegmentPreparer:
-    """Makes files ahead of use. take() and close() belong to the log store's thread.
+    """The thread that creates segment files in advance. Only the log store's thread calls take() or close().
 
-    failure: None, or the StorageError that ended the preparer; the store looks at it before every
-    append. full: the disk has no room for another file. That is no failure: take() finds nothing, and the
-    thread tries again now and then.
+    A full disk is not a failure. The preparer then has no file ready, and retries periodically.
     """
 
     def __init__(self, disk: Disk, directory: Path, size: int) -> None:
         self._disk = disk
         self._directory = directory
         self._size = size
-        self._changed = threading.Condition()
-        self._wanted = True  # a file is to be made or being made; guarded by _changed, like the rest below
+
+        self._changed = threading.Condition()  # guards the attributes in this block
+        self._wanted = True  # whether a file has been requested, or is being created
         self._ready: Segment | None = None
         self._stopping = False
-        self._count = 0
+        self._count = 0  # numbers the temporary files
+        # The error that ended the thread. The log store checks it before every append.
         self.failure: StorageError | None = None
-        self.full = self._is_full()  # any thread may look
+        self.full = self._is_full()  # whether the disk lacks space for another file. Any thread may read it.
+
         self._retry_s = RETRY_S
         self._thread = threading.Thread(target=self._run, name="segment-preparer", daemon=True)
         self._thread.start()
 
     def take(self) -> Segment | None:
-        """A ready file, or None if the disk was full: then the caller tries itself. Starts on the next one.
+        """Return the prepared file, and start preparing the next one.
 
-        Waits for a file that is being made: that is sooner done than a second one beside it.
+        Return None if the disk was full or the preparer has failed. On a full disk, the caller tries to
+        create the file itself. If a file is being created, wait for it, which is faster than creating a
+        second file at the same time.
         """
         with self._changed:
             if self._ready is None:
@@ -62,11 +66,12 @@ class SegmentPreparer:
         return file
 
     def close(self) -> None:
-        """Stop the thread (after the write that it is in) and remove the file that is not needed."""
+        """Stop the thread once it has finished its current file, and remove the unused file."""
         with self._changed:
             self._stopping = True
             self._changed.notify_all()
         self._thread.join()
+
         if self._ready is not None:
             discard(self._disk, self._ready)
             self._ready = None
@@ -80,7 +85,7 @@ class SegmentPreparer:
                     self.full = file is None
                     self._wanted = False
                     self._changed.notify_all()
-        except BaseException as error:  # whatever it is, the worker must hear of it
+        except BaseException as error:  # The log store must learn of every kind of failure.
             logger.exception("the segment preparer failed")
             with self._changed:
                 self.failure = StorageError(f"{self._directory}: the segment preparer failed: {error!r}")
@@ -88,6 +93,7 @@ class SegmentPreparer:
                 self._changed.notify_all()
 
     def _wait_for_work(self) -> bool:
+        """Wait until a file is requested or a retry is due. Return False if the thread should stop."""
         with self._changed:
             while not self._stopping and not self._wanted:
                 if not self._changed.wait(self._retry_s if self.full else None):
@@ -95,10 +101,12 @@ class SegmentPreparer:
             return not self._stopping
 
     def _make(self) -> Segment | None:
+        """Create a zero-filled file. Return None if the disk is full."""
         if self._is_full():
             self._say_full(f"{self._directory}: less than {self._size + SPARE_BYTES} bytes are free")
             self._retry_s = RETRY_S
             return None
+
         self._count += 1
         path = self._directory / f"prealloc-{self._count}.tmp"
         try:
@@ -114,5 +122,6 @@ class SegmentPreparer:
         return self._disk.free_bytes(self._directory) < self._size + SPARE_BYTES
 
     def _say_full(self, why: str) -> None:
+        """Log that the disk is full, unless it was already full."""
         if not self.full:
             logger.warning("no space for the next log segment: %s", why)

@@ -1,48 +1,74 @@
-"""The disk format of the log, version 1, and its codec (pure: bytes in, values out).
+"""The disk format of the log, version 1, and pure functions that encode and decode it.
 
-The log is a row of segment files in the node's data directory:
+Files
+=====
 
-    log-0000000000000001.seg      named by the index of its first entry, at least 16 decimal digits
-    log-0000000000004711.seg      begins where the one before ends
-    prealloc-1.tmp                a segment to come; has no meaning, deleted when the log is opened
+The log is a sequence of segment files in the node's data directory:
 
-A segment file = one header, then records without gaps, then zeros (or nothing) up to the end of the file.
-All numbers are unsigned and little endian. Everything is aligned to 8 bytes.
+    log-0000000000000001.seg      A segment is named by its first entry's index, in 16 or more decimal digits.
+    log-0000000000004711.seg      Each segment begins where the previous segment ends.
+    prealloc-1.tmp                A future segment. It holds no entries, and opening the log deletes it.
+
+A segment file has one header, then records without gaps, and then only zeros up to the end of the file. The
+zeros may be absent. All numbers are unsigned and little-endian. The header and each record are aligned to 8
+bytes.
 
     header, 32 bytes (this layout stays the same in every later version)
      0  magic    8 bytes  "SNRAFTLG"
      8  version  u32      1
     12  crc      u32      CRC32C of the header's other 28 bytes
-    16  first    u64      index of the segment's first entry, as in the file's name
-    24  synced   u64      index known durable on this node when the segment was made
+    16  first    u64      the index of the segment's first entry, as in the file's name
+    24  synced   u64      the index known to be durable on this node when the segment was created
 
     record, 40 bytes + data + padding
-     0  crc      u32      CRC32C of everything after it, padding included
-     4  length   u32      of data, in bytes
-     8  index    u64      one more than the record before
-    16  term     u64      at least that of the record before
-    24  synced   u64      index known durable on this node when the record was written; less than index
-    32  kind     u8       raft.core.messages.EntryKind; 7 zero bytes follow
-    40  data     length bytes, opaque to the storage, then zeros up to a multiple of 8
+     0  crc      u32      CRC32C of the rest of the record, including the padding
+     4  length   u32      the length of `data` in bytes
+     8  index    u64      the previous record's index + 1
+    16  term     u64      at least the previous record's term
+    24  synced   u64      the index known to be durable on this node when the record was written,
+                          which is less than `index`
+    32  kind     u8       a raft.core.messages.EntryKind, followed by 7 zero bytes
+    40  data              `length` bytes, opaque to the storage, followed by zeros up to a multiple of 8
 
-How files change. A segment is filled with zeros and gets its header under a temporary name; only when all of
-that is fsynced does it get its real name, and the directory is fsynced before the first record goes in. So a
-log-*.seg file ALWAYS has a valid header. Records are written behind the last one and become durable with the
-next fdatasync. The end of the log only ever moves back by cutting the file there (ftruncate, fsync) after
-removing the later files, newest first, with a directory fsync after each: what is cut never comes back, and
-no record is ever written over an older one. A file that was cut takes no more records than fit into what is
-left of it; the log goes on in the next segment.
+Writing
+=======
 
-How it is read again. At the first bad record, of index b at byte X (checksum, length, zeros where something
-still follows, or a next segment that does not begin at b), the tail was either torn by a crash, which is
-normal, or damaged after it was safe, which is corruption. `synced` tells which: if any later valid record or
-segment header says synced >= b, b had been durable. Then nothing is touched and the open fails, naming file
-and byte.
-Otherwise nothing from b on was ever promised to anyone: the log is cut at X. (A durable last batch, after
-which nothing was ever written, cannot be told from a torn one; only another member has the evidence.)
-A record with a valid checksum but a wrong index, a falling term or synced >= index is never a torn write
-and always refused. With storage.fsync off nothing is known durable, synced stays 0 and every bad record
-counts as torn.
+A new segment is filled with zeros and gets its header under a temporary name. It is renamed only after all of
+that is fsynced, and the directory is fsynced before the first record is written. A log-*.seg file therefore
+always has a valid header.
+
+Each record is written after the previous record, and becomes durable with the next fdatasync.
+
+There is only one way to remove entries from the end of the log. First the later segments are deleted, newest
+first, with an fsync of the directory after each. Then the remaining segment is truncated (ftruncate, fsync).
+A removed record therefore never reappears, and no record is ever written over an older record. A truncated
+file never grows again, so the log continues in the next segment.
+
+Recovery
+========
+
+Opening the log reads it up to the first bad record. Let b be that record's index, and X its byte offset.
+A record is bad in these cases:
+
+- Its checksum or its length is wrong.
+- It consists of zeros, but other bytes follow in the file.
+- It is missing: the next segment does not begin at b.
+
+A bad record is either a tail that a crash has torn, which is normal, or was damaged after it became durable,
+which is corruption. The field `synced` distinguishes the two:
+
+- If any later valid record or segment header has synced >= b, then entry b had been durable. The log is left
+  unchanged, and opening it fails with the file's name and the byte offset.
+- Otherwise the entries from b on count as never acknowledged, and the log is truncated at X.
+
+This rule has one limit. If the last batch was durable but nothing was ever written after it, damage to that
+batch looks like a torn write. Only another member has the evidence that the batch was acknowledged.
+
+A record with a valid checksum is never a torn write. If such a record has a wrong index, a decreasing term or
+synced >= index, opening the log always fails.
+
+With storage.fsync off, nothing is known to be durable. `synced` then stays 0, and every bad record counts as
+torn.
 """
 
 from __future__ import annotations
@@ -61,7 +87,7 @@ VERSION = 1
 MAGIC = b"SNRAFTLG"
 HEADER_SIZE = 32
 RECORD_OVERHEAD = 40
-MAX_DATA = 0xFFFF_FFF0  # length is a u32; the padding must not overflow it
+MAX_DATA = 0xFFFF_FFF0  # The length is a u32, which must not overflow when the padding is added.
 
 _HEADER = struct.Struct("<8sIIQQ")
 _CRC = struct.Struct("<I")
@@ -69,12 +95,12 @@ _BODY = struct.Struct("<IQQQQ")  # the record's fixed part without its crc
 _RECORD = struct.Struct("<IIQQQQ")
 _PADDING = [bytes(n) for n in range(8)]
 _CONFIGURATION = EntryKind.CONFIGURATION.value
-_PLAUSIBLE_INDEX = 1 << 48  # quick filter when looking for records among garbage; no log gets that long
+_PLAUSIBLE_INDEX = 1 << 48  # No log gets this long. find_evidence() uses the bound as a quick filter.
 _crc32c = google_crc32c.value
 
 
 class FormatError(ValueError):
-    """Bytes that are not what they should be. The caller adds the file's name. offset is in bytes."""
+    """The bytes violate the format at the byte `offset`. The caller adds the file's name to the message."""
 
     def __init__(self, offset: int, reason: str) -> None:
         self.offset = offset
@@ -83,7 +109,7 @@ class FormatError(ValueError):
 
 
 class VersionMismatchError(ValueError):
-    """A valid header of another format version."""
+    """The header is valid, but has a different format version."""
 
     def __init__(self, found: int) -> None:
         self.found = found
@@ -91,15 +117,18 @@ class VersionMismatchError(ValueError):
 
 
 def encode_header(first_index: int, synced: int) -> bytes:
-    """The header of a segment whose first entry is first_index."""
+    """Return the header of a segment whose first entry is `first_index`."""
     checked = MAGIC + VERSION.to_bytes(4, "little") + struct.pack("<QQ", first_index, synced)
     return _HEADER.pack(MAGIC, VERSION, _crc32c(checked), first_index, synced)
 
 
 def decode_header(blob: bytes) -> tuple[int, int]:
-    """(first index, synced) of a segment. Raises FormatError, VersionMismatchError for another version."""
+    """Return the first index and the field `synced` from a segment's header.
+
+    Raise FormatError if the header is invalid, or VersionMismatchError if it has another version."""
     if len(blob) < HEADER_SIZE:
         raise FormatError(0, f"the segment header is cut short: {len(blob)} of {HEADER_SIZE} bytes")
+
     magic, version, crc, first, synced = _HEADER.unpack_from(blob)
     if magic != MAGIC:
         raise FormatError(0, "not a log segment: wrong magic")
@@ -113,17 +142,17 @@ def decode_header(blob: bytes) -> tuple[int, int]:
 
 
 def record_size(data_length: int) -> int:
-    """Bytes that a record with that much data takes on disk."""
+    """Return the size on disk of a record with `data_length` bytes of data."""
     return RECORD_OVERHEAD + ((data_length + 7) & ~7)
 
 
 def encode_records(
     entries: Sequence[Entry], synced: int, offset: int, capacity: int = 1 << 60
 ) -> tuple[list[bytes], list[int], int]:
-    """Encode entries for writing at byte `offset` of a segment: as many as end within its capacity.
+    """Encode entries for writing at byte `offset` of a segment, as many as fit into its `capacity`.
 
-    Returns the pieces to join, the offset of each record, and the offset behind the last. Raises ValueError
-    for data longer than MAX_DATA.
+    Return the byte strings to join and write, the offset of each record, and the offset after the last
+    record. Raise ValueError if an entry's data is longer than MAX_DATA.
     """
     pieces: list[bytes] = []
     offsets: list[int] = []
@@ -136,10 +165,11 @@ def encode_records(
         padding = -length & 7
         if offset + RECORD_OVERHEAD + length + padding > capacity:
             break
+
         body = pack_body(length, entry.index, entry.term, synced, entry.kind)
         offsets.append(offset)
         offset += RECORD_OVERHEAD + length + padding
-        if length < 1024:  # copying a little is cheaper than another call
+        if length < 1024:  # Copying short data is cheaper than another call of the CRC function.
             body += data + _PADDING[padding]
             pieces += (pack_crc(crc32c(body)), body)
         else:
@@ -147,13 +177,14 @@ def encode_records(
             if padding:
                 crc = extend(crc, _PADDING[padding])
             pieces += (pack_crc(crc), body, data, _PADDING[padding])
+
     return pieces, offsets, offset
 
 
 def decode_records(blob: bytes, start: int, count: int, index: int) -> list[Entry]:
-    """Decode `count` records, the first of index `index` at byte `start` of blob.
+    """Decode `count` records, beginning at byte `start` of `blob`. The first must have the index `index`.
 
-    Raises FormatError with the offset in blob of the record that is not what it should be.
+    Raise FormatError with the offset in `blob` of the first invalid record.
     """
     entries: list[Entry] = []
     unpack, crc32c, size, offset = _RECORD.unpack_from, _crc32c, len(blob), start
@@ -169,6 +200,7 @@ def decode_records(blob: bytes, start: int, count: int, index: int) -> list[Entr
             raise FormatError(offset, f"record {expected} has a wrong checksum")
         if found != expected:
             raise FormatError(offset, f"record {found} is in the place of record {expected}")
+
         entries.append(Entry(found, term, kind, blob[body : body + length]))
         offset = end
     return entries
@@ -176,21 +208,21 @@ def decode_records(blob: bytes, start: int, count: int, index: int) -> list[Entr
 
 @dataclass(slots=True)
 class Scan:
-    """What one segment holds. offsets: where each record begins; end: behind the last good one."""
+    """The result of verifying one segment."""
 
-    offsets: array[int]
-    end: int
-    synced: int  # the highest value in any record
-    runs: list[tuple[int, int]]  # (index, term) wherever a record's term differs from the one before
-    configurations: list[int]  # the indexes of the records of that kind
-    fault: str | None = None  # why the record at `end` is bad; None: the log ends there properly
+    offsets: array[int]  # the offset of each valid record
+    end: int  # the offset after the last valid record
+    synced: int  # the highest `synced` of any record
+    runs: list[tuple[int, int]]  # the (index, term) of each record whose term differs from the previous term
+    configurations: list[int]  # the indexes of the CONFIGURATION records
+    fault: str | None = None  # why the record at `end` is bad, or None if the records end there normally
 
 
 def scan_segment(blob: bytes, first_index: int, last_term: int) -> Scan:
-    """Verify all records of a segment (blob = the whole file) up to the first bad one or the end.
+    """Verify a segment's records, up to the first bad record or the end. `blob` is the whole file.
 
-    last_term: of the record before the segment's first. Raises FormatError for a record that no crash can
-    have left behind: valid checksum, impossible content.
+    `last_term` is the term of the record before this segment. Raise FormatError for a record that no crash
+    can have left, because its checksum is valid but its content is impossible.
     """
     offsets = array("Q")
     scan = Scan(offsets, HEADER_SIZE, 0, [], [])
@@ -203,7 +235,7 @@ def scan_segment(blob: bytes, first_index: int, last_term: int) -> Scan:
             scan.fault = f"record {expected}: its length {length} runs past the end of the file"
             break
         if not index and not crc:
-            break  # zeros; whether only zeros follow is checked below
+            break  # The records end here. The check after the loop verifies that only zeros follow.
         if crc32c(blob[offset + 4 : end]) != crc:
             scan.fault = f"record {expected} has a wrong checksum"
             break
@@ -211,6 +243,7 @@ def scan_segment(blob: bytes, first_index: int, last_term: int) -> Scan:
             raise FormatError(
                 offset, f"record {index} (synced {synced}) is in the place of record {expected}"
             )
+
         if term != last_term:
             if term < last_term:
                 raise FormatError(offset, f"record {index} has term {term} after term {last_term}")
@@ -230,10 +263,10 @@ def scan_segment(blob: bytes, first_index: int, last_term: int) -> Scan:
 
 
 def find_evidence(blob: bytes, start: int, bad_index: int) -> tuple[int, int] | None:
-    """Look among garbage for a record that proves that entry bad_index had been durable on this node.
+    """Search damaged data for a record that proves that the entry `bad_index` had been durable on this node.
 
-    Searches blob from byte start at every multiple of 8 for a valid record with synced >= bad_index; returns
-    its (offset, index), or None.
+    Check each multiple of 8 in `blob`, from byte `start` on, for a valid record with synced >= `bad_index`.
+    Return that record's offset and index, or None if there is no such record.
     """
     start = (start + 7) & ~7
     used = blob[start:].rstrip(b"\0")
@@ -241,9 +274,13 @@ def find_evidence(blob: bytes, start: int, bad_index: int) -> tuple[int, int] | 
     words.frombytes(used + _PADDING[-len(used) & 7])
     if sys.byteorder == "big":
         words.byteswap()
+
+    # Of a record's 8-byte fields, `index` is at position 1 and `synced` at position 3. Treat each field as a
+    # possible `synced`, and compute the checksum only if it and the `index` before it are plausible.
     for position, synced in enumerate(words):
         if position < 3 or not bad_index <= synced < _PLAUSIBLE_INDEX or words[position - 2] <= synced:
             continue
+
         offset = start + 8 * (position - 3)
         if offset + RECORD_OVERHEAD > len(blob):
             break

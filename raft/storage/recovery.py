@@ -1,6 +1,6 @@
-"""Reading the log again after a stop or a crash: verify everything, cut a torn tail, refuse anything else.
+"""Recovery of the log at a node's start. It verifies all records, and truncates a torn tail.
 
-The rules stand in record.py, "How it is read again".
+Any other damage is an error. The section "Recovery" in raft/storage/record.py specifies the rules.
 """
 
 from __future__ import annotations
@@ -29,22 +29,19 @@ logger = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class _Fault:
-    """The log breaks off: the record bad_index, at byte offset of the segment file number `file`, is bad."""
+    """The first bad record of the log."""
 
-    file: int
-    offset: int
+    file: int  # the position of its segment in Recovery._files
+    offset: int  # its byte offset in that segment
     bad_index: int
     reason: str
 
 
 class Recovery:
-    """One pass over a data directory. It leaves the log as found in its attributes.
+    """One pass over the log in a data directory. After run(), the public attributes describe the log.
 
-    snapshot_index, snapshot_term: the last entry that the snapshot in force covers; 0, 0 without one.
-
-    segments: oldest first, only the last one's file open. base_index: of the entry before the log's first, as
-    far as the log is used. last_index: of its last entry, or the base. proven: the highest index that the
-    files themselves say was durable. torn: None, or what the cut tail was like, for people.
+    `snapshot_index` and `snapshot_term` identify the last entry that the current snapshot covers. Both are 0
+    if there is no snapshot.
     """
 
     def __init__(self, disk: Disk, directory: Path, snapshot_index: int, snapshot_term: int) -> None:
@@ -52,16 +49,18 @@ class Recovery:
         self._directory = directory
         self._snapshot_index = snapshot_index
         self._snapshot_term = snapshot_term
-        self._files: list[tuple[int, Path]] = []
-        self.segments: list[Segment] = []
+        self._files: list[tuple[int, Path]] = []  # the first index and the path of each segment, sorted
+
+        self.segments: list[Segment] = []  # oldest first. Only the last segment's file is open.
         self.terms = TermIndex()
         self.base_index = self.last_index = self.proven = 0
         self.torn: str | None = None
 
     def run(self, fsync: bool) -> None:
-        """Verify the log, cut a torn tail, fit the log to the snapshot; fsync: make what is left durable.
+        """Verify the log, truncate a torn tail, and reconcile the log with the snapshot.
 
-        Raises CorruptLogError, FormatVersionError, StorageError; nothing stays open then.
+        If `fsync` is true, also make the remaining records durable. Raise CorruptLogError, FormatVersionError
+        or StorageError. After an error, no file stays open.
         """
         try:
             self._list_files()
@@ -69,6 +68,7 @@ class Recovery:
             if fault is not None:
                 self._refuse_damage(fault)
                 self._cut(fault)
+
             self._fit_to_snapshot()
             if fsync:
                 self._make_durable()
@@ -84,14 +84,15 @@ class Recovery:
             raise
 
     def _make_durable(self) -> None:
-        """Write again, and fsync, every record that the files do not prove durable.
+        """Rewrite and fsync every record that the files do not prove to be durable.
 
-        They may be in the page cache only; and after a failed fsync the cache calls pages clean that never
-        reached the disk, so that a mere fsync would not help.
+        Such records may exist only in the page cache. An fsync alone is not enough, because after a failed
+        fsync the kernel marks pages as clean although they never reached the disk.
         """
         for segment in reversed(self.segments):
             if segment.last_index <= self.proven:
                 break
+
             lo = segment.cut_position(max(self.proven + 1, segment.first_index))
             fd = segments.descriptor(self._disk, segment)
             try:
@@ -101,17 +102,19 @@ class Recovery:
             segments.close(self._disk, segment)
 
     def _list_files(self) -> None:
+        """Collect the segment files, and delete the temporary files."""
         for name in self._disk.listdir(self._directory):
             first_index = segments.first_index_of(name)
             if first_index is not None:
                 self._files.append((first_index, self._directory / name))
             elif segments.is_temporary(name):
                 self._disk.unlink(self._directory / name)
-        self._disk.fsync_dir(self._directory)  # names found now must not vanish with a later power loss
+
+        self._disk.fsync_dir(self._directory)  # The listed files must not vanish in a later power loss.
         self._files.sort()
 
     def _check_beginning(self) -> None:
-        """The log must reach back to the snapshot, or to 1. Raises CorruptLogError."""
+        """Raise CorruptLogError if entries are missing between the snapshot, or index 0, and the log."""
         wanted = self._snapshot_index + 1
         if not self._files or self._files[0][0] <= wanted:
             return
@@ -120,20 +123,25 @@ class Recovery:
         raise CorruptLogError(path, 0, f"entries {wanted} to {first - 1} are missing before it{there}")
 
     def _check_header(self, path: Path, blob: bytes, first_index: int) -> int:
-        """The header's synced. Raises CorruptLogError if the header is damaged or another file's,
-        FormatVersionError."""
+        """Verify a segment's header, and return its field `synced`.
+
+        Raise CorruptLogError if the header is damaged or does not match the file's name. Raise
+        FormatVersionError if it has another version."""
         try:
             found, synced = decode_header(blob)
         except VersionMismatchError as error:
             raise FormatVersionError(path, error.found, VERSION) from error
         except FormatError as error:
             raise CorruptLogError(path, error.offset, error.reason) from error
+
         if found != first_index:
             raise CorruptLogError(path, 0, f"its header says that it begins with entry {found}")
         return synced
 
     def _verify(self) -> _Fault | None:
-        """Read the segments in order up to the first fault. Raises CorruptLogError for what no crash does."""
+        """Read the segments in order, and return the first fault, or None if there is no fault.
+
+        Raise CorruptLogError for damage that no crash can cause."""
         expected = 0
         self._check_beginning()
         for position, (first_index, path) in enumerate(self._files):
@@ -143,6 +151,7 @@ class Recovery:
                     raise CorruptLogError(path, 0, f"begins again with {first_index}, which {last.path} has")
                 reason = f"record {expected} is missing, the next file is {path.name}"
                 return _Fault(position - 1, last.end, expected, reason)
+
             blob = read_part(self._disk, path)
             segment = Segment(path, first_index, array("Q"), HEADER_SIZE, len(blob), None)
             self.segments.append(segment)
@@ -151,19 +160,22 @@ class Recovery:
                 scan = scan_segment(blob, first_index, self.terms.terms[-1])
             except FormatError as error:
                 raise CorruptLogError(path, error.offset, error.reason) from error
+
             segment.offsets, segment.end = scan.offsets, scan.end
             self.proven = max(self.proven, synced, scan.synced)
             for index, term in scan.runs:
                 self.terms.add(index, term)
             self.terms.configurations += scan.configurations
+
             expected = segment.last_index + 1
             if scan.fault is not None:
                 return _Fault(position, scan.end, expected, scan.fault)
         return None
 
     def _refuse_damage(self, fault: _Fault) -> None:
-        """Raise CorruptLogError if anything proves that the bad record had been durable; else the log has a
-        torn tail."""
+        """Raise CorruptLogError if a later record or header proves that the bad record had been durable.
+
+        If this method returns, the fault is a torn tail."""
         path = self._files[fault.file][1]
         for position in range(fault.file, len(self._files)):
             first_index, later = self._files[position]
@@ -176,32 +188,35 @@ class Recovery:
                     f"record {index} at byte {offset} of {later.name} shows that it had been synced to disk"
                 )
                 raise CorruptLogError(path, fault.offset, f"{fault.reason}; {proof}")
+
             if position > fault.file and self._check_header(later, blob, first_index) >= fault.bad_index:
                 proof = f"the header of {later.name} shows that it had been synced to disk"
                 raise CorruptLogError(path, fault.offset, f"{fault.reason}; {proof}")
 
     def _cut(self, fault: _Fault) -> None:
-        """Cut the torn tail: later files newest first, then the rest of this one."""
+        """Delete the segments after the fault, newest first, and then truncate the fault's segment."""
         segment = self.segments[fault.file]
         removed = [path.name for _, path in self._files[fault.file + 1 :]]
         more = f"; removed {', '.join(removed)}" if removed else ""
         self.torn = f"{segment.path}: torn tail cut at byte {fault.offset}: {fault.reason}{more}"
         logger.warning("%s", self.torn)
+
         for _, path in reversed(self._files[fault.file + 1 :]):
             self._disk.unlink(path)
             self._disk.fsync_dir(self._directory)
         segments.cut(self._disk, segment, fault.bad_index)
 
     def _fit_to_snapshot(self) -> None:
-        """Find the log's base; drop a log that the snapshot replaces.
+        """Discard the log if the snapshot replaces it, and set the log's base.
 
-        A crash between putting a received snapshot in place and emptying the log leaves one that ends before
-        the snapshot, or that holds another, never committed entry at its index: none of it counts any more
-        (paper figure 13, step 7).
+        A crash can occur after a received snapshot is stored, and before the old log is discarded. That log
+        ends before the snapshot's index, or has a different, uncommitted entry at that index. None of its
+        entries is valid any more (paper figure 13, step 7).
         """
         index, term = self._snapshot_index, self._snapshot_term
         first = self.segments[0].first_index if self.segments else index + 1
         self.last_index = self.segments[-1].last_index if self.segments else index
+
         if self.last_index < index or (first <= index and self.terms.term(index) != term):
             what = f"ends at {self.last_index}" if self.last_index < index else "differs there"
             logger.warning(
@@ -219,8 +234,10 @@ class Recovery:
 
 
 def remove_all(disk: Disk, directory: Path, found: list[Segment]) -> None:
-    """Remove all segments, newest first, so that after a crash what is left is still told from a log that
-    goes with the snapshot. Empties the list. Raises StorageError."""
+    """Delete all segments and empty the list. Raise StorageError if the disk fails.
+
+    The newest segment is deleted first. If a crash interrupts this function, the next recovery then still
+    recognizes the remaining segments as a log that the snapshot replaces."""
     while found:
         segments.remove(disk, directory, found[-1])
         found.pop()

@@ -1,6 +1,7 @@
-"""One segment file of the log: how it is made, cut, removed and read. The format stands in record.py.
+"""Functions that create, truncate, remove and read one segment file of the log.
 
-Owned by the log store's thread, except new_file(), which the preparer thread calls too.
+raft/storage/record.py specifies the format. Each segment belongs to one thread: to the preparer's thread
+(raft/storage/preparer.py) while new_file() creates it there, and otherwise to the log store's thread.
 """
 
 from __future__ import annotations
@@ -27,61 +28,67 @@ _NAME = re.compile(r"log-(\d{16,20})\.seg")
 _TEMPORARY = re.compile(r"prealloc-\w+\.tmp")
 _BLOCK = 4096
 _ZEROS = bytes(256 << 10)
-READ_BYTES = 1 << 20  # of data at a time, and as much of what is around it; unless one record is larger
+# One read() returns at most this many bytes of data, and at most this many bytes of record overhead.
+# A single larger record is still read whole.
+READ_BYTES = 1 << 20
 
 
 def segment_name(first_index: int) -> str:
-    """The file name of the segment that begins with this entry."""
+    """Return the file name of the segment that begins with this entry."""
     return f"log-{first_index:016d}.seg"
 
 
 def first_index_of(name: str) -> int | None:
-    """The inverse of segment_name; None for any other file name."""
+    """Return the first index in a segment's file name, or None if `name` is not the name of a segment."""
     match = _NAME.fullmatch(name)
     return int(match[1]) if match else None
 
 
 def is_temporary(name: str) -> bool:
-    """Whether a file is a segment to come, which means nothing and may be deleted."""
+    """Return whether `name` is the name of a future segment, which holds no entries and may be deleted."""
     return _TEMPORARY.fullmatch(name) is not None
 
 
 @dataclass(slots=True, eq=False)
 class Segment:
-    """A segment with its sparse index. offsets[i] is where record first_index + i begins; end is behind the
-    last; capacity is how far records may reach. fd is None when the file is not open."""
+    """A segment file, and the positions of its records."""
 
     path: Path
     first_index: int
-    offsets: array[int]
-    end: int
-    capacity: int
-    fd: int | None
+    offsets: array[int]  # offsets[i] is the byte at which the record first_index + i begins.
+    end: int  # the offset after the last record
+    capacity: int  # the offset up to which records may be written
+    fd: int | None  # None while the file is closed
 
     @property
     def last_index(self) -> int:
-        """Of its last entry; first_index - 1 when it has none."""
+        """The index of the segment's last entry, or first_index - 1 if the segment is empty."""
         return self.first_index + len(self.offsets) - 1
 
     def cut_position(self, from_index: int) -> int:
-        """The byte at which the file must be cut to lose from_index and everything behind it."""
+        """Return the offset of the record `from_index`, or `end` if the segment ends before that record.
+
+        Truncating the file at this offset removes that record and all later records."""
         position = from_index - self.first_index
         return self.offsets[position] if position < len(self.offsets) else self.end
 
 
 def new_file(disk: Disk, path: Path, size: int) -> Segment:
-    """Make a zero-filled, fsynced file: a segment without a place in the log. Raises OSError (ENOSPC when
-    full), leaving no file behind.
+    """Create a zero-filled, fsynced file, and return it as a Segment that is not part of the log yet.
 
-    Overwriting blocks that were written and fsynced before costs the later fdatasync about half of what it
-    costs for a file that grows: there is no metadata left to write.
+    Raise OSError, with ENOSPC if the disk is full, and leave no file behind.
+
+    The zeros make each later fdatasync cheaper. Unlike a write that extends the file, a write to blocks that
+    are already allocated and fsynced changes no metadata.
     """
     with contextlib.suppress(FileNotFoundError):
         disk.unlink(path)
     fd = disk.open(path, create=True)
     file = Segment(path, 0, array("Q"), HEADER_SIZE, size, fd)
+
     try:
-        for offset in range(0, size, len(_ZEROS)):  # in steps that leave the disk free for others
+        # Sync in small steps, so that other writes need not wait for the whole file.
+        for offset in range(0, size, len(_ZEROS)):
             disk.write(fd, _ZEROS[: size - offset], offset, sync=True)
         disk.fsync(fd)
     except BaseException:
@@ -91,7 +98,7 @@ def new_file(disk: Disk, path: Path, size: int) -> Segment:
 
 
 def discard(disk: Disk, file: Segment) -> None:
-    """Close and remove a temporary file as far as possible; what remains is removed at the next start."""
+    """Close and remove a temporary file, and ignore errors. The next start removes any leftover."""
     with contextlib.suppress(StorageError):
         close(disk, file)
     with contextlib.suppress(OSError):
@@ -99,16 +106,16 @@ def discard(disk: Disk, file: Segment) -> None:
 
 
 def size_for(segment_bytes: int, first_record_bytes: int) -> int:
-    """How large a new segment must be: as configured, or larger if its first record needs it."""
+    """Return the size for a new segment: `segment_bytes`, or more if its first record needs more."""
     needed = HEADER_SIZE + first_record_bytes
     return segment_bytes if needed <= segment_bytes else (needed + _BLOCK - 1) // _BLOCK * _BLOCK
 
 
 def put_in_place(disk: Disk, directory: Path, file: Segment, first_index: int, synced: int) -> Segment:
-    """Turn a prepared file into the log's next segment, durably.
+    """Write the header of a prepared file, and durably rename the file to the log's next segment.
 
-    Raises OSError with nothing changed in the log (the file is gone), or StorageError if it is unknown
-    whether the file has its name.
+    If the write or the rename fails, remove the file and raise OSError. The log is then unchanged. Raise
+    StorageError if it is unknown whether the new name is durable.
     """
     path = directory / segment_name(first_index)
     try:
@@ -117,6 +124,7 @@ def put_in_place(disk: Disk, directory: Path, file: Segment, first_index: int, s
     except BaseException:
         discard(disk, file)
         raise
+
     try:
         disk.fsync_dir(directory)
     except OSError as error:
@@ -126,9 +134,10 @@ def put_in_place(disk: Disk, directory: Path, file: Segment, first_index: int, s
 
 
 def cut(disk: Disk, segment: Segment, from_index: int) -> None:
-    """Remove from_index and everything behind it from this file, durably, and let it grow no more than that.
+    """Durably remove the records from `from_index` on. The segment accepts no more records afterwards.
 
-    Also gets rid of whatever a failed write may have left behind the last record. Raises StorageError.
+    This also removes any bytes that a failed write has left after the last record. Raise StorageError if the
+    disk fails.
     """
     position = segment.cut_position(from_index)
     try:
@@ -137,12 +146,13 @@ def cut(disk: Disk, segment: Segment, from_index: int) -> None:
         disk.fsync(fd)
     except OSError as error:
         raise StorageError(f"{segment.path}: cannot cut the file at byte {position}: {error}") from error
+
     del segment.offsets[max(0, from_index - segment.first_index) :]
     segment.end = segment.capacity = position
 
 
 def remove(disk: Disk, directory: Path, segment: Segment) -> None:
-    """Remove a whole segment, durably. Raises StorageError."""
+    """Durably delete a whole segment. Raise StorageError if the disk fails."""
     close(disk, segment)
     try:
         disk.unlink(segment.path)
@@ -152,7 +162,9 @@ def remove(disk: Disk, directory: Path, segment: Segment) -> None:
 
 
 def descriptor(disk: Disk, segment: Segment) -> int:
-    """Open the file, unless it is open, until close(). Raises OSError."""
+    """Return the segment's descriptor, and open the file if necessary. It stays open until close().
+
+    Raise OSError if the file cannot be opened."""
     if segment.fd is None:
         segment.fd = disk.open(segment.path)
     return segment.fd
@@ -169,22 +181,27 @@ def close(disk: Disk, segment: Segment) -> None:
 
 
 def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list[Entry]:
-    """Entries from lo on, checksums verified: up to hi - 1, the segment's end or about max_bytes of data,
-    whichever is first, but at least one. Raises CorruptLogError, StorageError."""
+    """Read and verify the entries from `lo` on. Raise CorruptLogError or StorageError.
+
+    Stop before `hi`, at the segment's end, or after about `max_bytes` of data, whichever comes first. Always
+    return at least one entry."""
 
     def data_before(index: int) -> int:
-        return segment.cut_position(index) - RECORD_OVERHEAD * index  # padding is data here
+        # The difference between two results is the data between those records, including its padding.
+        return segment.cut_position(index) - RECORD_OVERHEAD * index
 
-    # Whoever reads in small pieces must not have a large one decoded each time.
+    # Limit the range before reading, so that a caller who wants few bytes does not pay for decoding many.
     hi = min(hi, segment.last_index + 1, lo + READ_BYTES // RECORD_OVERHEAD)
     limit = data_before(lo) + min(max(max_bytes, 0), READ_BYTES)
     hi = lo + max(1, bisect_right(range(lo + 1, hi + 1), limit, key=data_before))
+
     start = segment.cut_position(lo)
     count, fd = segment.cut_position(hi) - start, segment.fd
     try:
         blob = read_part(disk, segment.path, count, start) if fd is None else disk.pread(fd, count, start)
     except OSError as error:
         raise StorageError(f"{segment.path}: cannot read at byte {start}: {error}") from error
+
     try:
         return decode_records(blob, 0, hi - lo, lo)
     except FormatError as error:
@@ -192,36 +209,36 @@ def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list
 
 
 class TermIndex:
-    """The term of each entry of the log, and of the one before the first, the base. Owned by the log store's
-    thread.
+    """The term of each entry in the log, and of the *base*, which is the entry before the first.
 
-    firsts, terms: terms never fall, so a pair for each run of equal terms will do; there is always one.
-    configurations: the indexes of the entries of kind CONFIGURATION, ascending.
+    Terms never decrease along the log, so the index stores only the first entry of each term. The log
+    store's thread owns this object.
     """
 
     def __init__(self, base_index: int = 0, base_term: int = 0) -> None:
+        # Two parallel lists that are never empty. terms[i] is the term of the entries from firsts[i] on.
         self.firsts = [base_index]
         self.terms = [base_term]
-        self.configurations: list[int] = []
+        self.configurations: list[int] = []  # the indexes of the CONFIGURATION entries, ascending
 
     def add(self, index: int, term: int) -> None:
-        """The entry at index, which follows on the last, has this term."""
+        """Record the term of the entry at `index`, which comes after all recorded entries."""
         if term != self.terms[-1]:
             self.firsts.append(index)
             self.terms.append(term)
 
     def cut(self, from_index: int) -> None:
-        """Forget all entries from from_index on, which is behind the base."""
+        """Forget all entries from `from_index` on. `from_index` must be greater than the base."""
         keep = bisect_left(self.firsts, from_index)
         del self.firsts[keep:], self.terms[keep:]
         del self.configurations[bisect_left(self.configurations, from_index) :]
 
     def cut_prefix(self, base_index: int) -> None:
-        """This entry of the log is the base from now on: forget all before it."""
+        """Make the entry at `base_index` the new base, and forget all earlier entries."""
         drop = bisect_right(self.firsts, base_index) - 1
         del self.firsts[:drop], self.terms[:drop]
         del self.configurations[: bisect_right(self.configurations, base_index)]
 
     def term(self, index: int) -> int:
-        """The term of the base or of an entry of the log; the caller has checked that it is one."""
+        """Return the term at `index`. The caller must check that `index` is the base or in the log."""
         return self.terms[bisect_right(self.firsts, index) - 1]

@@ -1,37 +1,40 @@
-"""The disk format of a snapshot, version 1, and its codec (pure: bytes in, values out).
+"""The disk format of a snapshot, version 1, and pure functions that encode and decode it.
 
-    snapshot-0000000000004711.snap        named by the index of the last entry that it covers
-    snapshot-0000000000004711.taking.tmp  being written here; has no meaning, deleted at the next start
-    snapshot-0000000000004711.incoming.tmp  being received from a leader; the same
+    snapshot-0000000000004711.snap          A snapshot is named by the index of the last entry that it covers.
+    snapshot-0000000000004711.taking.tmp    This node is writing the snapshot.
+    snapshot-0000000000004711.incoming.tmp  This node is receiving the snapshot from a leader.
 
-A file = one header, then chunks, then the footer, and nothing behind it. The same bytes travel from a leader
-to a follower. All numbers are unsigned and little endian.
+The temporary files are never loaded at a start. The next start deletes them.
 
-    header, 40 bytes + cluster + configuration (this layout stays the same in every later version)
-     0  magic    8 bytes  "SNSNAPSH"
-     8  version  u32      1
-    12  crc      u32      CRC32C of the rest of the header, cluster and configuration included
-    16  index    u64      of the last entry that the snapshot covers, as in the file's name
-    24  term     u64      of that entry
-    32  cluster  u32      length of the cluster's name, in bytes of UTF-8
-    36  configuration u32 length of the configuration, in bytes
-    40  the cluster's name, then the configuration in force at index, opaque to the storage
+A file has one header, then the chunks, and then the footer. Nothing follows the footer. A leader sends these
+same bytes to a follower. All numbers are unsigned and little-endian.
+
+    header, 40 bytes + name + configuration (this layout stays the same in every later version)
+     0  magic          8 bytes  "SNSNAPSH"
+     8  version        u32      1
+    12  crc            u32      CRC32C of the header's other bytes, including the name and the configuration
+    16  index          u64      the index of the last entry that the snapshot covers, as in the file's name
+    24  term           u64      the term of that entry
+    32  cluster        u32      the length of the cluster's name, in bytes of UTF-8
+    36  configuration  u32      the length of the configuration in bytes
+    40  the cluster's name, and then the configuration in effect at `index`, which is opaque to the storage
 
     chunk, 8 bytes + data
-     0  crc      u32      CRC32C of length and data
-     4  length   u32      of data, in bytes: 1 to 262144
-     8  data              a piece of the machine's state, from its dump()
+     0  crc            u32      CRC32C of `length` and `data`
+     4  length         u32      the length of `data` in bytes, from 1 to 262144
+     8  data                    a part of the state machine's state, from its dump()
 
     footer, 32 bytes
-     0  crc      u32      CRC32C of the footer's other 28 bytes
-     4  zero     u32      where a chunk has its length: no chunk has length 0
-     8  chunks   u64      how many there are
-    16  bytes    u64      of data in all chunks
-    24  total    u32      CRC32C of everything before the footer: no chunk is missing, doubled or moved
-    28  magic    4 bytes  "SNE1"
+     0  crc            u32      CRC32C of the footer's other 28 bytes
+     4  zero           u32      0, which marks the footer: a chunk has its length here, and is never empty
+     8  chunks         u64      the number of chunks
+    16  bytes          u64      the total length of the chunks' data
+    24  total          u32      CRC32C of all bytes before the footer, which reveals a missing, duplicated
+                                or moved chunk
+    28  magic          4 bytes  "SNE1"
 
-How files change. A file is written under its temporary name and fsynced whole; then it is renamed and the
-directory is fsynced. So a *.snap file is ALWAYS complete, and one that does not read back was damaged later.
+A file is written under its temporary name, and fsynced. Then it is renamed, and the directory is fsynced.
+A *.snap file is therefore always complete. If it cannot be read back, it was damaged later.
 """
 
 from __future__ import annotations
@@ -64,81 +67,87 @@ _crc32c, _extend = google_crc32c.value, google_crc32c.extend
 
 
 def snapshot_name(index: int) -> str:
-    """The file name of the snapshot that covers everything up to index."""
+    """Return the file name of the snapshot that covers all entries up to `index`."""
     return f"snapshot-{index:016d}.snap"
 
 
 def index_of(name: str) -> int | None:
-    """The inverse of snapshot_name; None for any other file name."""
+    """Return the index in a snapshot's file name, or None if `name` is not the name of a snapshot."""
     match = _NAME.fullmatch(name)
     return int(match[1]) if match else None
 
 
 def temporary_name(index: int, *, incoming: bool) -> str:
-    """Where a snapshot is written until it is complete."""
+    """Return the file name that a snapshot has until it is complete."""
     return f"snapshot-{index:016d}.{'incoming' if incoming else 'taking'}.tmp"
 
 
 def is_temporary(name: str) -> bool:
-    """Whether a file is the leftover of an unfinished snapshot."""
+    """Return whether `name` is the name of an unfinished snapshot."""
     return _TEMPORARY.fullmatch(name) is not None
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotHeader:
-    """What a snapshot says of itself. configuration: the cluster's, as bytes that the storage only keeps."""
+    """The content of a snapshot's header."""
 
-    index: int
+    index: int  # the last entry that the snapshot covers
     term: int
-    cluster: str
-    configuration: bytes
+    cluster: str  # the cluster's name
+    configuration: bytes  # the encoded cluster configuration, which is opaque to the storage
 
 
 class SnapshotEncoder:
-    """Makes a file's bytes in order: header() once, chunk() any number of times, footer() once."""
+    """An encoder for one snapshot file. Call header() once, chunk() for each chunk, and footer() once."""
 
     def __init__(self, header: SnapshotHeader) -> None:
         """Raises ValueError if a part of the header is larger than the format allows."""
         cluster, configuration = header.cluster.encode(), header.configuration
         if len(configuration) > MAX_CONFIGURATION or len(cluster) > MAX_CLUSTER:
             raise ValueError("the configuration or the cluster's name is too long for a snapshot")
+
         blob = _HEADER.pack(MAGIC, VERSION, 0, header.index, header.term, len(cluster), len(configuration))
         blob += cluster + configuration
         self._header: bytes = blob[:12] + _crc32c(blob[:12] + blob[16:]).to_bytes(4, "little") + blob[16:]
+
         self._crc = _crc32c(self._header)
         self._chunks = 0
         self._bytes = 0
 
     def header(self) -> bytes:
-        """The file's first bytes."""
+        """Return the file's first bytes."""
         return self._header
 
     def chunk(self, data: bytes) -> bytes:
-        """data as a chunk. Raises ValueError unless it has 1 to MAX_CHUNK bytes."""
+        """Return `data` encoded as a chunk. Raise ValueError unless `data` has 1 to MAX_CHUNK bytes."""
         if not 1 <= len(data) <= MAX_CHUNK:
             raise ValueError(f"a chunk of {len(data)} bytes, it must have 1 to {MAX_CHUNK}")
+
         length = len(data).to_bytes(4, "little")
         crc: int = _extend(_crc32c(length), data)
         blob = crc.to_bytes(4, "little") + length + data
+
         self._crc = _extend(self._crc, blob)
         self._chunks += 1
         self._bytes += len(data)
         return blob
 
     def footer(self) -> bytes:
-        """The file's last bytes."""
+        """Return the file's last bytes."""
         fields = (0, self._chunks, self._bytes, self._crc, END_MAGIC)
         return _FOOTER.pack(_crc32c(_FOOTER.pack(0, *fields)[4:]), *fields)
 
 
 def read_header(read_at: ReadAt) -> tuple[SnapshotHeader, bytes]:
-    """A file's header, and its bytes. Raises FormatError with the byte at which something is wrong;
-    VersionMismatchError for another version."""
+    """Read and verify a file's header. Return it both decoded and as bytes.
+
+    Raise FormatError with the offset of the problem, or VersionMismatchError for another format version."""
     if not MAGIC.startswith(read_at(0, len(MAGIC))):
         raise FormatError(0, "not a snapshot: wrong magic")
     _, version, crc, index, term, cluster, configuration = _HEADER.unpack(_whole(read_at, 0, HEADER_SIZE))
     if cluster > MAX_CLUSTER or configuration > MAX_CONFIGURATION:
         raise FormatError(32, "impossible lengths in the snapshot's header")
+
     blob = _whole(read_at, 0, HEADER_SIZE + cluster + configuration)
     if _crc32c(blob[:12] + blob[16:]) != crc:
         raise FormatError(0, "the snapshot's header has a wrong checksum")
@@ -146,6 +155,7 @@ def read_header(read_at: ReadAt) -> tuple[SnapshotHeader, bytes]:
         raise VersionMismatchError(version)
     if index < 1 or term < 1:
         raise FormatError(16, f"impossible snapshot: index {index}, term {term}")
+
     try:
         name = blob[HEADER_SIZE : HEADER_SIZE + cluster].decode()
     except UnicodeDecodeError:
@@ -154,13 +164,14 @@ def read_header(read_at: ReadAt) -> tuple[SnapshotHeader, bytes]:
 
 
 def read_chunks(read_at: ReadAt) -> Iterator[bytes]:
-    """The data of a file's chunks, each verified; the file is whole and sound when the iterator has ended.
-    Raises as read_header()."""
+    """Yield the verified data of each chunk. Raise the same errors as read_header().
+
+    The file as a whole is verified only once the iterator is exhausted."""
     _, blob = read_header(read_at)
     at, chunks, size, total = len(blob), 0, 0, _crc32c(blob)
     while True:
         crc, length = _CHUNK.unpack(_whole(read_at, at, CHUNK_OVERHEAD))
-        if length == 0:
+        if length == 0:  # This is the footer.
             break
         if length > MAX_CHUNK:
             raise FormatError(at, f"a chunk of {length} bytes, the limit is {MAX_CHUNK}")
@@ -169,6 +180,7 @@ def read_chunks(read_at: ReadAt) -> Iterator[bytes]:
             raise FormatError(at, f"chunk {chunks + 1} has a wrong checksum")
         at, chunks, size, total = at + len(blob), chunks + 1, size + length, _extend(total, blob)
         yield blob[CHUNK_OVERHEAD:]
+
     if read_footer(read_at, at) != (chunks, size, total):
         raise FormatError(at, "the footer does not match the chunks: some are missing or moved")
     if read_at(at + FOOTER_SIZE, 1):
@@ -176,7 +188,7 @@ def read_chunks(read_at: ReadAt) -> Iterator[bytes]:
 
 
 def read_footer(read_at: ReadAt, at: int) -> tuple[int, int, int]:
-    """(chunks, bytes, total crc) of the footer at that byte. Raises FormatError."""
+    """Return the fields `chunks`, `bytes` and `total` of the footer at `offset`, or raise FormatError."""
     blob = _whole(read_at, at, FOOTER_SIZE)
     crc, zero, chunks, size, total, magic = _FOOTER.unpack(blob)
     if zero != 0 or magic != END_MAGIC or _crc32c(blob[4:]) != crc:

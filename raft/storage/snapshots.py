@@ -1,13 +1,14 @@
-"""The snapshots of one node: written, received, verified, kept (thesis chapter 5).
+"""The snapshot files of one node, which this module writes, receives, verifies and prunes (thesis chapter 5).
 
-The disk format and what a crash leaves stand in snapshot_format.py.
+raft/storage/snapshot_format.py specifies the disk format, and the files that a crash can leave.
 
-The newest complete snapshot stands for the log's prefix. The last two are kept. If the newest was damaged on
-disk, the one before (or none at all, for a log that begins at 1) may stand in for it, but only while the log
-still holds everything in between: anything else would lose entries that this node has acknowledged.
+The newest complete snapshot replaces the log's prefix. The last two snapshots are kept. If the newest
+snapshot is damaged, the node falls back to the previous snapshot, or to no snapshot if the log begins at
+index 1. The fallback is allowed only if the log still has all entries in between. Otherwise the node would
+lose entries that it has acknowledged.
 
-Owned by the raft worker. A forked child or a thread uses its copy of the store to write one snapshot; the
-worker then calls adopt().
+The Raft worker thread owns the store. A forked child or another thread writes one snapshot through its own
+copy of the store, and the worker then calls adopt().
 """
 
 from __future__ import annotations
@@ -46,29 +47,32 @@ from super_node.raft.storage.snapshot_format import (
 
 logger = logging.getLogger(__name__)
 
-KEEP = 2
-SYNC_BYTES = 1 << 20  # written between two fsyncs: the log's own fsyncs must not wait behind a whole snapshot
-Progress = Callable[[int, int], None]  # bytes done, bytes in all
-PIECE_BYTES = 256 << 10  # of a snapshot, that a client reads at a time
+KEEP = 2  # the number of snapshots that prune() keeps
+# The bytes written between two fsyncs, so that the log's fsyncs never wait behind a whole snapshot.
+SYNC_BYTES = 1 << 20
+Progress = Callable[[int, int], None]  # a callback that receives the bytes done and the total bytes
+PIECE_BYTES = 256 << 10  # the bytes of a snapshot that a client reads with one command, for a backup
 
 
 class SnapshotStore:
-    """The snapshot files of a data directory. Make one with SnapshotStore.open."""
+    """The snapshot files of a data directory. Create it with SnapshotStore.open()."""
 
     def __init__(self, disk: Disk, directory: Path, cluster: str) -> None:
         self._disk = disk
         self._directory = directory
         self.cluster = cluster
         self._latest: SnapshotInfo | None = None
-        self._damaged: dict[int, CorruptSnapshotError] = {}
+        self._damaged: dict[int, CorruptSnapshotError] = {}  # by the snapshot's index
 
     @classmethod
     def open(cls, directory: Path, cluster: str, *, disk: Disk | None = None) -> SnapshotStore:
-        """Find the newest snapshot, verifying every byte of it; remove what unfinished ones left behind.
+        """Remove unfinished snapshots, find the newest snapshot, and verify every byte of it.
 
-        If the newest is damaged, falls back as the module's docstring says, with a warning. Call check_log()
-        once the log is open. Raises CorruptSnapshotError, FormatVersionError, IdentityError (a snapshot of
-        another cluster), StorageError.
+        If the newest snapshot is damaged, log that and fall back as the module's docstring describes. Call
+        check_log() once the log is open.
+
+        Raise CorruptSnapshotError, FormatVersionError or StorageError. Raise IdentityError for a snapshot of
+        another cluster.
         """
         store = cls(disk or Disk(), directory, cluster)
         with _trying(directory, "read the snapshots"):
@@ -81,12 +85,13 @@ class SnapshotStore:
         return SnapshotStore(self._disk, self._directory, self.cluster)
 
     def latest(self) -> SnapshotInfo | None:
-        """The newest complete snapshot; None if there is none."""
+        """Return the newest complete snapshot, or None if there is no snapshot."""
         return self._latest
 
     def check_log(self, last_index: int) -> None:
-        """The log, now open, ends at last_index. Raises CorruptSnapshotError if it does not reach as far as a
-        damaged snapshot did: falling back would forget what this node has acknowledged."""
+        """Raise CorruptSnapshotError if the log, which ends at `last_index`, ends before a damaged snapshot.
+
+        The fallback to an older snapshot would then lose entries that this node has acknowledged."""
         for index, error in self._damaged.items():
             if index > last_index and (self._latest is None or index > self._latest.index):
                 raise CorruptSnapshotError(
@@ -94,16 +99,20 @@ class SnapshotStore:
                 )
 
     def writer(self, index: int, term: int, configuration: bytes) -> SnapshotWriter:
-        """Begin a snapshot that covers all up to index. Raises DiskFullError, StorageError."""
+        """Begin a snapshot that covers all entries up to `index`. Raise DiskFullError or StorageError."""
         return SnapshotWriter(self, SnapshotHeader(index, term, self.cluster, configuration))
 
     def new_file(self, index: int, *, incoming: bool) -> NewSnapshotFile:
-        """An empty file for the snapshot of that entry. incoming: a leader sends it. Raises as writer()."""
+        """Create an empty temporary file for the snapshot at `index`. Raise DiskFullError or StorageError.
+
+        `incoming` is true if the snapshot is received from a leader."""
         return NewSnapshotFile(self._disk, self._directory / temporary_name(index, incoming=incoming))
 
     def verify_incoming(self, new: NewSnapshotFile, index: int, term: int) -> SnapshotFile:
-        """Check every byte that a leader has sent. Any thread. Raises SnapshotRefusedError unless it is a
-        sound snapshot of this cluster, index and term; StorageError."""
+        """Verify every byte of a snapshot that a leader has sent. Any thread may call this method.
+
+        Raise SnapshotRefusedError unless the file is a valid snapshot with this cluster, index and term.
+        Raise StorageError if the disk fails."""
         refused = f"snapshot of entry {index}, term {term} refused"
         try:
             file = SnapshotFile(self._disk, new.path)
@@ -112,6 +121,7 @@ class SnapshotStore:
             raise SnapshotRefusedError(f"{refused}: at byte {error.offset}: {error.reason}") from error
         except FormatVersionError as error:
             raise SnapshotRefusedError(f"{refused}: it has format version {error.found}") from error
+
         if (header.cluster, header.index, header.term) != (self.cluster, index, term):
             raise SnapshotRefusedError(
                 f"{refused}: it covers entry {header.index}, term {header.term} of cluster {header.cluster!r}"
@@ -119,14 +129,17 @@ class SnapshotStore:
         return file
 
     def put_in_place(self, file: NewSnapshotFile, header: SnapshotHeader) -> SnapshotInfo:
-        """Give a whole and sound file its name, durably. Returns the newest snapshot: this one, unless a
-        newer one (or this very one) came meanwhile. Raises DiskFullError, StorageError."""
+        """Durably give a complete, valid file its final name, and return the newest snapshot.
+
+        If the same or a newer snapshot has been stored in the meantime, discard the file instead. Raise
+        DiskFullError or StorageError."""
         latest = self._latest
         if latest is not None and header.index <= latest.index:
             same = header.index < latest.index or header.term == latest.term
             require(same, f"{latest.path}: has term {latest.term}, the new one term {header.term}")
             file.discard()
             return latest
+
         path = self._directory / snapshot_name(header.index)
         file.put_in_place(path)
         self._damaged.pop(header.index, None)
@@ -134,46 +147,54 @@ class SnapshotStore:
         return self._latest
 
     def adopt(self, index: int) -> SnapshotInfo:
-        """Take note of the snapshot of entry index, which a forked child has finished; returns the newest.
+        """Register the snapshot at `index`, which a child or a thread has finished. Return the newest one.
 
-        Reads only beginning and end: the child wrote the rest a moment ago. Raises StorageError.
+        Normally only the header and the footer are verified, because the file was written a moment ago.
+        Raise StorageError if the file is invalid or the disk fails.
         """
         if self._latest is not None and self._latest.index >= index:
             return self._latest
+
         path = self._directory / snapshot_name(index)
         info = self._describe(path, every_byte=index in self._damaged)
         with _trying(path, "fsync its directory"):
-            self._disk.fsync_dir(self._directory)  # the child did; but a child's word is not this node's
+            # The writer has already done this, but the worker does not rely on another process's fsync.
+            self._disk.fsync_dir(self._directory)
+
         self._damaged.pop(index, None)
         self._latest = info
         return info
 
     def discard_unfinished(self) -> None:
-        """Remove what a child that failed has left. Raises StorageError."""
+        """Remove the temporary file that a failed writer has left. Raise StorageError if the disk fails."""
         with _trying(self._directory, "remove an unfinished snapshot"):
             self._remove_leftovers(incoming=False)
 
     def open_chunks(self, info: SnapshotInfo) -> Iterator[bytes]:
-        """The data of the chunks, each verified. Raises CorruptSnapshotError, StorageError on the way; what
-        was read may be relied on only when the iterator has ended."""
+        """Return an iterator over the verified data of the snapshot's chunks.
+
+        The iterator can raise CorruptSnapshotError or StorageError. Rely on the data only once the iterator
+        is exhausted."""
         return SnapshotFile(self._disk, info.path).chunks()
 
     def reader(self, info: SnapshotInfo) -> RawReader:
-        """The file's raw bytes, for a follower or a backup. Raises StorageError."""
+        """Open the snapshot's raw bytes, for a follower or a backup. Raise StorageError if that fails."""
         return RawReader(self._disk, info.path)
 
     def has_before(self, index: int) -> bool:
-        """Whether a snapshot from before this entry is still on disk. Raises StorageError."""
+        """Return whether a snapshot older than `index` is on disk. Raise StorageError if the disk fails."""
         with _trying(self._directory, "list the snapshots"):
             return any(each < index for each, _ in self._list())
 
     def prune(self, keep: int = KEEP) -> None:
-        """Remove all but the newest `keep` sound snapshots. Raises StorageError."""
+        """Remove all but the newest `keep` undamaged snapshots. Raise StorageError if the disk fails."""
         if self._latest is None:
             return
+
         older = [(index, path) for index, path in self._list() if index < self._latest.index]
         sound = [index for index, _ in older if index not in self._damaged][: keep - 1]
         doomed = [(index, path) for index, path in older if index not in sound]
+
         with _trying(self._directory, "remove old snapshots"):
             for index, path in doomed:
                 self._disk.unlink(path)
@@ -181,10 +202,10 @@ class SnapshotStore:
             if doomed:
                 self._disk.fsync_dir(self._directory)
 
-    # --- inside
+    # --- internals
 
     def _list(self) -> list[tuple[int, Path]]:
-        """(index, path) of all snapshots, newest first."""
+        """Return the index and the path of each snapshot, newest first."""
         found = []
         for name in self._disk.listdir(self._directory):
             index = index_of(name)
@@ -193,23 +214,28 @@ class SnapshotStore:
         return sorted(found, reverse=True)
 
     def _remove_leftovers(self, *, incoming: bool = True) -> None:
+        """Remove the unfinished snapshots. If `incoming` is false, keep a snapshot that is being received."""
         for name in self._disk.listdir(self._directory):
             if is_temporary(name) and (incoming or ".taking." in name):
                 self._disk.unlink(self._directory / name)
-        self._disk.fsync_dir(self._directory)  # a name found now must not vanish with a later power loss
+        self._disk.fsync_dir(self._directory)  # The listed files must not vanish in a later power loss.
 
     def _recover(self) -> None:
+        """Find the newest snapshot that is not damaged."""
         for index, path in self._list():
             try:
                 self._latest = self._describe(path, every_byte=True)
                 break
             except CorruptSnapshotError as error:
                 self._damaged[index] = error
+
         if self._damaged:
             self._fall_back(max(self._damaged))
 
     def _fall_back(self, damaged: int) -> None:
-        """The newest snapshot is damaged: refuse unless the log goes back to the one that stands in."""
+        """Fall back from a damaged snapshot to the newest valid snapshot, or to no snapshot.
+
+        Raise CorruptSnapshotError if there is a gap between that fallback and the start of the log."""
         error = self._damaged[damaged]
         base = 0 if self._latest is None else self._latest.index
         firsts = [segments.first_index_of(name) for name in self._disk.listdir(self._directory)]
@@ -219,12 +245,15 @@ class SnapshotStore:
             begins = "there is no log" if first is None else f"the log begins at entry {first}"
             reason = f"{error.reason}; {instead} could replace it, but {begins}"
             raise CorruptSnapshotError(error.file, error.offset, reason)
+
         logger.error(
             "%s. Continuing with %s and the log, which still covers the entries after it", error, instead
         )
 
     def _describe(self, path: Path, *, every_byte: bool) -> SnapshotInfo:
-        """Check a snapshot, or only its beginning and its end. Raises as open()."""
+        """Verify a snapshot and return its description. Raise the same errors as open().
+
+        If `every_byte` is false, verify only the header and the footer."""
         file = SnapshotFile(self._disk, path)
         header = file.verify() if every_byte else file.verify_end()
         if header.cluster != self.cluster:
@@ -239,23 +268,23 @@ class SnapshotStore:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotInfo:
-    """A complete snapshot: covers all entries up to index, whose term is term. bytes: size of its file."""
+    """The description of a complete snapshot."""
 
-    index: int
-    term: int
+    index: int  # the last entry that the snapshot covers
+    term: int  # the term of that entry
     configuration: bytes
     path: Path
-    bytes: int
+    bytes: int  # the file's size
 
 
 class NewSnapshotFile:
-    """A snapshot under its temporary name. After any error it is closed and removed."""
+    """A snapshot file that still has its temporary name. After any error, the file is closed and removed."""
 
     def __init__(self, disk: Disk, path: Path) -> None:
         self._disk = disk
         self.path = path
         self.size = 0
-        self._unsynced = 0
+        self._unsynced = 0  # the bytes written since the last fsync
         self._fd: int | None = None
         with self._guard():
             with contextlib.suppress(FileNotFoundError):
@@ -264,6 +293,7 @@ class NewSnapshotFile:
 
     @contextlib.contextmanager
     def _guard(self) -> Iterator[None]:
+        """On an OSError, discard the file, and raise DiskFullError or StorageError."""
         try:
             yield
         except OSError as error:
@@ -273,7 +303,7 @@ class NewSnapshotFile:
             raise StorageError(f"{self.path}: cannot write the snapshot: {error}") from error
 
     def write(self, data: bytes) -> None:
-        """Append data; fsync now and then. Raises DiskFullError, StorageError."""
+        """Append `data`, and fsync after every SYNC_BYTES. Raise DiskFullError or StorageError."""
         fd = self._descriptor()
         with self._guard():
             sync = self._unsynced + len(data) >= SYNC_BYTES
@@ -282,7 +312,7 @@ class NewSnapshotFile:
             self._unsynced = 0 if sync else self._unsynced + len(data)
 
     def put_in_place(self, path: Path) -> None:
-        """Make the content durable, then the name, durable too on return. Raises as write()."""
+        """Fsync the file, and durably rename it to `path`. Raise DiskFullError or StorageError."""
         fd = self._descriptor()
         with self._guard():
             self._disk.fsync(fd)
@@ -292,7 +322,7 @@ class NewSnapshotFile:
             self._disk.fsync_dir(path.parent)
 
     def discard(self) -> None:
-        """Close and remove it as far as possible; what remains is removed at the next start."""
+        """Close and remove the file, and ignore errors. The next start removes any leftover."""
         with contextlib.suppress(OSError):
             self._close()
         with contextlib.suppress(OSError):
@@ -310,7 +340,7 @@ class NewSnapshotFile:
 
 
 class SnapshotWriter:
-    """One snapshot being taken. Exactly one commit() or abort() ends it; an error of write() does too."""
+    """The writer of one snapshot. It ends with one commit() or abort(), or with an error in write()."""
 
     def __init__(self, store: SnapshotStore, header: SnapshotHeader) -> None:
         self._store = store
@@ -320,24 +350,26 @@ class SnapshotWriter:
         self._file.write(self._encoder.header())
 
     def write(self, chunk: bytes) -> None:
-        """Add a chunk of 1 to 262,144 bytes. Raises ValueError, DiskFullError, StorageError."""
+        """Add a chunk of 1 to 262,144 bytes. Raise ValueError, DiskFullError or StorageError."""
         self._file.write(self._encoder.chunk(chunk))
 
     def commit(self) -> SnapshotInfo:
-        """Finish the file. Returns and raises as SnapshotStore.put_in_place()."""
+        """Finish the file. SnapshotStore.put_in_place() describes the result and the errors."""
         self._file.write(self._encoder.footer())
         return self._store.put_in_place(self._file, self._header)
 
     def abort(self) -> None:
-        """Give it up; a second call, or one after commit(), does no harm."""
+        """Discard the unfinished snapshot. A second call, or a call after commit(), does nothing."""
         self._file.discard()
 
 
 class SnapshotFile:
-    """A snapshot file under any name: a backup, or one of a node's. Owned by one thread."""
+    """A snapshot file at any path, such as a backup or a node's own snapshot. One thread owns this object.
+
+    The constructor and all methods can raise CorruptSnapshotError, FormatVersionError or StorageError."""
 
     def __init__(self, disk: Disk, path: Path) -> None:
-        """Reads the header. Raises CorruptSnapshotError, FormatVersionError, StorageError."""
+        """Read the file's size and header."""
         self._disk = disk
         self.path = path
         with self._open() as reader:
@@ -345,8 +377,9 @@ class SnapshotFile:
             self.header = read_header(reader.read_at)[0]
 
     def chunks(self, on_progress: Progress | None = None) -> Iterator[bytes]:
-        """The data of all chunks. What was read may be relied on only when the iterator has ended: then every
-        byte was checked, and the end was there. Raises as the constructor does."""
+        """Yield the data of each chunk.
+
+        Rely on the data only once the iterator is exhausted. Only then is the file known to be complete."""
         done = 0
         with self._open() as reader:
             for data in read_chunks(reader.read_at):
@@ -354,17 +387,18 @@ class SnapshotFile:
                 done += len(data)
                 if on_progress is not None:
                     on_progress(done, self.size)
+
         if on_progress is not None:
             on_progress(self.size, self.size)
 
     def verify(self, on_progress: Progress | None = None) -> SnapshotHeader:
-        """Check every byte. Raises as the constructor does."""
+        """Verify every byte of the file, and return its header."""
         for _ in self.chunks(on_progress):
             pass
         return self.header
 
     def verify_end(self) -> SnapshotHeader:
-        """Check that it ends with a footer. Raises as the constructor does."""
+        """Verify that the file ends with a valid footer, and return its header."""
         with self._open() as reader:
             read_footer(reader.read_at, self.size - FOOTER_SIZE)
         return self.header
@@ -381,8 +415,9 @@ class SnapshotFile:
 
 
 class RawReader:
-    """The raw bytes of a snapshot file; it stays readable when it is pruned, until close(). All of it raises
-    StorageError."""
+    """A reader of a snapshot file's raw bytes. All methods can raise StorageError.
+
+    The bytes stay readable until close(), even if the file is pruned."""
 
     def __init__(self, disk: Disk, path: Path) -> None:
         self._disk = disk
@@ -395,19 +430,19 @@ class RawReader:
             return self._disk.size(self._fd)
 
     def read_at(self, offset: int, size: int) -> bytes:
-        """Up to size bytes, fewer only at the end of the file."""
+        """Read `size` bytes at `offset`. The result is shorter only at the end of the file."""
         with _trying(self._path, "read the snapshot"):
             return self._disk.pread(self._fd, size, offset)
 
     def close(self) -> None:
-        """Let go of the file. Once."""
+        """Close the file. Call this method only once."""
         with _trying(self._path, "close the snapshot"):
             self._disk.close(self._fd)
 
 
 @contextlib.contextmanager
 def _trying(path: Path, what: str) -> Iterator[None]:
-    """An OSError becomes a StorageError that names the file and what could not be done."""
+    """Convert an OSError into a StorageError that names the file and the `action` that failed."""
     try:
         yield
     except OSError as error:

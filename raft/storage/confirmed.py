@@ -39,8 +39,9 @@ class Confirmed(msgspec.Struct, frozen=True):
     cluster_id: str = ""
 
 
-def _sealed(marks: Marks, cluster_id: str) -> Confirmed:
-    return Confirmed(marks, google_crc32c.value(msgspec.json.encode(marks) + cluster_id.encode()), cluster_id)
+def _with_checksum(marks: Marks, cluster_id: str) -> Confirmed:
+    crc = google_crc32c.value(msgspec.json.encode(marks) + cluster_id.encode())
+    return Confirmed(marks, crc, cluster_id)
 
 
 class ConfirmedFile:
@@ -56,9 +57,10 @@ class ConfirmedFile:
             return
 
         with suppress(msgspec.MsgspecError, UnicodeDecodeError):
-            found = msgspec.json.decode(content, type=Confirmed)
-            if found == _sealed(found.marks, found.cluster_id):
-                self.marks, self.cluster_id = found.marks, found.cluster_id
+            stored = msgspec.json.decode(content, type=Confirmed)
+            if stored == _with_checksum(stored.marks, stored.cluster_id):
+                self.marks = stored.marks
+                self.cluster_id = stored.cluster_id
                 return
         log.warning("%s: damaged, and rewritten: check the disk", self._path)
 
@@ -66,8 +68,9 @@ class ConfirmedFile:
         """Write the file if the marks or the cluster id have changed.
 
         An empty `cluster_id` keeps the saved id. If the disk is full, the old file stays."""
-        news = marks, cluster_id or self.cluster_id
-        if news != (self.marks, self.cluster_id):
+        cluster_id = cluster_id or self.cluster_id
+        if marks != self.marks or cluster_id != self.cluster_id:
             with suppress(DiskFullError):
-                replace_file(Disk(), self._path, msgspec.json.encode(_sealed(*news)))
-                self.marks, self.cluster_id = news
+                replace_file(Disk(), self._path, msgspec.json.encode(_with_checksum(marks, cluster_id)))
+                self.marks = marks
+                self.cluster_id = cluster_id

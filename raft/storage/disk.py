@@ -51,19 +51,19 @@ class Disk:
         and dict.pop is atomic."""
         return self.under_way.pop(thread, None) is not None
 
-    def _too_late(self) -> NoReturn:
+    def _raise_abandoned(self) -> NoReturn:
         self._abandoned = get_ident()
         raise HungDiskError("the disk responded too late")
 
-    def watched(self, what: str, where: Path | int, call: Callable[..., T], *arguments: object) -> T:
+    def watched(self, operation: str, target: Path | int, call: Callable[..., T], *arguments: object) -> T:
         """Return call(*arguments), and record the call in `under_way` while it runs."""
         thread = get_ident()
-        self.under_way[thread] = [what, where, monotonic()]
+        self.under_way[thread] = [operation, target, monotonic()]
         try:
             return call(*arguments)
         finally:
             if self.under_way.pop(thread, None) is None or thread == self._abandoned:
-                self._too_late()
+                self._raise_abandoned()
 
     def write(self, fd: int, data: bytes, offset: int, *, sync: bool = False) -> float:
         """Write `data` with one pwrite. If `sync` is true, also call fdatasync, and return its seconds.
@@ -71,7 +71,8 @@ class Disk:
         Return 0.0 without `sync`. Raise SyncError if the fdatasync fails, and OSError if the write fails.
         A short write raises ENOSPC, because on Linux it means that the disk is full."""
         thread = get_ident()
-        self.under_way[thread] = call = ["write", fd, monotonic()]
+        call = ["write", fd, monotonic()]
+        self.under_way[thread] = call
         try:
             written = self.pwrite(fd, data, offset)
             if written != len(data):
@@ -89,7 +90,7 @@ class Disk:
             return monotonic() - began
         finally:
             if self.under_way.pop(thread, None) is None or thread == self._abandoned:
-                self._too_late()
+                self._raise_abandoned()
 
     # The two system calls of write(), which a faulty disk overrides. As static methods, the real calls need
     # no Python frame.
@@ -103,7 +104,9 @@ class Disk:
 
     def open(self, path: Path, *, create: bool = False) -> int:
         """Open a file for reading and writing. With `create`, create the file, and fail if it exists."""
-        flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT | os.O_EXCL if create else 0)
+        flags = os.O_RDWR | os.O_CLOEXEC
+        if create:
+            flags |= os.O_CREAT | os.O_EXCL
         return self.watched("open", path, os.open, path, flags, 0o600)
 
     def close(self, fd: int) -> None:
@@ -123,7 +126,8 @@ class Disk:
         pieces = []
         while count and (piece := self.watched("read", fd, os.pread, fd, count, offset)):
             pieces.append(piece)
-            count, offset = count - len(piece), offset + len(piece)
+            count -= len(piece)
+            offset += len(piece)
         return b"".join(pieces)
 
     def size(self, fd: int) -> int:
@@ -162,10 +166,10 @@ class Disk:
 
         The result does not take quotas into account."""
         try:
-            there = self.watched("statvfs", directory, os.statvfs, directory)
+            statistics = self.watched("statvfs", directory, os.statvfs, directory)
         except OSError:
             return 1 << 62
-        return there.f_bavail * there.f_frsize
+        return statistics.f_bavail * statistics.f_frsize
 
     def fsync_dir(self, directory: Path) -> None:
         """Make the creations, renames and removals in a directory durable."""
@@ -232,8 +236,8 @@ class ReadOnlyDisk(Disk):
             raise
         return fd
 
-    def _refuse(self, what: object) -> NoReturn:
-        raise PermissionError(f"verify is read-only, but tried to write {what}")
+    def _refuse(self, target: object) -> NoReturn:
+        raise PermissionError(f"verify is read-only, but tried to write {target}")
 
 
 def is_full(error: OSError) -> bool:
@@ -285,7 +289,7 @@ def replace_file(disk: Disk, path: Path, content: bytes, *, reserved: bool = Fal
     """
     temporary = path.with_name(path.name + ".tmp")
     try:
-        fd = disk.open(temporary) if reserved else _new(disk, temporary)
+        fd = disk.open(temporary) if reserved else _create_fresh(disk, temporary)
         try:
             disk.write(fd, content, 0)
             disk.fsync(fd)
@@ -308,7 +312,7 @@ def reserve_file(disk: Disk, path: Path, size: int) -> bool:
 
     Return False if the allocation fails. If the cause is not a full disk, replace_file() will report it."""
     try:
-        fd = _new(disk, path.with_name(path.name + ".tmp"))
+        fd = _create_fresh(disk, path.with_name(path.name + ".tmp"))
         try:
             disk.write(fd, bytes(size), 0)
         finally:
@@ -318,7 +322,7 @@ def reserve_file(disk: Disk, path: Path, size: int) -> bool:
     return True
 
 
-def _new(disk: Disk, path: Path) -> int:
+def _create_fresh(disk: Disk, path: Path) -> int:
     with contextlib.suppress(FileNotFoundError):
         disk.unlink(path)  # Never reuse a file, because an earlier fsync of it may have failed.
     return disk.open(path, create=True)

@@ -54,12 +54,12 @@ class CompactedError(IndexError):
 class FormatVersionError(StorageError, OtherReleaseError):
     """A file has a different format version. The message names both versions and the fix."""
 
-    def __init__(self, file: Path, found: int, wanted: int) -> None:
+    def __init__(self, file: Path, version: int, supported_version: int) -> None:
         self.file = file
-        self.found = found
-        self.wanted = wanted
+        self.version = version
+        self.supported_version = supported_version
         super().__init__(
-            f"{file}: has format version {found}, this program reads version {wanted}: "
+            f"{file}: has format version {version}, this program reads version {supported_version}: "
             "install the release that wrote it, or a newer one"
         )
 

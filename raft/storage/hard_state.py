@@ -34,9 +34,11 @@ _LAYOUT = struct.Struct("<8sIIQB7sQ")
 def encode_hard_state(state: HardState) -> bytes:
     """Return the file's content for this term and vote."""
     vote = state.voted_for
-    fields = (state.term, int(vote is not None), bytes(7), vote or 0)
-    blank = _LAYOUT.pack(MAGIC, VERSION, 0, *fields)
-    return _LAYOUT.pack(MAGIC, VERSION, google_crc32c.value(blank[:12] + blank[16:]), *fields)
+    voted = 0 if vote is None else 1
+    fields = (state.term, voted, bytes(7), vote or 0)
+
+    without_crc = _LAYOUT.pack(MAGIC, VERSION, 0, *fields)
+    return _LAYOUT.pack(MAGIC, VERSION, google_crc32c.value(without_crc[:12] + without_crc[16:]), *fields)
 
 
 def decode_hard_state(content: bytes, file: Path) -> HardState:
@@ -87,10 +89,13 @@ class HardStateFile:
 
         old = self.state
         require(state.term >= old.term, f"{self.path}: term {state.term} after term {old.term}")
-        kept = state.term > old.term or old.voted_for is None or state.voted_for == old.voted_for
-        require(kept, f"{self.path}: vote {state.voted_for} after {old.voted_for} in term {old.term}")
+        vote_is_valid = state.term > old.term or old.voted_for is None or state.voted_for == old.voted_for
+        require(
+            vote_is_valid, f"{self.path}: vote {state.voted_for} after {old.voted_for} in term {old.term}"
+        )
 
-        reserved, self._reserved = self._reserved, False
+        reserved = self._reserved
+        self._reserved = False
         try:
             replace_file(self._disk, self.path, encode_hard_state(state), reserved=reserved)
         except StorageError as error:

@@ -88,8 +88,9 @@ class DirectoryLock:
             raise DirectoryLockedError(f"{directory}: another process is using this data directory")
 
     def release(self) -> None:
-        """Let go. A second call does nothing."""
-        fd, self._fd = self._fd, None
+        """Release the lock. A second call does nothing."""
+        fd = self._fd
+        self._fd = None
         if fd is not None:
             self._disk.close(fd)
 
@@ -120,24 +121,24 @@ def check_identity(
     path = directory / NAME
     content = read_file(disk, path, MAX_BYTES)
     if content is None:
-        foreign = sorted(name for name in disk.listdir(directory) if _is_data(name))
-        if foreign:
+        data_files = sorted(name for name in disk.listdir(directory) if _is_data(name))
+        if data_files:
             raise DamageError(
-                f"{directory}: has data ({foreign[0]}) but no {NAME}, so its owner is unknown; expected "
+                f"{directory}: has data ({data_files[0]}) but no {NAME}, so its owner is unknown; expected "
                 f"node {node_id} of cluster {cluster!r}"
             )
         return new_identity(directory, cluster, node_id, founding=founding, disk=disk)
 
-    found = decode_identity(content, path)
-    if owner := other_mode(found.cluster, cluster):
+    identity = decode_identity(content, path)
+    if owner := other_mode(identity.cluster, cluster):
         raise IdentityError(f"{path}: this directory belongs to {owner}: choose another storage.data_dir")
-    if (found.cluster, found.node_id) != (cluster, node_id):
+    if (identity.cluster, identity.node_id) != (cluster, node_id):
         raise IdentityError(
-            f"{path}: this directory belongs to node {found.node_id} of cluster {found.cluster!r}, "
+            f"{path}: this directory belongs to node {identity.node_id} of cluster {identity.cluster!r}, "
             f"wanted node {node_id} of cluster {cluster!r}"
         )
 
-    return found
+    return identity
 
 
 def new_identity(
@@ -177,14 +178,16 @@ def correct_addresses(
     cluster.
 
     Return the Identity that is now stored. Raise IdentityError if the members' ids differ."""
-    path, founders = directory / NAME, _founders(founding)
-    ours, theirs = (sorted(each.id for each in some) for some in (identity.founding, founders))
-    if identity.node_id not in ours or not theirs or identity.founding == founders:
+    path = directory / NAME
+    founders = _founders(founding)
+    stored_ids = sorted(founder.id for founder in identity.founding)
+    configured_ids = sorted(founder.id for founder in founders)
+    if identity.node_id not in stored_ids or not configured_ids or identity.founding == founders:
         return identity
-    if ours != theirs:
+    if stored_ids != configured_ids:
         raise IdentityError(
-            f"{path}: the founding nodes are {_listed(ours)}, cluster.nodes in config.yaml has "
-            f"{_listed(theirs)}: correct config.yaml; other nodes join with "
+            f"{path}: the founding nodes are {_format_ids(stored_ids)}, cluster.nodes in config.yaml has "
+            f"{_format_ids(configured_ids)}: correct config.yaml; other nodes join with "
             f"{mode_of(identity.cluster).add}. If the cluster has never had a leader you can stop all its "
             "nodes and remove their data directories instead"
         )
@@ -202,7 +205,7 @@ def _write(disk: Disk, path: Path, identity: Identity) -> None:
     replace_file(disk, path, msgspec.json.format(msgspec.json.encode(identity)) + b"\n")
 
 
-def _listed(ids: Sequence[int]) -> str:
+def _format_ids(ids: Sequence[int]) -> str:
     return ", ".join(map(str, ids))
 
 

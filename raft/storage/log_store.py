@@ -66,20 +66,23 @@ class LogStore:
         """
         if segment_bytes < HEADER_SIZE + RECORD_OVERHEAD:
             raise ValueError(f"segment_bytes {segment_bytes} has no room for a record")
-        self._disk = disk = disk or Disk()
+
+        disk = disk or Disk()
+        self._disk = disk
         self._directory = directory
         self._segment_bytes = segment_bytes
         self._fsync = fsync
         self._sealed_index = 0  # the last index at the latest seal()
         self._failure: StorageError | None = None
 
-        found = Recovery(disk, directory, snapshot_index, snapshot_term)
-        found.run(fsync)
-        self.first_index = found.base_index + 1
-        self.last_index = found.last_index
-        self.torn_tail = found.torn  # what was cut, for people
-        self._segments = found.segments  # only the last one's file is open
-        self._terms = found.terms
+        recovery = Recovery(disk, directory, snapshot_index, snapshot_term)
+        recovery.run(fsync)
+        # The oldest entry that can be read. In an empty log, this is the index after the snapshot's.
+        self.first_index = recovery.base_index + 1
+        self.last_index = recovery.last_index  # In an empty log, this is first_index - 1.
+        self.torn_tail = recovery.torn_tail  # a description of the torn tail that was truncated, or None
+        self._segments = recovery.segments  # Only the last segment's file is open.
+        self._terms = recovery.terms
         self._preparer = SegmentPreparer(disk, directory, segment_bytes) if prepare_ahead else None
 
     def close(self) -> None:
@@ -109,8 +112,8 @@ class LogStore:
         if self._preparer is None or not self._preparer.full:
             return None, False
 
-        left = self._segments[-1].capacity - self._segments[-1].end if self._segments else 0
-        return left, left < min(LOW_BYTES, self._segment_bytes // 4)
+        free_bytes = self._segments[-1].capacity - self._segments[-1].end if self._segments else 0
+        return free_bytes, free_bytes < min(LOW_BYTES, self._segment_bytes // 4)
 
     # --- writing
 
@@ -125,37 +128,43 @@ class LogStore:
         """
         if self._failure is not None or (self._preparer is not None and self._preparer.failure is not None):
             self.check_alive()
-        terms, before = self._terms, self.last_index
-        index, term = before, terms.terms[-1]
+
+        terms = self._terms
+        old_last_index = self.last_index
+        index = old_last_index
+        term = terms.terms[-1]
         for entry in entries:
             if entry.index != index + 1 or entry.term < term:
-                what = f"entry {entry.index}, term {entry.term}"
-                raise InvariantViolation(f"append of {what}, after {index}, term {term}")
-            index, term = index + 1, entry.term
+                new_entry = f"entry {entry.index}, term {entry.term}"
+                raise InvariantViolation(f"append of {new_entry}, after {index}, term {term}")
+            index += 1
+            term = entry.term
 
-        size, seconds = 0, 0.0
+        size = 0
+        seconds = 0.0
         while self.last_index < index:
-            rest, synced = entries[self.last_index - before :], self.last_index if self._fsync else 0
+            remaining = entries[self.last_index - old_last_index :]
+            synced = self.last_index if self._fsync else 0
             if not self._segments or self._is_sealed():
-                self._roll(rest[0], synced, before)
+                self._roll(remaining[0], synced, old_last_index)
 
             segment = self._segments[-1]
-            pieces, offsets, end = encode_records(rest, synced, segment.end, segment.capacity)
+            pieces, offsets, end = encode_records(remaining, synced, segment.end, segment.capacity)
             if not offsets:  # The next record does not fit into this segment.
-                self._roll(rest[0], synced, before)
+                self._roll(remaining[0], synced, old_last_index)
                 continue
 
             assert segment.fd is not None
             try:
                 seconds += self._disk.write(segment.fd, b"".join(pieces), segment.end, sync=self._fsync)
             except OSError as error:
-                raise self._write_failed(segment, error, before) from error
+                raise self._write_failed(segment, error, old_last_index) from error
 
             size += end - segment.end
             segment.offsets.extend(offsets)
             segment.end = end
             self.last_index += len(offsets)
-            for entry in rest[: len(offsets)]:
+            for entry in remaining[: len(offsets)]:
                 if entry.term != terms.terms[-1]:
                     terms.add(entry.index, entry.term)
                 if entry.kind == _CONFIGURATION:
@@ -170,29 +179,29 @@ class LogStore:
         """Return whether seal() requires a new segment for the next entry.
 
         On a full disk the seal is ignored, so that the rest of the last segment is still used."""
-        ends_here = self._segments[-1].first_index <= self._sealed_index <= self.last_index
-        return ends_here and self.room()[0] is None
+        has_sealed_entry = self._segments[-1].first_index <= self._sealed_index <= self.last_index
+        return has_sealed_entry and self.room()[0] is None
 
-    def _write_failed(self, segment: Segment, error: OSError, before: int) -> Exception:
+    def _write_failed(self, segment: Segment, error: OSError, old_last_index: int) -> Exception:
         """Handle a failed write, and return the exception that append() raises.
 
         If the write found the disk full, truncate the log to `old_last_index`, where the append began. Any
         other error fails the store. That includes a full disk reported by fdatasync, because bytes that the
         kernel had accepted are then lost."""
         if is_full(error) and not isinstance(error, SyncError):
-            self._cut(before + 1)
+            self._cut(old_last_index + 1)
             return DiskFullError(f"{segment.path}: the disk is full")
 
-        what = "fsync failed" if isinstance(error, SyncError) else "cannot write"
-        self._failure = StorageError(f"{segment.path}: {what}: {error}")
+        problem = "fsync failed" if isinstance(error, SyncError) else "cannot write"
+        self._failure = StorageError(f"{segment.path}: {problem}: {error}")
         return self._failure
 
-    def _roll(self, entry: Entry, synced: int, before: int) -> None:
+    def _roll(self, entry: Entry, synced: int, old_last_index: int) -> None:
         """Begin a new segment for `entry`. If the last segment has no records, the new one replaces it.
 
         If the disk is full, truncate the log to `old_last_index` and raise DiskFullError."""
         size = segments.size_for(self._segment_bytes, record_size(len(entry.data)))
-        with self._change():
+        with self._changing_files():
             try:
                 file = self._preparer.take() if self._preparer and size == self._segment_bytes else None
                 self.check_alive()
@@ -202,7 +211,7 @@ class LogStore:
                 path = self._directory / segments.segment_name(entry.index)
                 if not is_full(error):
                     raise StorageError(f"{path}: cannot create the segment: {error}") from error
-                self.truncate_suffix(before + 1)
+                self.truncate_suffix(old_last_index + 1)
                 raise DiskFullError(f"{path}: the disk is full") from error
 
             if self._segments:
@@ -226,7 +235,7 @@ class LogStore:
         """Remove the entry at `from_index` and all later bytes.
 
         Delete the later segments, newest first, and then truncate the last remaining segment."""
-        with self._change():
+        with self._changing_files():
             while len(self._segments) > 1 and self._segments[-1].first_index >= from_index:
                 segments.remove(self._disk, self._directory, self._segments[-1])
                 self._segments.pop()
@@ -253,7 +262,7 @@ class LogStore:
         while len(self._segments) > 1 and self._segments[0].last_index <= upto_index:
             if max_files is not None and removed >= max_files:
                 return True
-            with self._change():
+            with self._changing_files():
                 segments.remove(self._disk, self._directory, self._segments[0])
             del self._segments[0]
             self.first_index = max(self.first_index, self._segments[0].first_index)
@@ -267,13 +276,14 @@ class LogStore:
         `index` and `term` identify the snapshot's last entry, and the log continues at `index` + 1. If a
         crash interrupts this method, the next start completes it. Raise StorageError if the store fails.
         """
-        with self._change():
+        with self._changing_files():
             remove_all(self._disk, self._directory, self._segments)
         self._terms = TermIndex(index, term)
-        self.first_index, self.last_index = index + 1, index
+        self.first_index = index + 1
+        self.last_index = index
 
     @contextmanager
-    def _change(self) -> Iterator[None]:
+    def _changing_files(self) -> Iterator[None]:
         """Guard a change of the files. Refuse it if the store has failed. Fail the store if it fails."""
         self.check_alive()
         try:
@@ -291,7 +301,7 @@ class LogStore:
         """
         if self.first_index - 1 <= index <= self.last_index:
             return self._terms.term(index)
-        raise self._outside(index, index + 1)
+        raise self._range_error(index, index + 1)
 
     def entries(self, lo: int, hi: int, max_bytes: int) -> tuple[Entry, ...]:
         """Return the entries from `lo` to `hi` - 1, as many as fit into `max_bytes` of data.
@@ -304,18 +314,18 @@ class LogStore:
         if lo >= hi:
             return ()
         if lo < self.first_index or hi > self.last_index + 1:
-            raise self._outside(lo, hi)
+            raise self._range_error(lo, hi)
 
-        chosen: list[Entry] = []
+        entries: list[Entry] = []
         while lo < hi:
-            segment = self._segments[bisect_right(self._segments, lo, key=lambda each: each.first_index) - 1]
-            for entry in segments.read(self._disk, segment, lo, hi, max_bytes):
+            position = bisect_right(self._segments, lo, key=lambda segment: segment.first_index) - 1
+            for entry in segments.read(self._disk, self._segments[position], lo, hi, max_bytes):
                 max_bytes -= len(entry.data)
-                if max_bytes < 0 and chosen:
-                    return tuple(chosen)
-                chosen.append(entry)
+                if max_bytes < 0 and entries:
+                    return tuple(entries)
+                entries.append(entry)
                 lo += 1
-        return tuple(chosen)
+        return tuple(entries)
 
     def configurations(self) -> list[Entry]:
         """Return the log's CONFIGURATION entries, oldest first. Raise the same errors as entries().
@@ -324,7 +334,7 @@ class LogStore:
         """
         return [entry for index in self._terms.configurations for entry in self.entries(index, index + 1, 0)]
 
-    def _outside(self, lo: int, hi: int) -> IndexError:
-        what = f"entry {lo}" if hi == lo + 1 else f"entries {lo} to {hi - 1}"
-        text = f"{what}: the log has {self.first_index} to {self.last_index}"
+    def _range_error(self, lo: int, hi: int) -> IndexError:
+        requested = f"entry {lo}" if hi == lo + 1 else f"entries {lo} to {hi - 1}"
+        text = f"{requested}: the log has {self.first_index} to {self.last_index}"
         return CompactedError(text) if lo < self.first_index else IndexError(text)

@@ -15,10 +15,12 @@ from super_node.raft.storage.disk import Disk, is_full
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.segments import Segment, discard, new_file
 
-SPARE_BYTES = 1 << 20  # left to the rest of the node, above all to its hard state
-RETRY_S = 0.2
-WAIT_S = 0.1  # at a time, in take(): to the watch over the disk a file takes call after call, not one
-COSTLY_RETRY_S = 5.0  # after a try that wrote until it failed (a quota, say)
+SPARE_BYTES = 1 << 20  # the space left free for the node's other files, above all for its hard state
+RETRY_S = 0.2  # the delay before the next attempt on a full disk
+COSTLY_RETRY_S = 5.0  # the delay after an attempt that wrote until it failed, for example at a quota
+# take() waits in steps of this length. The disk's watchdog (raft/worker/disk_trouble.py) then sees many short
+# calls, and does not mistake the wait for one call that hangs.
+WAIT_S = 0.1
 
 logger = logging.getLogger(__name__)
 
@@ -60,7 +62,9 @@ class SegmentPreparer:
                 self._changed.notify_all()
             while self._wanted and self.failure is None:
                 self._disk.watched("wait for the next log file", self._directory, self._changed.wait, WAIT_S)
-            file, self._ready = self._ready, None
+
+            file = self._ready
+            self._ready = None
             self._wanted = file is not None
             self._changed.notify_all()
         return file
@@ -79,7 +83,7 @@ class SegmentPreparer:
     def _run(self) -> None:
         try:
             while self._wait_for_work():
-                file = self._make()
+                file = self._create_file()
                 with self._changed:
                     self._ready = file
                     self.full = file is None
@@ -100,10 +104,10 @@ class SegmentPreparer:
                     break
             return not self._stopping
 
-    def _make(self) -> Segment | None:
+    def _create_file(self) -> Segment | None:
         """Create a zero-filled file. Return None if the disk is full."""
         if self._is_full():
-            self._say_full(f"{self._directory}: less than {self._size + SPARE_BYTES} bytes are free")
+            self._log_full(f"{self._directory}: less than {self._size + SPARE_BYTES} bytes are free")
             self._retry_s = RETRY_S
             return None
 
@@ -114,14 +118,14 @@ class SegmentPreparer:
         except OSError as error:
             if not is_full(error):
                 raise
-            self._say_full(f"{path}: {error}")
+            self._log_full(f"{path}: {error}")
             self._retry_s = COSTLY_RETRY_S
             return None
 
     def _is_full(self) -> bool:
         return self._disk.free_bytes(self._directory) < self._size + SPARE_BYTES
 
-    def _say_full(self, why: str) -> None:
+    def _log_full(self, reason: str) -> None:
         """Log that the disk is full, unless it was already full."""
         if not self.full:
-            logger.warning("no space for the next log segment: %s", why)
+            logger.warning("no space for the next log segment: %s", reason)

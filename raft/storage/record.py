@@ -64,8 +64,8 @@ which is corruption. The field `synced` distinguishes the two:
 This rule has one limit. If the last batch was durable but nothing was ever written after it, damage to that
 batch looks like a torn write. Only another member has the evidence that the batch was acknowledged.
 
-A record with a valid checksum is never a torn write. If such a record has a wrong index, a decreasing term or
-synced >= index, opening the log always fails.
+A record with a valid checksum is never a torn write. If such a record has a wrong index, a decreasing term,
+synced >= index or non-zero bytes after `kind`, opening the log always fails.
 
 With storage.fsync off, nothing is known to be durable. `synced` then stays 0, and every bad record counts as
 torn.
@@ -111,9 +111,9 @@ class FormatError(ValueError):
 class VersionMismatchError(ValueError):
     """The header is valid, but has a different format version."""
 
-    def __init__(self, found: int) -> None:
-        self.found = found
-        super().__init__(f"format version {found}")
+    def __init__(self, version: int) -> None:
+        self.version = version
+        super().__init__(f"format version {version}")
 
 
 def encode_header(first_index: int, synced: int) -> bytes:
@@ -129,16 +129,16 @@ def decode_header(blob: bytes) -> tuple[int, int]:
     if len(blob) < HEADER_SIZE:
         raise FormatError(0, f"the segment header is cut short: {len(blob)} of {HEADER_SIZE} bytes")
 
-    magic, version, crc, first, synced = _HEADER.unpack_from(blob)
+    magic, version, crc, first_index, synced = _HEADER.unpack_from(blob)
     if magic != MAGIC:
         raise FormatError(0, "not a log segment: wrong magic")
     if _crc32c(blob[:12] + blob[16:HEADER_SIZE]) != crc:
         raise FormatError(0, "the segment header has a wrong checksum")
     if version != VERSION:
         raise VersionMismatchError(version)
-    if first < 1 or synced >= first:
-        raise FormatError(0, f"impossible segment header: first index {first}, synced {synced}")
-    return first, synced
+    if first_index < 1 or synced >= first_index:
+        raise FormatError(0, f"impossible segment header: first index {first_index}, synced {synced}")
+    return first_index, synced
 
 
 def record_size(data_length: int) -> int:
@@ -156,7 +156,13 @@ def encode_records(
     """
     pieces: list[bytes] = []
     offsets: list[int] = []
-    pack_body, pack_crc, crc32c, extend = _BODY.pack, _CRC.pack, _crc32c, google_crc32c.extend
+
+    # Local names save a lookup per entry.
+    pack_body = _BODY.pack
+    pack_crc = _CRC.pack
+    crc32c = _crc32c
+    extend = google_crc32c.extend
+
     for entry in entries:
         data = entry.data
         length = len(data)
@@ -186,22 +192,26 @@ def decode_records(blob: bytes, start: int, count: int, index: int) -> list[Entr
 
     Raise FormatError with the offset in `blob` of the first invalid record.
     """
-    entries: list[Entry] = []
-    unpack, crc32c, size, offset = _RECORD.unpack_from, _crc32c, len(blob), start
-    for expected in range(index, index + count):
-        if offset + RECORD_OVERHEAD > size:
-            raise FormatError(offset, f"record {expected} is cut short")
-        crc, length, found, term, _, kind = unpack(blob, offset)
-        body = offset + RECORD_OVERHEAD
-        end = body + ((length + 7) & ~7)
-        if end > size:
-            raise FormatError(offset, f"record {expected} is cut short")
-        if crc32c(blob[offset + 4 : end]) != crc:
-            raise FormatError(offset, f"record {expected} has a wrong checksum")
-        if found != expected:
-            raise FormatError(offset, f"record {found} is in the place of record {expected}")
+    unpack = _RECORD.unpack_from
+    crc32c = _crc32c
+    size = len(blob)
 
-        entries.append(Entry(found, term, kind, blob[body : body + length]))
+    entries: list[Entry] = []
+    offset = start
+    for expected_index in range(index, index + count):
+        if offset + RECORD_OVERHEAD > size:
+            raise FormatError(offset, f"record {expected_index} is cut short")
+        crc, length, record_index, term, _, kind = unpack(blob, offset)
+        data_start = offset + RECORD_OVERHEAD
+        end = data_start + ((length + 7) & ~7)
+        if end > size:
+            raise FormatError(offset, f"record {expected_index} is cut short")
+        if crc32c(blob[offset + 4 : end]) != crc:
+            raise FormatError(offset, f"record {expected_index} has a wrong checksum")
+        if record_index != expected_index:
+            raise FormatError(offset, f"record {record_index} is in the place of record {expected_index}")
+
+        entries.append(Entry(record_index, term, kind, blob[data_start : data_start + length]))
         offset = end
     return entries
 
@@ -226,22 +236,30 @@ def scan_segment(blob: bytes, first_index: int, last_term: int) -> Scan:
     """
     offsets = array("Q")
     scan = Scan(offsets, HEADER_SIZE, 0, [], [])
-    unpack, crc32c, add = _RECORD.unpack_from, _crc32c, offsets.append
-    offset, size, expected, best = HEADER_SIZE, len(blob), first_index, 0
+
+    # Local names save a lookup per record.
+    unpack = _RECORD.unpack_from
+    crc32c = _crc32c
+    add_offset = offsets.append
+
+    size = len(blob)
+    offset = HEADER_SIZE
+    expected_index = first_index
+    max_synced = 0
     while offset + RECORD_OVERHEAD <= size:
         crc, length, index, term, synced, kind = unpack(blob, offset)
         end = offset + RECORD_OVERHEAD + ((length + 7) & ~7)
         if end > size:
-            scan.fault = f"record {expected}: its length {length} runs past the end of the file"
+            scan.fault = f"record {expected_index}: its length {length} runs past the end of the file"
             break
         if not index and not crc:
             break  # The records end here. The check after the loop verifies that only zeros follow.
         if crc32c(blob[offset + 4 : end]) != crc:
-            scan.fault = f"record {expected} has a wrong checksum"
+            scan.fault = f"record {expected_index} has a wrong checksum"
             break
-        if index != expected or synced >= index or kind > 255:
+        if index != expected_index or synced >= index or kind > 255:
             raise FormatError(
-                offset, f"record {index} (synced {synced}) is in the place of record {expected}"
+                offset, f"record {index} (synced {synced}) is in the place of record {expected_index}"
             )
 
         if term != last_term:
@@ -251,14 +269,16 @@ def scan_segment(blob: bytes, first_index: int, last_term: int) -> Scan:
             last_term = term
         if kind == _CONFIGURATION:
             scan.configurations.append(index)
-        if synced > best:
-            best = synced
-        add(offset)
+        if synced > max_synced:
+            max_synced = synced
+        add_offset(offset)
         offset = end
-        expected += 1
-    scan.end, scan.synced = offset, best
+        expected_index += 1
+
+    scan.end = offset
+    scan.synced = max_synced
     if scan.fault is None and blob[offset:] != bytes(size - offset):
-        scan.fault = f"record {expected}: no record, but not zeros either"
+        scan.fault = f"record {expected_index}: no record, but not zeros either"
     return scan
 
 
@@ -270,15 +290,15 @@ def find_evidence(blob: bytes, start: int, bad_index: int) -> tuple[int, int] | 
     """
     start = (start + 7) & ~7
     used = blob[start:].rstrip(b"\0")
-    words = array("Q")
-    words.frombytes(used + _PADDING[-len(used) & 7])
+    fields = array("Q")
+    fields.frombytes(used + _PADDING[-len(used) & 7])
     if sys.byteorder == "big":
-        words.byteswap()
+        fields.byteswap()
 
     # Of a record's 8-byte fields, `index` is at position 1 and `synced` at position 3. Treat each field as a
     # possible `synced`, and compute the checksum only if it and the `index` before it are plausible.
-    for position, synced in enumerate(words):
-        if position < 3 or not bad_index <= synced < _PLAUSIBLE_INDEX or words[position - 2] <= synced:
+    for position, synced in enumerate(fields):
+        if position < 3 or not bad_index <= synced < _PLAUSIBLE_INDEX or fields[position - 2] <= synced:
             continue
 
         offset = start + 8 * (position - 3)

@@ -53,8 +53,10 @@ class Recovery:
 
         self.segments: list[Segment] = []  # oldest first. Only the last segment's file is open.
         self.terms = TermIndex()
-        self.base_index = self.last_index = self.proven = 0
-        self.torn: str | None = None
+        self.base_index = 0  # the index before the first usable entry
+        self.last_index = 0  # the index of the last entry, or base_index if the log is empty
+        self.durable_index = 0  # the highest index that a `synced` field in the files proves durable
+        self.torn_tail: str | None = None  # a description of the torn tail that was truncated
 
     def run(self, fsync: bool) -> None:
         """Verify the log, truncate a torn tail, and reconcile the log with the snapshot.
@@ -66,10 +68,10 @@ class Recovery:
             self._list_files()
             fault = self._verify()
             if fault is not None:
-                self._refuse_damage(fault)
-                self._cut(fault)
+                self._raise_if_corrupt(fault)
+                self._truncate_torn_tail(fault)
 
-            self._fit_to_snapshot()
+            self._reconcile_with_snapshot()
             if fsync:
                 self._make_durable()
             if self.segments:
@@ -90,13 +92,13 @@ class Recovery:
         fsync the kernel marks pages as clean although they never reached the disk.
         """
         for segment in reversed(self.segments):
-            if segment.last_index <= self.proven:
+            if segment.last_index <= self.durable_index:
                 break
 
-            lo = segment.cut_position(max(self.proven + 1, segment.first_index))
+            start = segment.cut_position(max(self.durable_index + 1, segment.first_index))
             fd = segments.descriptor(self._disk, segment)
             try:
-                self._disk.write(fd, self._disk.pread(fd, segment.end - lo, lo), lo, sync=True)
+                self._disk.write(fd, self._disk.pread(fd, segment.end - start, start), start, sync=True)
             except OSError as error:
                 raise StorageError(f"{segment.path}: cannot make the log durable: {error}") from error
             segments.close(self._disk, segment)
@@ -115,12 +117,15 @@ class Recovery:
 
     def _check_beginning(self) -> None:
         """Raise CorruptLogError if entries are missing between the snapshot, or index 0, and the log."""
-        wanted = self._snapshot_index + 1
-        if not self._files or self._files[0][0] <= wanted:
+        needed_index = self._snapshot_index + 1
+        if not self._files or self._files[0][0] <= needed_index:
             return
-        first, path = self._files[0]
-        there = f"; the snapshot ends at {self._snapshot_index}" if self._snapshot_index else ""
-        raise CorruptLogError(path, 0, f"entries {wanted} to {first - 1} are missing before it{there}")
+
+        first_index, path = self._files[0]
+        problem = f"entries {needed_index} to {first_index - 1} are missing before it"
+        if self._snapshot_index:
+            problem += f"; the snapshot ends at {self._snapshot_index}"
+        raise CorruptLogError(path, 0, problem)
 
     def _check_header(self, path: Path, blob: bytes, first_index: int) -> int:
         """Verify a segment's header, and return its field `synced`.
@@ -128,29 +133,32 @@ class Recovery:
         Raise CorruptLogError if the header is damaged or does not match the file's name. Raise
         FormatVersionError if it has another version."""
         try:
-            found, synced = decode_header(blob)
+            header_index, synced = decode_header(blob)
         except VersionMismatchError as error:
-            raise FormatVersionError(path, error.found, VERSION) from error
+            raise FormatVersionError(path, error.version, VERSION) from error
         except FormatError as error:
             raise CorruptLogError(path, error.offset, error.reason) from error
 
-        if found != first_index:
-            raise CorruptLogError(path, 0, f"its header says that it begins with entry {found}")
+        if header_index != first_index:
+            raise CorruptLogError(path, 0, f"its header says that it begins with entry {header_index}")
         return synced
 
     def _verify(self) -> _Fault | None:
         """Read the segments in order, and return the first fault, or None if there is no fault.
 
         Raise CorruptLogError for damage that no crash can cause."""
-        expected = 0
         self._check_beginning()
+
+        expected_index = 0
         for position, (first_index, path) in enumerate(self._files):
-            if position and first_index != expected:
-                last = self.segments[-1]
-                if first_index < expected:
-                    raise CorruptLogError(path, 0, f"begins again with {first_index}, which {last.path} has")
-                reason = f"record {expected} is missing, the next file is {path.name}"
-                return _Fault(position - 1, last.end, expected, reason)
+            if position and first_index != expected_index:
+                previous = self.segments[-1]
+                if first_index < expected_index:
+                    raise CorruptLogError(
+                        path, 0, f"begins again with {first_index}, which {previous.path} has"
+                    )
+                reason = f"record {expected_index} is missing, the next file is {path.name}"
+                return _Fault(position - 1, previous.end, expected_index, reason)
 
             blob = read_part(self._disk, path)
             segment = Segment(path, first_index, array("Q"), HEADER_SIZE, len(blob), None)
@@ -161,83 +169,99 @@ class Recovery:
             except FormatError as error:
                 raise CorruptLogError(path, error.offset, error.reason) from error
 
-            segment.offsets, segment.end = scan.offsets, scan.end
-            self.proven = max(self.proven, synced, scan.synced)
+            segment.offsets = scan.offsets
+            segment.end = scan.end
+            self.durable_index = max(self.durable_index, synced, scan.synced)
             for index, term in scan.runs:
                 self.terms.add(index, term)
             self.terms.configurations += scan.configurations
 
-            expected = segment.last_index + 1
+            expected_index = segment.last_index + 1
             if scan.fault is not None:
-                return _Fault(position, scan.end, expected, scan.fault)
+                return _Fault(position, scan.end, expected_index, scan.fault)
         return None
 
-    def _refuse_damage(self, fault: _Fault) -> None:
+    def _raise_if_corrupt(self, fault: _Fault) -> None:
         """Raise CorruptLogError if a later record or header proves that the bad record had been durable.
 
         If this method returns, the fault is a torn tail."""
         path = self._files[fault.file][1]
         for position in range(fault.file, len(self._files)):
-            first_index, later = self._files[position]
-            blob = read_part(self._disk, later)
+            first_index, later_path = self._files[position]
+            blob = read_part(self._disk, later_path)
             start = fault.offset if position == fault.file else HEADER_SIZE
             evidence = find_evidence(blob, start, fault.bad_index)
             if evidence is not None:
                 offset, index = evidence
                 proof = (
-                    f"record {index} at byte {offset} of {later.name} shows that it had been synced to disk"
+                    f"record {index} at byte {offset} of {later_path.name} shows that it had been "
+                    "synced to disk"
                 )
                 raise CorruptLogError(path, fault.offset, f"{fault.reason}; {proof}")
 
-            if position > fault.file and self._check_header(later, blob, first_index) >= fault.bad_index:
-                proof = f"the header of {later.name} shows that it had been synced to disk"
+            if position > fault.file and self._check_header(later_path, blob, first_index) >= fault.bad_index:
+                proof = f"the header of {later_path.name} shows that it had been synced to disk"
                 raise CorruptLogError(path, fault.offset, f"{fault.reason}; {proof}")
 
-    def _cut(self, fault: _Fault) -> None:
+    def _truncate_torn_tail(self, fault: _Fault) -> None:
         """Delete the segments after the fault, newest first, and then truncate the fault's segment."""
         segment = self.segments[fault.file]
         removed = [path.name for _, path in self._files[fault.file + 1 :]]
-        more = f"; removed {', '.join(removed)}" if removed else ""
-        self.torn = f"{segment.path}: torn tail cut at byte {fault.offset}: {fault.reason}{more}"
-        logger.warning("%s", self.torn)
+        self.torn_tail = f"{segment.path}: torn tail cut at byte {fault.offset}: {fault.reason}"
+        if removed:
+            self.torn_tail += f"; removed {', '.join(removed)}"
+        logger.warning("%s", self.torn_tail)
 
         for _, path in reversed(self._files[fault.file + 1 :]):
             self._disk.unlink(path)
             self._disk.fsync_dir(self._directory)
         segments.cut(self._disk, segment, fault.bad_index)
 
-    def _fit_to_snapshot(self) -> None:
+    def _reconcile_with_snapshot(self) -> None:
         """Discard the log if the snapshot replaces it, and set the log's base.
 
         A crash can occur after a received snapshot is stored, and before the old log is discarded. That log
         ends before the snapshot's index, or has a different, uncommitted entry at that index. None of its
         entries is valid any more (paper figure 13, step 7).
         """
-        index, term = self._snapshot_index, self._snapshot_term
-        first = self.segments[0].first_index if self.segments else index + 1
+        index = self._snapshot_index
+        term = self._snapshot_term
+        first_index = self.segments[0].first_index if self.segments else index + 1
         self.last_index = self.segments[-1].last_index if self.segments else index
 
-        if self.last_index < index or (first <= index and self.terms.term(index) != term):
-            what = f"ends at {self.last_index}" if self.last_index < index else "differs there"
+        if self.last_index < index or (first_index <= index and self.terms.term(index) != term):
+            mismatch = f"ends at {self.last_index}" if self.last_index < index else "differs there"
             logger.warning(
                 "%s: the log (%d to %d) is replaced by the snapshot of entry %d, term %d: it %s",
-                *(self._directory, first, self.last_index, index, term, what),
+                self._directory,
+                first_index,
+                self.last_index,
+                index,
+                term,
+                mismatch,
             )
             remove_all(self._disk, self._directory, self.segments)
-            self.terms, self.last_index, self.proven, first = TermIndex(), index, index, index + 1
-        if first == index + 1:
+            self.terms = TermIndex()
+            self.last_index = index
+            self.durable_index = index
+            first_index = index + 1
+
+        if first_index == index + 1:
             self.base_index = index
-            self.terms.firsts[0], self.terms.terms[0] = index, term
-        elif first > 1:  # nobody knows the term before the first entry any more: it only tells its own
-            self.base_index = first
-            self.terms.cut_prefix(first)
+            self.terms.firsts[0] = index
+            self.terms.terms[0] = term
+        elif first_index > 1:
+            # The term before the first stored entry is unknown. That entry therefore becomes the base, of
+            # which only the term is used.
+            self.base_index = first_index
+            self.terms.cut_prefix(first_index)
 
 
-def remove_all(disk: Disk, directory: Path, found: list[Segment]) -> None:
+def remove_all(disk: Disk, directory: Path, log_segments: list[Segment]) -> None:
     """Delete all segments and empty the list. Raise StorageError if the disk fails.
 
     The newest segment is deleted first. If a crash interrupts this function, the next recovery then still
     recognizes the remaining segments as a log that the snapshot replaces."""
-    while found:
-        segments.remove(disk, directory, found[-1])
-        found.pop()
+    while log_segments:
+        segments.remove(disk, directory, log_segments[-1])
+        log_segments.pop()

@@ -108,7 +108,9 @@ def discard(disk: Disk, file: Segment) -> None:
 def size_for(segment_bytes: int, first_record_bytes: int) -> int:
     """Return the size for a new segment: `segment_bytes`, or more if its first record needs more."""
     needed = HEADER_SIZE + first_record_bytes
-    return segment_bytes if needed <= segment_bytes else (needed + _BLOCK - 1) // _BLOCK * _BLOCK
+    if needed <= segment_bytes:
+        return segment_bytes
+    return (needed + _BLOCK - 1) // _BLOCK * _BLOCK  # rounded up to whole blocks
 
 
 def put_in_place(disk: Disk, directory: Path, file: Segment, first_index: int, synced: int) -> Segment:
@@ -129,7 +131,8 @@ def put_in_place(disk: Disk, directory: Path, file: Segment, first_index: int, s
         disk.fsync_dir(directory)
     except OSError as error:
         raise StorageError(f"{path}: cannot fsync its directory: {error}") from error
-    file.path, file.first_index = path, first_index
+    file.path = path
+    file.first_index = first_index
     return file
 
 
@@ -148,7 +151,8 @@ def cut(disk: Disk, segment: Segment, from_index: int) -> None:
         raise StorageError(f"{segment.path}: cannot cut the file at byte {position}: {error}") from error
 
     del segment.offsets[max(0, from_index - segment.first_index) :]
-    segment.end = segment.capacity = position
+    segment.end = position
+    segment.capacity = position
 
 
 def remove(disk: Disk, directory: Path, segment: Segment) -> None:
@@ -171,8 +175,9 @@ def descriptor(disk: Disk, segment: Segment) -> int:
 
 
 def close(disk: Disk, segment: Segment) -> None:
-    """Close the file if it is open. The descriptor is gone even if the disk complains."""
-    fd, segment.fd = segment.fd, None
+    """Close the file if it is open. The descriptor is closed even if this function raises StorageError."""
+    fd = segment.fd
+    segment.fd = None
     if fd is not None:
         try:
             disk.close(fd)
@@ -196,7 +201,8 @@ def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list
     hi = lo + max(1, bisect_right(range(lo + 1, hi + 1), limit, key=data_before))
 
     start = segment.cut_position(lo)
-    count, fd = segment.cut_position(hi) - start, segment.fd
+    count = segment.cut_position(hi) - start
+    fd = segment.fd
     try:
         blob = read_part(disk, segment.path, count, start) if fd is None else disk.pread(fd, count, start)
     except OSError as error:
@@ -230,13 +236,15 @@ class TermIndex:
     def cut(self, from_index: int) -> None:
         """Forget all entries from `from_index` on. `from_index` must be greater than the base."""
         keep = bisect_left(self.firsts, from_index)
-        del self.firsts[keep:], self.terms[keep:]
+        del self.firsts[keep:]
+        del self.terms[keep:]
         del self.configurations[bisect_left(self.configurations, from_index) :]
 
     def cut_prefix(self, base_index: int) -> None:
         """Make the entry at `base_index` the new base, and forget all earlier entries."""
         drop = bisect_right(self.firsts, base_index) - 1
-        del self.firsts[:drop], self.terms[:drop]
+        del self.firsts[:drop]
+        del self.terms[:drop]
         del self.configurations[: bisect_right(self.configurations, base_index)]
 
     def term(self, index: int) -> int:

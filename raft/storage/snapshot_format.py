@@ -4,7 +4,7 @@
     snapshot-0000000000004711.taking.tmp    This node is writing the snapshot.
     snapshot-0000000000004711.incoming.tmp  This node is receiving the snapshot from a leader.
 
-The temporary files are never loaded at a start. The next start deletes them.
+A temporary file is of no use after a restart, so the next start deletes it.
 
 A file has one header, then the chunks, and then the footer. Nothing follows the footer. A leader sends these
 same bytes to a follower. All numbers are unsigned and little-endian.
@@ -58,12 +58,17 @@ MAX_CONFIGURATION = 1 << 20
 _HEADER = struct.Struct("<8sIIQQII")
 _CHUNK = struct.Struct("<II")
 _FOOTER = struct.Struct("<IIQQI4s")
-HEADER_SIZE, CHUNK_OVERHEAD, FOOTER_SIZE = _HEADER.size, _CHUNK.size, _FOOTER.size
+HEADER_SIZE = _HEADER.size
+CHUNK_OVERHEAD = _CHUNK.size
+FOOTER_SIZE = _FOOTER.size
 
 _NAME = re.compile(r"snapshot-(\d{16,20})\.snap")
 _TEMPORARY = re.compile(r"snapshot-\d+\.(?:taking|incoming)\.tmp")
-ReadAt = Callable[[int, int], bytes]  # so many bytes (second) from an offset (first); fewer only at the end
-_crc32c, _extend = google_crc32c.value, google_crc32c.extend
+_crc32c = google_crc32c.value
+_extend = google_crc32c.extend
+
+# read_at(offset, size) returns `size` bytes of a file. The result is shorter only at the end of the file.
+ReadAt = Callable[[int, int], bytes]
 
 
 def snapshot_name(index: int) -> str:
@@ -101,8 +106,9 @@ class SnapshotEncoder:
     """An encoder for one snapshot file. Call header() once, chunk() for each chunk, and footer() once."""
 
     def __init__(self, header: SnapshotHeader) -> None:
-        """Raises ValueError if a part of the header is larger than the format allows."""
-        cluster, configuration = header.cluster.encode(), header.configuration
+        """Encode the header. Raise ValueError if the configuration or the cluster's name is too long."""
+        cluster = header.cluster.encode()
+        configuration = header.configuration
         if len(configuration) > MAX_CONFIGURATION or len(cluster) > MAX_CLUSTER:
             raise ValueError("the configuration or the cluster's name is too long for a snapshot")
 
@@ -144,11 +150,13 @@ def read_header(read_at: ReadAt) -> tuple[SnapshotHeader, bytes]:
     Raise FormatError with the offset of the problem, or VersionMismatchError for another format version."""
     if not MAGIC.startswith(read_at(0, len(MAGIC))):
         raise FormatError(0, "not a snapshot: wrong magic")
-    _, version, crc, index, term, cluster, configuration = _HEADER.unpack(_whole(read_at, 0, HEADER_SIZE))
-    if cluster > MAX_CLUSTER or configuration > MAX_CONFIGURATION:
+
+    fixed_part = _read_exactly(read_at, 0, HEADER_SIZE)
+    _, version, crc, index, term, cluster_length, configuration_length = _HEADER.unpack(fixed_part)
+    if cluster_length > MAX_CLUSTER or configuration_length > MAX_CONFIGURATION:
         raise FormatError(32, "impossible lengths in the snapshot's header")
 
-    blob = _whole(read_at, 0, HEADER_SIZE + cluster + configuration)
+    blob = _read_exactly(read_at, 0, HEADER_SIZE + cluster_length + configuration_length)
     if _crc32c(blob[:12] + blob[16:]) != crc:
         raise FormatError(0, "the snapshot's header has a wrong checksum")
     if version != VERSION:
@@ -157,10 +165,10 @@ def read_header(read_at: ReadAt) -> tuple[SnapshotHeader, bytes]:
         raise FormatError(16, f"impossible snapshot: index {index}, term {term}")
 
     try:
-        name = blob[HEADER_SIZE : HEADER_SIZE + cluster].decode()
+        name = blob[HEADER_SIZE : HEADER_SIZE + cluster_length].decode()
     except UnicodeDecodeError:
         raise FormatError(HEADER_SIZE, "the cluster's name is not UTF-8") from None
-    return SnapshotHeader(index, term, name, blob[HEADER_SIZE + cluster :]), blob
+    return SnapshotHeader(index, term, name, blob[HEADER_SIZE + cluster_length :]), blob
 
 
 def read_chunks(read_at: ReadAt) -> Iterator[bytes]:
@@ -168,36 +176,44 @@ def read_chunks(read_at: ReadAt) -> Iterator[bytes]:
 
     The file as a whole is verified only once the iterator is exhausted."""
     _, blob = read_header(read_at)
-    at, chunks, size, total = len(blob), 0, 0, _crc32c(blob)
+    offset = len(blob)
+    chunk_count = 0
+    data_bytes = 0
+    total_crc = _crc32c(blob)
+
     while True:
-        crc, length = _CHUNK.unpack(_whole(read_at, at, CHUNK_OVERHEAD))
+        crc, length = _CHUNK.unpack(_read_exactly(read_at, offset, CHUNK_OVERHEAD))
         if length == 0:  # This is the footer.
             break
         if length > MAX_CHUNK:
-            raise FormatError(at, f"a chunk of {length} bytes, the limit is {MAX_CHUNK}")
-        blob = _whole(read_at, at, CHUNK_OVERHEAD + length)
+            raise FormatError(offset, f"a chunk of {length} bytes, the limit is {MAX_CHUNK}")
+        blob = _read_exactly(read_at, offset, CHUNK_OVERHEAD + length)
         if _crc32c(blob[4:]) != crc:
-            raise FormatError(at, f"chunk {chunks + 1} has a wrong checksum")
-        at, chunks, size, total = at + len(blob), chunks + 1, size + length, _extend(total, blob)
+            raise FormatError(offset, f"chunk {chunk_count + 1} has a wrong checksum")
+
+        offset += len(blob)
+        chunk_count += 1
+        data_bytes += length
+        total_crc = _extend(total_crc, blob)
         yield blob[CHUNK_OVERHEAD:]
 
-    if read_footer(read_at, at) != (chunks, size, total):
-        raise FormatError(at, "the footer does not match the chunks: some are missing or moved")
-    if read_at(at + FOOTER_SIZE, 1):
-        raise FormatError(at + FOOTER_SIZE, "there is data after the end")
+    if read_footer(read_at, offset) != (chunk_count, data_bytes, total_crc):
+        raise FormatError(offset, "the footer does not match the chunks: some are missing or moved")
+    if read_at(offset + FOOTER_SIZE, 1):
+        raise FormatError(offset + FOOTER_SIZE, "there is data after the end")
 
 
-def read_footer(read_at: ReadAt, at: int) -> tuple[int, int, int]:
+def read_footer(read_at: ReadAt, offset: int) -> tuple[int, int, int]:
     """Return the fields `chunks`, `bytes` and `total` of the footer at `offset`, or raise FormatError."""
-    blob = _whole(read_at, at, FOOTER_SIZE)
-    crc, zero, chunks, size, total, magic = _FOOTER.unpack(blob)
+    blob = _read_exactly(read_at, offset, FOOTER_SIZE)
+    crc, zero, chunk_count, data_bytes, total_crc, magic = _FOOTER.unpack(blob)
     if zero != 0 or magic != END_MAGIC or _crc32c(blob[4:]) != crc:
-        raise FormatError(at, "the snapshot's footer has a wrong checksum")
-    return chunks, size, total
+        raise FormatError(offset, "the snapshot's footer has a wrong checksum")
+    return chunk_count, data_bytes, total_crc
 
 
-def _whole(read_at: ReadAt, at: int, size: int) -> bytes:
-    blob = read_at(at, size)
+def _read_exactly(read_at: ReadAt, offset: int, size: int) -> bytes:
+    blob = read_at(offset, size)
     if len(blob) < size:
-        raise FormatError(at + len(blob), "the snapshot is cut short")
+        raise FormatError(offset + len(blob), "the snapshot is cut short")
     return blob

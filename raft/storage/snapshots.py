@@ -75,7 +75,7 @@ class SnapshotStore:
         another cluster.
         """
         store = cls(disk or Disk(), directory, cluster)
-        with _trying(directory, "read the snapshots"):
+        with _as_storage_error(directory, "read the snapshots"):
             store._remove_leftovers()
             store._recover()
         return store
@@ -108,19 +108,19 @@ class SnapshotStore:
         `incoming` is true if the snapshot is received from a leader."""
         return NewSnapshotFile(self._disk, self._directory / temporary_name(index, incoming=incoming))
 
-    def verify_incoming(self, new: NewSnapshotFile, index: int, term: int) -> SnapshotFile:
+    def verify_incoming(self, new_file: NewSnapshotFile, index: int, term: int) -> SnapshotFile:
         """Verify every byte of a snapshot that a leader has sent. Any thread may call this method.
 
         Raise SnapshotRefusedError unless the file is a valid snapshot with this cluster, index and term.
         Raise StorageError if the disk fails."""
         refused = f"snapshot of entry {index}, term {term} refused"
         try:
-            file = SnapshotFile(self._disk, new.path)
+            file = SnapshotFile(self._disk, new_file.path)
             header = file.verify()
         except CorruptSnapshotError as error:
             raise SnapshotRefusedError(f"{refused}: at byte {error.offset}: {error.reason}") from error
         except FormatVersionError as error:
-            raise SnapshotRefusedError(f"{refused}: it has format version {error.found}") from error
+            raise SnapshotRefusedError(f"{refused}: it has format version {error.version}") from error
 
         if (header.cluster, header.index, header.term) != (self.cluster, index, term):
             raise SnapshotRefusedError(
@@ -135,8 +135,8 @@ class SnapshotStore:
         DiskFullError or StorageError."""
         latest = self._latest
         if latest is not None and header.index <= latest.index:
-            same = header.index < latest.index or header.term == latest.term
-            require(same, f"{latest.path}: has term {latest.term}, the new one term {header.term}")
+            is_consistent = header.index < latest.index or header.term == latest.term
+            require(is_consistent, f"{latest.path}: has term {latest.term}, the new one term {header.term}")
             file.discard()
             return latest
 
@@ -156,8 +156,8 @@ class SnapshotStore:
             return self._latest
 
         path = self._directory / snapshot_name(index)
-        info = self._describe(path, every_byte=index in self._damaged)
-        with _trying(path, "fsync its directory"):
+        info = self._inspect(path, every_byte=index in self._damaged)
+        with _as_storage_error(path, "fsync its directory"):
             # The writer has already done this, but the worker does not rely on another process's fsync.
             self._disk.fsync_dir(self._directory)
 
@@ -167,7 +167,7 @@ class SnapshotStore:
 
     def discard_unfinished(self) -> None:
         """Remove the temporary file that a failed writer has left. Raise StorageError if the disk fails."""
-        with _trying(self._directory, "remove an unfinished snapshot"):
+        with _as_storage_error(self._directory, "remove an unfinished snapshot"):
             self._remove_leftovers(incoming=False)
 
     def open_chunks(self, info: SnapshotInfo) -> Iterator[bytes]:
@@ -183,8 +183,8 @@ class SnapshotStore:
 
     def has_before(self, index: int) -> bool:
         """Return whether a snapshot older than `index` is on disk. Raise StorageError if the disk fails."""
-        with _trying(self._directory, "list the snapshots"):
-            return any(each < index for each, _ in self._list())
+        with _as_storage_error(self._directory, "list the snapshots"):
+            return any(snapshot_index < index for snapshot_index, _ in self._list())
 
     def prune(self, keep: int = KEEP) -> None:
         """Remove all but the newest `keep` undamaged snapshots. Raise StorageError if the disk fails."""
@@ -192,26 +192,26 @@ class SnapshotStore:
             return
 
         older = [(index, path) for index, path in self._list() if index < self._latest.index]
-        sound = [index for index, _ in older if index not in self._damaged][: keep - 1]
-        doomed = [(index, path) for index, path in older if index not in sound]
+        kept_indexes = [index for index, _ in older if index not in self._damaged][: keep - 1]
+        obsolete = [(index, path) for index, path in older if index not in kept_indexes]
 
-        with _trying(self._directory, "remove old snapshots"):
-            for index, path in doomed:
+        with _as_storage_error(self._directory, "remove old snapshots"):
+            for index, path in obsolete:
                 self._disk.unlink(path)
                 self._damaged.pop(index, None)
-            if doomed:
+            if obsolete:
                 self._disk.fsync_dir(self._directory)
 
     # --- internals
 
     def _list(self) -> list[tuple[int, Path]]:
         """Return the index and the path of each snapshot, newest first."""
-        found = []
+        snapshots = []
         for name in self._disk.listdir(self._directory):
             index = index_of(name)
             if index is not None:
-                found.append((index, self._directory / name))
-        return sorted(found, reverse=True)
+                snapshots.append((index, self._directory / name))
+        return sorted(snapshots, reverse=True)
 
     def _remove_leftovers(self, *, incoming: bool = True) -> None:
         """Remove the unfinished snapshots. If `incoming` is false, keep a snapshot that is being received."""
@@ -224,7 +224,7 @@ class SnapshotStore:
         """Find the newest snapshot that is not damaged."""
         for index, path in self._list():
             try:
-                self._latest = self._describe(path, every_byte=True)
+                self._latest = self._inspect(path, every_byte=True)
                 break
             except CorruptSnapshotError as error:
                 self._damaged[index] = error
@@ -232,25 +232,26 @@ class SnapshotStore:
         if self._damaged:
             self._fall_back(max(self._damaged))
 
-    def _fall_back(self, damaged: int) -> None:
+    def _fall_back(self, damaged_index: int) -> None:
         """Fall back from a damaged snapshot to the newest valid snapshot, or to no snapshot.
 
         Raise CorruptSnapshotError if there is a gap between that fallback and the start of the log."""
-        error = self._damaged[damaged]
-        base = 0 if self._latest is None else self._latest.index
-        firsts = [segments.first_index_of(name) for name in self._disk.listdir(self._directory)]
-        first = min((each for each in firsts if each is not None), default=None)
-        instead = f"the snapshot of entry {base}" if base else "no snapshot at all"
-        if first is None or first > base + 1:
-            begins = "there is no log" if first is None else f"the log begins at entry {first}"
-            reason = f"{error.reason}; {instead} could replace it, but {begins}"
+        error = self._damaged[damaged_index]
+        base_index = 0 if self._latest is None else self._latest.index
+        fallback = f"the snapshot of entry {base_index}" if base_index else "no snapshot at all"
+
+        segment_indexes = [segments.first_index_of(name) for name in self._disk.listdir(self._directory)]
+        first_index = min((index for index in segment_indexes if index is not None), default=None)
+        if first_index is None or first_index > base_index + 1:
+            log_start = "there is no log" if first_index is None else f"the log begins at entry {first_index}"
+            reason = f"{error.reason}; {fallback} could replace it, but {log_start}"
             raise CorruptSnapshotError(error.file, error.offset, reason)
 
         logger.error(
-            "%s. Continuing with %s and the log, which still covers the entries after it", error, instead
+            "%s. Continuing with %s and the log, which still covers the entries after it", error, fallback
         )
 
-    def _describe(self, path: Path, *, every_byte: bool) -> SnapshotInfo:
+    def _inspect(self, path: Path, *, every_byte: bool) -> SnapshotInfo:
         """Verify a snapshot and return its description. Raise the same errors as open().
 
         If `every_byte` is false, verify only the header and the footer."""
@@ -318,7 +319,7 @@ class NewSnapshotFile:
             self._disk.fsync(fd)
             self._close()
             self._disk.rename(self.path, path)
-        with _trying(path, "fsync its directory"):
+        with _as_storage_error(path, "fsync its directory"):
             self._disk.fsync_dir(path.parent)
 
     def discard(self) -> None:
@@ -334,7 +335,8 @@ class NewSnapshotFile:
         return self._fd
 
     def _close(self) -> None:
-        fd, self._fd = self._fd, None
+        fd = self._fd
+        self._fd = None
         if fd is not None:
             self._disk.close(fd)
 
@@ -380,13 +382,13 @@ class SnapshotFile:
         """Yield the data of each chunk.
 
         Rely on the data only once the iterator is exhausted. Only then is the file known to be complete."""
-        done = 0
+        bytes_done = 0
         with self._open() as reader:
             for data in read_chunks(reader.read_at):
                 yield data
-                done += len(data)
+                bytes_done += len(data)
                 if on_progress is not None:
-                    on_progress(done, self.size)
+                    on_progress(bytes_done, self.size)
 
         if on_progress is not None:
             on_progress(self.size, self.size)
@@ -411,7 +413,7 @@ class SnapshotFile:
         except FormatError as error:
             raise CorruptSnapshotError(self.path, error.offset, error.reason) from error
         except VersionMismatchError as error:
-            raise FormatVersionError(self.path, error.found, VERSION) from error
+            raise FormatVersionError(self.path, error.version, VERSION) from error
 
 
 class RawReader:
@@ -422,28 +424,28 @@ class RawReader:
     def __init__(self, disk: Disk, path: Path) -> None:
         self._disk = disk
         self._path = path
-        with _trying(path, "read the snapshot"):
+        with _as_storage_error(path, "read the snapshot"):
             self._fd = disk.open(path)
 
     def size(self) -> int:
-        with _trying(self._path, "read the snapshot"):
+        with _as_storage_error(self._path, "read the snapshot"):
             return self._disk.size(self._fd)
 
     def read_at(self, offset: int, size: int) -> bytes:
         """Read `size` bytes at `offset`. The result is shorter only at the end of the file."""
-        with _trying(self._path, "read the snapshot"):
+        with _as_storage_error(self._path, "read the snapshot"):
             return self._disk.pread(self._fd, size, offset)
 
     def close(self) -> None:
         """Close the file. Call this method only once."""
-        with _trying(self._path, "close the snapshot"):
+        with _as_storage_error(self._path, "close the snapshot"):
             self._disk.close(self._fd)
 
 
 @contextlib.contextmanager
-def _trying(path: Path, what: str) -> Iterator[None]:
+def _as_storage_error(path: Path, action: str) -> Iterator[None]:
     """Convert an OSError into a StorageError that names the file and the `action` that failed."""
     try:
         yield
     except OSError as error:
-        raise StorageError(f"{error.filename or path}: cannot {what}: {error.strerror or error}") from error
+        raise StorageError(f"{error.filename or path}: cannot {action}: {error.strerror or error}") from error

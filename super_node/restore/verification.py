@@ -276,7 +276,7 @@ def _check_segment(path: Path, advance: Advance) -> str:
     except FormatError as error:
         raise CorruptFileError(path, error.offset, error.reason) from error
     except VersionMismatchError as error:
-        raise StorageError(f"{path}: has format version {error.found}") from error
+        raise StorageError(f"{path}: has format version {error.version}") from error
     finally:
         advance(len(blob))
     count = len(scan.offsets)

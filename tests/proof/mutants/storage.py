@@ -28,7 +28,7 @@ MUTANTS = (
     Mutant(
         0,
         "raft/storage/hard_state.py",
-        "        reserved, self._reserved = self._reserved, False\n",
+        "        reserved = self._reserved\n        self._reserved = False\n",
         "        reserved = self._reserved\n",
         "a file that was reserved once counts as reserved for ever",
     ),
@@ -49,7 +49,7 @@ MUTANTS = (
     Mutant(
         46,
         "raft/storage/log_store.py",
-        "            self._cut(before + 1)\n",
+        "            self._cut(old_last_index + 1)\n",
         "",
         "what a full disk took of a write stays behind the log",
     ),
@@ -91,7 +91,7 @@ MUTANTS = (
     Mutant(
         49,
         "raft/storage/recovery.py",
-        "                self._refuse_damage(fault)\n",
+        "                self._raise_if_corrupt(fault)\n",
         "",
         "a damaged record is taken for the end of the log",
     ),
@@ -105,21 +105,21 @@ MUTANTS = (
     Mutant(
         51,
         "raft/storage/recovery.py",
-        "self._disk.write(fd, self._disk.pread(fd, segment.end - lo, lo), lo, sync=True)",
+        "self._disk.write(fd, self._disk.pread(fd, segment.end - start, start), start, sync=True)",
         "self._disk.fdatasync(fd)",
         "after a failed fsync the pages that count as clean are only fsynced",
     ),
     Mutant(
         0,
         "raft/storage/recovery.py",
-        "        segments.remove(disk, directory, found[-1])\n        found.pop()\n",
-        "        segments.remove(disk, directory, found[0])\n        del found[0]\n",
+        "        segments.remove(disk, directory, log_segments[-1])\n        log_segments.pop()\n",
+        "        segments.remove(disk, directory, log_segments[0])\n        del log_segments[0]\n",
         "a log that a snapshot replaces is removed from its beginning",
     ),
     Mutant(
         0,
         "raft/storage/recovery.py",
-        "        if self.last_index < index or (first <= index and self.terms.term(index) != term):\n",
+        "        if self.last_index < index or (first_index <= index and self.terms.term(index) != term):\n",
         "        if self.last_index < index:\n",
         "after a crash in an install the log goes on with another entry than the snapshot's",
     ),
@@ -130,8 +130,8 @@ MUTANTS = (
         "        disk.fsync_dir(directory)\n"
         "    except OSError as error:\n"
         '        raise StorageError(f"{path}: cannot fsync its directory: {error}") from error\n'
-        "    file.path, file",
-        "    file.path, file",
+        "    file.path = ",
+        "    file.path = ",
         "a new segment's name is not made durable",
     ),
     Mutant(
@@ -158,7 +158,8 @@ MUTANTS = (
     Mutant(
         0,
         "raft/storage/snapshots.py",
-        '        with _trying(path, "fsync its directory"):\n            self._disk.fsync_dir(path.parent)\n',
+        '        with _as_storage_error(path, "fsync its directory"):\n'
+        "            self._disk.fsync_dir(path.parent)\n",
         "",
         "a snapshot's name is not made durable",
     ),

@@ -57,7 +57,7 @@ def test_a_header_of_another_version_names_it() -> None:
     tail = struct.pack("<QQ", 1, 0)
     with pytest.raises(VersionMismatchError) as caught:
         decode_header(head + struct.pack("<I", google_crc32c.value(head + tail)) + tail)
-    assert caught.value.found == 9
+    assert caught.value.version == 9
 
 
 @for_each(range(HEADER_SIZE))

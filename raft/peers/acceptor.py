@@ -1,4 +1,4 @@
-"""The raft port's listener: one thread accepts, short-lived helper threads shake hands."""
+"""The listener on the raft port. One thread accepts, and a short-lived thread runs each handshake."""
 
 from __future__ import annotations
 
@@ -30,12 +30,15 @@ _logger = logging.getLogger(__name__)
 
 
 class Acceptor:
-    """Accepts connections and hands those of verified peers to the worker.
+    """The listener that accepts connections, and passes those of verified peers to the worker thread.
 
-    At most max_handshakes handshakes are under way; for one more the oldest is broken off of the address that
-    has most of them, so that strangers who say nothing do not keep peers out. admit and on_peer are called by
-    the helper threads: admit(hello, the dialer's address) says who is let in (see receive), on_peer(peer_id)
-    follows every accepted handshake. start and stop may be called by any thread.
+    At most `max_handshakes` handshakes run at a time. To make room for another, the acceptor aborts the
+    oldest handshake of the host that has the most. Silent strangers therefore cannot keep peers out.
+
+    The handshake threads call two callbacks. admit(hello, source_host) decides whether to accept a dialer,
+    as handshake.receive() describes. on_peer(peer_id) is called after each successful handshake.
+
+    Any thread may call start() and stop().
     """
 
     def __init__(
@@ -67,16 +70,18 @@ class Acceptor:
         self._started = 0
 
     def start(self) -> None:
-        """Begin to accept."""
+        """Start accepting connections."""
         self._thread.start()
 
     def stop(self, timeout_s: float) -> bool:
-        """Close the listener, break off handshakes under way, wait up to timeout_s seconds for each thread.
-        False if one is still running then."""
+        """Close the listener, abort the running handshakes, and wait up to `timeout_s` for each thread.
+
+        Return False if a thread is still running."""
         self._stopping.set()
-        shut_down(self._listener)  # close() alone would not end accept()
+        shut_down(self._listener)  # close() alone would not interrupt accept().
         self._thread.join(timeout_s)
         self._listener.close()
+
         with self._lock:
             running = dict(self._handshakes)
         for sock, _ in running.values():
@@ -97,34 +102,37 @@ class Acceptor:
                 if accepted is not None:
                     sock, (host, _) = accepted
                     self._begin(sock, host)
-        except Exception as error:  # noqa: BLE001  a node nobody can reach is a zombie: let it stop
+        except Exception as error:  # noqa: BLE001  A node that no peer can reach must stop.
             self._on_fatal(self._thread.name, error)
 
     def _begin(self, sock: socket.socket, host: str) -> None:
-        """Start a helper thread for a new connection, in the place of another one if there are too many."""
+        """Start the handshake thread for a new connection. At the limit, abort another handshake first."""
         self._started += 1
         thread = threading.Thread(
             target=self._shake, args=(sock, host), name=f"raft-handshake-{self._started}", daemon=True
         )
+
         most = min(self._max_handshakes, ports.share() // 2)
         with self._lock:
             self._make_room(most)
-            # Who was broken off ends in a moment; should threads not get on at all, this is the bound.
+            # An aborted thread normally ends at once. Twice the limit bounds the threads even if they stall.
             room = len(self._handshakes) < 2 * most and not self._stopping.is_set()
             if room:
                 self._handshakes[thread] = sock, host
+
         if room:
             thread.start()
         else:
             sock.close()
 
     def _make_room(self, most: int) -> None:
-        """Under the lock: break off a handshake if as many as there may be are under way."""
+        """Abort one handshake if `limit` handshakes are running. The caller holds the lock."""
         going_on = {
             thread: host for thread, (_, host) in self._handshakes.items() if thread not in self._broken_off
         }
         if len(going_on) < most:
             return
+
         busiest = Counter(going_on.values()).most_common(1)[0][0]
         oldest = next(thread for thread, host in going_on.items() if host == busiest)
         self._broken_off.add(oldest)
@@ -133,7 +141,7 @@ class Acceptor:
         self._quiet_log.warning("too many", busiest, text)
 
     def _shake(self, sock: socket.socket, host: str) -> None:
-        """Body of a helper thread: one handshake."""
+        """Run one handshake, and pass the connection to the worker. This is a handshake thread's body."""
         thread = threading.current_thread()
         try:
             try:
@@ -147,6 +155,7 @@ class Acceptor:
                 with self._lock:
                     del self._handshakes[thread]
                     self._broken_off.discard(thread)
+
             _logger.info("node %d: has dialed in from %s (run %s)", hello.from_id, host, hello.run_id[:40])
             told = hello.identity, hello.cluster_id, hello.newest_rules
             self._handover.put(hello.from_id, IncomingConnection(hello.from_id, hello.run_id, peer, *told))
@@ -162,11 +171,12 @@ class Acceptor:
             sock.close()
             if not self._stopping.is_set():
                 self._quiet_log.warning("broken", host, f"lost in the handshake: {error}")
-        except Exception as error:  # noqa: BLE001  a fault of this program, not of the peer
+        except Exception as error:  # noqa: BLE001  This is a bug in this program, not the peer's fault.
             sock.close()
             self._on_fatal(thread.name, error)
 
     def _judge(self, peer: Stream, hello: Hello, host: str) -> Welcome:
+        """Authenticate and admit the dialer. Return the reply to its hello, or raise HandshakeError."""
         check_dialer(peer, hello, self._certificates)
         welcome = self._admit(hello, host)
         if self._certificates is not None and isinstance(peer, socket.socket):

@@ -1,9 +1,11 @@
-"""What each member has confirmed to have on its disk. A node that comes back with less was set back to an
-older image or copy: it has forgotten votes and entries on which the others rely (paper 5.2, 5.4).
+"""Detection of a node whose disk was restored to an older state, for example from an image or a copy.
 
-Two things never shrink on a sound disk: the term, and the committed part of the log. Every node notes both
-for each of its peers, and tells a peer in each handshake what it has noted of it. The peer compares: what it
-has when it hears this is newer than any note, however long the handshake was on its way.
+Such a node has forgotten votes and entries that the other nodes rely on (paper 5.2, 5.4).
+
+On a healthy disk, two values never decrease: the term, and the index of the last committed entry. Every node
+records both values, called a *mark*, for each of its peers. In each handshake, the node sends the peer its
+mark, and the peer compares the mark with its own disk. The peer's state at that moment is always newer than
+the mark, so a delayed handshake cannot cause a false alarm.
 """
 
 from __future__ import annotations
@@ -20,13 +22,10 @@ KEPT = 128  # data directories, the latest; replaced ones too, for an image may 
 
 
 class Confirmations:
-    """The worker notes; the threads of handshakes ask and compare.
+    """The marks of this node's peers. The worker records them, and the handshake threads read and compare.
 
-    identity: of this node's data directory. marks: by the identities of data directories, as an earlier run
-    has left them; this node's own is there once it was found to have less. syncs: False for a node without
-    fsync, which promises nothing.
-
-    own: this node's term and last index. The worker sets it before it tells any peer of them.
+    `identity` is the random name of this node's data directory. `marks` are the marks that an earlier run has
+    saved. `syncs` is false for a node that runs without fsync, which promises no durability.
     """
 
     def __init__(
@@ -39,11 +38,11 @@ class Confirmations:
         self.own = NOTHING
 
     def of(self, identity: str) -> Mark:
-        """What that data directory has confirmed."""
+        """Return the mark of the data directory with this identity, or NO_MARK."""
         return self.marks.get(identity, NOTHING)
 
     def note(self, identity: str, mark: Mark) -> None:
-        """A peer has this term on its disk, and the committed log up to this index."""
+        """Record that a peer's disk has the mark's term, and the committed log up to the mark's index."""
         term, index = self.of(identity)
         if identity in ("", self._identity) or (mark[0] <= term and mark[1] <= index):
             return
@@ -53,17 +52,20 @@ class Confirmations:
             self.marks = dict(list(marks.items())[-KEPT:])
 
     def note_replication(self, state: CoreState) -> None:
-        """Note what a leader knows of its followers, and a follower of its leader, which has synced an entry
-        before it reads the answers that commit it. Of each other, followers learn by pings."""
+        """Record the marks that replication reveals: a leader's followers, or a follower's leader.
+
+        A follower may use its commit index for the leader's mark, because the leader fsyncs an entry before
+        it reads the replies that commit the entry. Followers learn each other's marks from pings."""
         recorded = state.configuration.identity_of
         for peer, progress in state.progress.items():
             if progress.match_index:
                 self.note(recorded(peer), (state.term, min(progress.match_index, state.commit_index)))
+
         if state.leader_id is not None:
             self.note(recorded(state.leader_id), (state.term, state.commit_index))
 
     def compare(self, peer_id: int, confirmed: Mark) -> None:
-        """A peer says that this node has confirmed so much."""
+        """Compare this node's disk with the mark that a peer has for it. Set `set_back` if it has less."""
         term, index = self.own
         if self._syncs and not self.set_back and (term < confirmed[0] or index < confirmed[1]):
             text = "node %d saw this node confirm term %d and entry %d; the disk has term %d and entry %d"
@@ -73,5 +75,5 @@ class Confirmations:
 
     @property
     def set_back(self) -> bool:
-        """Whether this node was found to have less than it confirmed: it talks to no peer any more."""
+        """Whether this node's disk has less than it once confirmed. If so, the node refuses all peers."""
         return self._identity in self.marks

@@ -1,4 +1,7 @@
-"""One thread per peer that keeps the outgoing connection to it alive."""
+"""The dialers, which keep one outgoing connection to each peer open, each in its own thread.
+
+The Handover passes new connections, both dialed and accepted, to the worker thread.
+"""
 
 from __future__ import annotations
 
@@ -19,15 +22,17 @@ from super_node.runtime.rules import FIRST
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import Certificates
 
-CONNECT_TIMEOUT_S = 1.0  # one SYN: the second would leave after 1 s, and a new dial does as well
-STABLE_S = 1.0  # a connection that lived so long was a success
+# This allows one SYN. TCP would retransmit the SYN after 1 s, and a new dial works just as well.
+CONNECT_TIMEOUT_S = 1.0
+STABLE_S = 1.0  # A connection that has lasted this long resets the backoff.
 
 _logger = logging.getLogger(__name__)
 
 
 class DialBackoff:
-    """Jittered exponential pauses: the n-th is between half of first_s * 2**n and all of it, at most
-    last_s."""
+    """Exponential backoff with jitter.
+
+    The n-th pause, counted from 0, is between 50% and 100% of min(first_s * 2**n, last_s)."""
 
     def __init__(self, rng: random.Random, first_s: float = 0.02, last_s: float = 1.0) -> None:
         self._rng = rng
@@ -36,7 +41,7 @@ class DialBackoff:
         self._next_s = first_s
 
     def next_s(self) -> float:
-        """The next pause in seconds."""
+        """Return the next pause in seconds."""
         pause_s = self._next_s
         self._next_s = min(self._last_s, pause_s * 2)
         return pause_s * self._rng.uniform(0.5, 1.0)
@@ -47,17 +52,16 @@ class DialBackoff:
 
 
 class Dialer:
-    """Dials one peer whenever there is no connection to it, and hands finished connections to the worker.
+    """A thread that dials one peer whenever there is no connection, and passes the connection to the worker.
 
-    start, stop, broken and hurry may be called by any thread; none of them blocks. A failed dial is followed
-    by a pause (DialBackoff); a connection that breaks is dialed again at once if it had lived for STABLE_S,
-    else after the next pause, so that a peer that accepts and drops is not dialed in a hot loop.
+    After a failed dial, the thread pauses (DialBackoff). If a connection breaks after at least STABLE_S, the
+    thread redials at once. If it breaks sooner, the thread pauses first, so that a peer that accepts and then
+    drops each connection is not dialed in a busy loop.
 
-    addresses: where the peer may be, tried in this order; any thread may replace them. address: the one at
-    which it was reached last, which is tried before the others.
-
-    The dialer's thread calls greet(socket, address) for the handshake; it raises HandshakeError if either
+    The thread calls greet(socket, address) for the handshake. That callback raises HandshakeError if either
     side refuses the other.
+
+    Any thread may call start(), stop(), broken() and skip_pause(). None of these methods blocks.
     """
 
     def __init__(
@@ -79,20 +83,21 @@ class Dialer:
         self._on_fatal = on_fatal
         self._certificates = certificates
         self._backoff = DialBackoff(random.Random())
+
         self._condition = threading.Condition()
         self._connected = False
         self._stopped = False
         self._hurried = False
         self._pause_s = 0.0
-        self._socket: socket.socket | None = None  # the one being dialed
+        self._socket: socket.socket | None = None  # the socket of the dial in progress
         self._thread = threading.Thread(target=self._run, name=f"raft-dial-{self.peer_id}", daemon=True)
 
     def start(self) -> None:
-        """Begin to dial."""
+        """Start dialing."""
         self._thread.start()
 
     def stop(self) -> None:
-        """Dial no more; breaks off a dial under way. Connections handed over are the worker's to close."""
+        """Stop dialing, and abort a dial in progress. The worker closes the connections that it was given."""
         with self._condition:
             self._stopped = True
             self._condition.notify_all()
@@ -100,12 +105,12 @@ class Dialer:
                 shut_down(self._socket)
 
     def join(self, timeout_s: float) -> bool:
-        """Wait for the thread to end after stop; False if it has not within timeout_s seconds."""
+        """Wait for the thread to end after stop(). Return False if it is still running after `timeout_s`."""
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
     def broken(self, lived_s: float) -> None:
-        """The connection handed over last is gone after lived_s seconds: dial again."""
+        """Dial again, because the latest connection has ended after `lived_s` seconds."""
         with self._condition:
             if lived_s >= STABLE_S:
                 self._backoff.reset()
@@ -116,7 +121,7 @@ class Dialer:
             self._condition.notify_all()
 
     def hurry(self) -> None:
-        """The peer shows signs of life (it has dialed in): end a pause now, or leave out the next one."""
+        """End the current pause, or skip the next pause, because the peer has shown that it is up."""
         with self._condition:
             self._hurried = True
             self._condition.notify_all()
@@ -129,14 +134,15 @@ class Dialer:
                     if connection is None:
                         self._pause_s = self._backoff.next_s()
                     else:
-                        self._connected = True  # before the worker can say that it is broken
+                        # Set this before the handover, after which the worker may call broken().
+                        self._connected = True
                 if connection is not None:
                     self._handover.put(self.peer_id, connection)
-        except Exception as error:  # noqa: BLE001  a node without a dialer is a zombie: let it stop
+        except Exception as error:  # noqa: BLE001  A node that has lost a dialer must stop.
             self._on_fatal(self._thread.name, error)
 
     def _wait(self) -> bool:
-        """Until a dial is due: True; or until stop: False."""
+        """Wait until a dial is due, and return True. Return False once the dialer is stopped."""
         with self._condition:
             self._condition.wait_for(lambda: self._stopped or not self._connected)
             self._condition.wait_for(lambda: self._stopped or self._hurried, timeout=self._pause_s)
@@ -144,7 +150,7 @@ class Dialer:
             return not self._stopped
 
     def _dial(self) -> Outgoing | None:
-        """One attempt at each address: the connection, ready for the worker, or None."""
+        """Try each address once. Return the first connection that succeeds, or None."""
         for address in dict.fromkeys((self.address, *self.addresses)):
             connection = self._dial_at(address)
             if connection is not None:
@@ -153,7 +159,7 @@ class Dialer:
         return None
 
     def _dial_at(self, where: Address) -> Outgoing | None:
-        """The connection, or None (the reason is logged)."""
+        """Dial one address, and return the connection. On a failure, log the reason and return None."""
         host, port = self._dialed = where
         who = f"node {self.peer_id} at {host}:{port}"
         try:
@@ -172,27 +178,30 @@ class Dialer:
             if not self._stopped:
                 cause = errno.errorcode.get(error.errno or 0, type(error).__name__)
                 self._quiet_log.warning(cause, who, f"no connection: {error.strerror or error}")
-        except (ValueError, OverflowError) as error:  # no such host name or port can exist: not a fault here
+        except (ValueError, OverflowError) as error:  # The host name or the port is invalid. That is no bug.
             self._quiet_log.warning(
                 "address", f"node {self.peer_id} at {host!r}:{port}", f"bad address: {error}"
             )
         return None
 
     def _reach(self, new_socket: Callable[[], socket.socket], address: Any) -> Outgoing:
-        """With TLS if this node has it; without if the peer has none yet and the cluster is migrating."""
+        """Connect with TLS if this node has certificates.
+
+        If the peer has no TLS yet and the cluster is migrating to TLS, connect again without TLS."""
         certificates = self._certificates
         try:
             return self._connect(new_socket(), address, certificates)
         except NoTlsError:
             if certificates is None or not certificates.migrating:
                 raise
+
         connection = self._connect(new_socket(), address, None)
         text = "connected without TLS, which security.tls.migrating allows"
         self._quiet_log.warning("plain", f"node {self.peer_id}", text)
         return connection
 
     def _connect(self, sock: socket.socket, address: Any, certificates: Certificates | None) -> Outgoing:
-        """Connect and shake hands; closes the socket on any failure (HandshakeError, OSError)."""
+        """Connect and run the handshake. Raise HandshakeError or OSError. Close the socket on any failure."""
         try:
             with self._condition:
                 if self._stopped:
@@ -209,34 +218,32 @@ class Dialer:
         finally:
             with self._condition:
                 self._socket = None
+
         _logger.info("node %d: connected (run %s)", self.peer_id, welcome.run_id[:40])
         return Outgoing(self, welcome.run_id, peer, welcome.identity, welcome.cluster_id)
 
 
 def shut_down(sock: socket.socket) -> None:
-    """Make a thread that waits for the socket go on; that thread closes it."""
+    """Shut a socket down to wake the thread that is blocked on it. That thread then closes the socket."""
     with contextlib.suppress(OSError):
         sock.shutdown(socket.SHUT_RDWR)
 
 
 class IncomingConnection(NamedTuple):
-    """A connection that peer_id dialed and that passed the handshake; run_id names the peer's process,
-    identity its data directory, cluster_id its cluster ("" while it knows none), newest_rules what it can
-    apply."""
+    """A connection that a peer has dialed, and that has passed the handshake."""
 
     peer_id: int
-    run_id: str
+    run_id: str  # identifies the peer's process
     sock: Stream
-    identity: str = ""
-    cluster_id: str = ""
-    newest_rules: int = FIRST
+    identity: str = ""  # the random name of the peer's data directory
+    cluster_id: str = ""  # the peer's cluster id, or "" if the peer has none yet
+    newest_rules: int = FIRST  # the newest rules version that the peer supports (runtime/rules.py)
 
 
 class Outgoing(NamedTuple):
-    """A connection that this node dialed; dialer wants to be told when it breaks. run_id, identity and
-    cluster_id are the peer's."""
+    """A connection that this node has dialed. IncomingConnection describes the fields about the peer."""
 
-    dialer: Dialer
+    dialer: Dialer  # The worker calls dialer.broken() when the connection ends.
     run_id: str
     sock: Stream
     identity: str = ""
@@ -245,29 +252,30 @@ class Outgoing(NamedTuple):
 
 @dataclass(slots=True)
 class News:
-    """What the other threads have handed to the worker since its last take, by peer.
+    """Everything that other threads have passed to the worker since its last Handover.take()."""
 
-    review: the members have changed, look at every connection that there was before the new ones."""
-
+    # Whether the members have changed. If so, the worker rechecks its connections before it adopts new ones.
     review: bool = False
-    incoming: dict[int, IncomingConnection] = field(default_factory=dict)
-    outgoing: dict[int, Outgoing] = field(default_factory=dict)
-    refused: set[int] = field(default_factory=set)
+    incoming: dict[int, IncomingConnection] = field(default_factory=dict)  # by peer id
+    outgoing: dict[int, Outgoing] = field(default_factory=dict)  # by peer id
+    refused: set[int] = field(default_factory=set)  # the peers whose address has refused a connection
 
 
 class Handover:
-    """Any thread puts, the worker takes. At most one waiting connection per peer and direction: a newer one
-    closes the older. After close everything put is closed at once."""
+    """The mailbox through which any thread passes connections to the worker thread.
+
+    At most one connection waits per peer and direction. A newer connection replaces and closes the older one.
+    After close(), every connection that is put is closed at once."""
 
     def __init__(self, wake: Callable[[], None]) -> None:
         self._wake = wake
         self._lock = threading.Lock()
         self._news = News()
         self._closed = False
-        self.empty = True  # read without the lock: the worker asks in every turn
+        self.empty = True  # The worker reads this flag in every iteration, without the lock.
 
     def put(self, peer_id: int, connection: IncomingConnection | Outgoing) -> None:
-        """A peer has dialed in, or a dialer has reached its peer."""
+        """Pass a new incoming or outgoing connection to the worker."""
         with self._adding() as news:
             waiting: dict[int, Any] = (
                 news.incoming if isinstance(connection, IncomingConnection) else news.outgoing
@@ -275,38 +283,43 @@ class Handover:
             stale = connection if self._closed else waiting.get(peer_id)
             if not self._closed:
                 waiting[peer_id] = connection
+
         if stale is not None:
             stale.sock.close()
-        if isinstance(stale, Outgoing):  # a replaced dialer may finish after its successor, which must redial
+        # A replaced dialer can deliver its connection after its successor, and so displace the successor's
+        # connection. The successor must then redial.
+        if isinstance(stale, Outgoing):
             stale.dialer.broken(0.0)
 
     def put_refused(self, peer_id: int) -> None:
-        """Nobody listens at the peer's address (ECONNREFUSED)."""
+        """Notify the worker that no process listens at the peer's address (ECONNREFUSED)."""
         with self._adding() as news:
             news.refused.add(peer_id)
 
     def review(self) -> None:
-        """The members have changed: connections of who is none any more, or somebody else, have to go."""
+        """Ask the worker to recheck all connections, because the members or their identities have changed."""
         with self._adding() as news:
             news.review = True
 
     @contextlib.contextmanager
     def _adding(self) -> Iterator[News]:
+        """Yield the pending events under the lock, and then wake the worker."""
         with self._lock:
             yield self._news
             self.empty = False
         self._wake()
 
     def take(self) -> News:
-        """All that came since the last call. Worker only."""
+        """Return and clear all events since the last call. Only the worker may call this method."""
         with self._lock:
             news, self._news, self.empty = self._news, News(), True
         return news
 
     def close(self) -> None:
-        """Close what nobody took, and from now on whatever is put."""
+        """Close the waiting connections, and every connection that is put later."""
         with self._lock:
             self._closed = True
+
         news = self.take()
         stale: list[IncomingConnection | Outgoing] = [*news.incoming.values(), *news.outgoing.values()]
         for each in stale:

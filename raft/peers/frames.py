@@ -1,22 +1,24 @@
-"""Frames: how bytes between two nodes are cut into messages. No socket, no thread, no clock in here.
+"""Frames, which divide the byte stream between two nodes into messages. This module does no I/O.
 
-The wire format (all integers big-endian)
-=========================================
+The wire format (all integers are big-endian)
+=============================================
 
     offset  size  field
          0     4  magic     b"SNRF" (super node raft frame)
-         4     1  version   WIRE_VERSION of the sender
+         4     1  version   the sender's WIRE_VERSION
          5     1  type      a FrameType
-         6     2  flags     0; a receiver refuses any flag it does not know
-         8     4  length    bytes of the payload, at most MAX_PAYLOAD_BYTES
-        12     4  head crc  CRC-32C over bytes 0-11: a broken length shows at once, not 16 MiB later
-        16     4  crc       CRC-32C over bytes 0-11 and the payload
-        20     -  payload   msgpack; its meaning belongs to the type
+         6     2  flags     0. A receiver rejects any unknown flag.
+         8     4  length    the payload's length in bytes, at most MAX_PAYLOAD_BYTES
+        12     4  head crc  CRC-32C of bytes 0-11. It reveals a corrupt length before the payload is awaited.
+        16     4  crc       CRC-32C of bytes 0-11 and the payload
+        20     -  payload   msgpack, whose meaning depends on `type`
 
-A connection carries one HELLO from the dialer, one WELCOME or REFUSED back, and from then on only MESSAGE
-frames from the dialer (raft/peers/handshake.py). HELLO, WELCOME and REFUSED are at most
-MAX_HELLO_BYTES long. A byte stream that breaks these rules cannot be trusted any further: whoever reads it
-drops the connection and never looks for a next frame in it. Raft sends again what is lost.
+On each connection, the dialer sends one HELLO, and the other side replies with one WELCOME or REFUSED
+(raft/peers/handshake.py). The payload of these three types is at most MAX_HELLO_BYTES long. After the
+handshake only the dialer sends, and only MESSAGE frames.
+
+A byte stream that breaks these rules cannot be trusted any more. The receiver closes the connection, and does
+not search the stream for a next frame. Raft sends the lost messages again.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ MAX_PAYLOAD_BYTES: Final = 16 * 1024 * 1024
 MAX_HELLO_BYTES = 1024
 
 _HEADER: Final = struct.Struct(">4sBBHIII")
-_CHECKED: Final = struct.Struct(">4sBBHI")  # the part of the header that the CRCs cover
+_CHECKED: Final = struct.Struct(">4sBBHI")  # bytes 0-11, the part of the header that the CRCs cover
 _CRCS: Final = struct.Struct(">II")
 HEADER_BYTES: Final = _HEADER.size
 _CHECKED_BYTES: Final = _CHECKED.size
@@ -50,7 +52,7 @@ _extend_crc: Final = google_crc32c.extend
 
 
 class FrameType(IntEnum):
-    """What a frame is for; the numbers stand on the wire and never change."""
+    """The purpose of a frame. The numbers are sent on the wire. Never change them."""
 
     HELLO = 1
     WELCOME = 2
@@ -62,49 +64,50 @@ _FRAME_TYPES: Final = {int(each): each for each in FrameType}
 
 
 class FrameError(Exception):
-    """The peer's bytes are not a frame: drop the connection."""
+    """The peer's bytes are not a valid frame. The receiver must close the connection."""
 
 
 class BadMagicError(FrameError):
-    """The bytes do not begin like a frame: whoever sends them speaks something else."""
+    """The bytes do not begin with the magic number, so the sender uses another protocol."""
 
 
 class BadVersionError(FrameError):
-    """The peer speaks another version of this wire format."""
+    """The peer uses another version of the wire format."""
 
 
 class BadHeaderError(FrameError):
-    """A frame type or a flag that this version does not know."""
+    """The header has an unknown frame type or an unknown flag."""
 
 
 class FrameTooLongError(FrameError):
-    """A payload longer than the cap, in bytes; raised before any of it is kept."""
+    """The payload is longer than the limit. A receiver raises this error before it buffers the payload."""
 
     def __init__(self, length: int, cap: int) -> None:
         super().__init__(f"a payload of {length} bytes, at most {cap} are allowed")
 
 
 class BadChecksumError(FrameError):
-    """The CRC does not match: the bytes were changed on the way."""
+    """A CRC does not match, so the bytes were corrupted in transit."""
 
 
 def encode_frame(frame_type: FrameType, payload: bytes, max_payload: int = MAX_PAYLOAD_BYTES) -> bytes:
-    """The bytes of one frame.
+    """Return the encoded frame. Any thread may call this function.
 
-    Raises FrameTooLongError if payload is longer than max_payload bytes. Any thread may call it.
+    Raise FrameTooLongError if `payload` is longer than `max_payload` bytes.
     """
     if len(payload) > max_payload:
         raise FrameTooLongError(len(payload), max_payload)
+
     checked = _pack_checked(MAGIC, WIRE_VERSION, frame_type, 0, len(payload))
     head_crc: int = _crc(checked)
     return b"".join((checked, _pack_crcs(head_crc, _extend_crc(head_crc, payload)), payload))
 
 
 class FrameDecoder:
-    """Cuts a stream of bytes into frames, however the network has split it. One thread at a time.
+    """A decoder that splits a byte stream into frames, however the network has fragmented the stream.
 
-    max_payload (bytes) caps a frame. What is held back between two feeds is less than one frame. After a
-    FrameError the stream is of no use, and the decoder must not be fed again.
+    `max_payload` limits a frame's payload, in bytes. Between two calls of feed(), the decoder buffers less
+    than one frame. After a FrameError, do not call feed() again. The decoder is not thread-safe.
     """
 
     def __init__(self, max_payload: int = MAX_PAYLOAD_BYTES) -> None:
@@ -114,15 +117,15 @@ class FrameDecoder:
 
     @property
     def missing_bytes(self) -> int:
-        """How many more bytes belong to the frame under way for certain: who reads no more than these
-        reads nothing of the frame behind it."""
+        """How many more bytes certainly belong to the current frame.
+
+        A caller that reads at most this many bytes never reads a part of the next frame."""
         return self._need - len(self._pending)
 
     def feed(self, data: bytes) -> list[tuple[FrameType, bytes]]:
-        """Take the next bytes of the stream; returns the (type, payload) of every frame they complete.
+        """Consume the stream's next bytes. Return the type and the payload of each frame that they complete.
 
-        Raises a FrameError at the first bad frame; frames in front of it in the same data are dropped with
-        it.
+        Raise a FrameError at the first invalid frame. Any earlier frames in the same call are then lost.
         """
         if self._pending:
             self._pending += data
@@ -134,7 +137,8 @@ class FrameDecoder:
         while len(data) - offset >= HEADER_BYTES:
             header: tuple[bytes, int, int, int, int, int, int] = _unpack_header(data, offset)
             magic, version, kind, flags, length, head_crc, crc = header
-            # Magic and version come first: another version may mean anything by the bytes behind them.
+
+            # Check the magic and the version first, because another version may define the rest differently.
             if magic != MAGIC:
                 _check_magic(magic)
             if version != WIRE_VERSION:
@@ -150,15 +154,18 @@ class FrameDecoder:
                 raise BadHeaderError(f"unknown frame flags {flags:#06x}")
             if length > self._max_payload:
                 raise FrameTooLongError(length, self._max_payload)
+
             end: int = offset + HEADER_BYTES + length
             if end > len(data):
                 self._need = end - offset
                 break
+
             payload = data[offset + HEADER_BYTES : end]
             if _extend_crc(head_crc, payload) != crc:
                 raise BadChecksumError(f"CRC mismatch in a frame of {len(payload)} bytes")
             frames.append((frame_type, payload))
             offset = end
+
         if offset < len(data):
             _check_magic(data[offset : offset + len(MAGIC)])
             self._pending += data[offset:]
@@ -166,23 +173,25 @@ class FrameDecoder:
 
 
 def _check_magic(start: bytes) -> None:
-    """Refuse foreign bytes as soon as the first of them shows, without waiting for a whole header."""
+    """Raise BadMagicError unless `start` is a prefix of MAGIC.
+
+    This rejects another protocol at its first wrong byte, without waiting for a whole header."""
     if not MAGIC.startswith(start):
         raise BadMagicError(f"a frame begins with {MAGIC!r}, not with {start!r}")
 
 
-# What msgspec raises on bytes that are not the expected type; bad UTF-8 comes as a UnicodeDecodeError.
+# The errors that msgspec raises for bytes of an unexpected type. Invalid UTF-8 raises UnicodeDecodeError.
 DECODE_ERRORS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
 
 class MessageError(Exception):
-    """The payload of a sound frame is not a message this node knows: drop the connection."""
+    """A valid frame does not contain a known message. The receiver must close the connection."""
 
 
 class MessageCodec:
-    """PeerMessages to frames and back, as msgpack. One thread at a time (the worker).
+    """The msgpack encoder and decoder of PeerMessages. It is not thread-safe, and the worker thread owns it.
 
-    It keeps the last frame, since peers that are up to date are sent equal messages.
+    The codec caches the last frame, because the leader sends equal messages to all up-to-date peers.
     """
 
     def __init__(self, message_types: tuple[type[ApplicationMessage], ...] = ()) -> None:
@@ -193,14 +202,15 @@ class MessageCodec:
         self._last_frame = b""
 
     def encode(self, message: PeerMessage) -> bytes:
-        """The frame of message. Raises FrameTooLongError if it is longer than a frame may be: the sender has
-        to cut it."""
+        """Return the frame for `message`.
+
+        Raise FrameTooLongError if the message does not fit into a frame. The sender must then split it."""
         if message != self._last:
             self._last, self._last_frame = message, encode_frame(FrameType.MESSAGE, self._encode(message))
         return self._last_frame
 
     def decode(self, payload: bytes) -> PeerMessage:
-        """The message in payload. Raises MessageError if there is none."""
+        """Return the message in a frame's payload. Raise MessageError if it is not a known message."""
         try:
             message: PeerMessage = self._decode(payload)
         except DECODE_ERRORS as error:

@@ -1,12 +1,17 @@
-"""The handshake of a peer connection: who is there, and is it one of us.
+"""The handshake on a connection between two nodes, in which each side identifies itself to the other.
 
-The dialer sends Hello; the accepting side answers Welcome, or Refused with the reason, and closes. Until then
-it reads not one byte beyond the hello and no hello above MAX_HELLO_BYTES. From then on the connection is
-one-way: only the dialer sends. All of it runs in helper threads with blocking sockets and one deadline for
-the whole exchange, so that a silent or slow stranger costs a helper thread for DEADLINE_S seconds and nothing
-else. raft/peers/members.py decides who is let in; both sides check the other.
+1. The dialer sends Hello. The accepting side reads no byte beyond that frame, and rejects a payload that is
+   longer than MAX_HELLO_BYTES.
+2. The accepting side replies with Welcome. Or it replies with Refused, which has the reason, and closes the
+   connection.
+3. From then on the connection is one-way: only the dialer sends.
 
-With `security.tls` all of it goes through TLS: the certificate says which node the other side speaks for.
+Each side checks the other, and raft/peers/members.py decides which nodes are admitted.
+
+The handshake runs in a helper thread, on a blocking socket, with one deadline for the whole exchange. A silent
+or slow stranger therefore costs only one helper thread for DEADLINE_S seconds.
+
+With `security.tls`, the whole connection uses TLS, and each side's certificate proves its node id.
 """
 
 from __future__ import annotations
@@ -35,11 +40,11 @@ from super_node.runtime.rules import FIRST
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, node_name, reason
 
-PROTOCOL_VERSION = 2  # what the messages mean; WIRE_VERSION in frames.py is how they are framed
+PROTOCOL_VERSION = 2  # the version of the messages' meaning. WIRE_VERSION in frames.py covers their framing.
 DEADLINE_S = 2.0
 
-# A connection whose bytes nobody acknowledges for so long is dead: dial again instead of waiting for TCP's
-# doubling retransmission timer, which after a network partition may sleep long after the network has healed.
+# A connection is closed and redialed if its data stays unacknowledged for this long. TCP alone doubles its
+# retransmission timer, so after a network partition it could stay silent long after the network has healed.
 USER_TIMEOUT_MS = 2000
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 3))  # seconds, count
 
@@ -49,11 +54,12 @@ NOTHING: Mark = (0, 0)
 
 
 class PeerAddress(NamedTuple):
-    """Where a peer's raft port is. identity: the name of its data directory as this node's configuration has
-    recorded it; "": not recorded, any will do."""
+    """The address of a peer's raft port, and the identity that the peer must present."""
 
     host: str
     raft_port: int
+    # The random name of the peer's data directory, as recorded in this node's configuration. If it is "",
+    # any identity is accepted.
     identity: str = ""
 
 
@@ -83,7 +89,7 @@ class Hello(msgspec.Struct, frozen=True):
 
 
 class Welcome(msgspec.Struct, frozen=True):
-    """The accepting side's: come in. The fields say of it what those of Hello say of the dialer."""
+    """The reply that admits the dialer. Its fields mirror those of Hello, for the accepting node."""
 
     node_id: int
     run_id: str
@@ -94,45 +100,46 @@ class Welcome(msgspec.Struct, frozen=True):
 
 
 class _Protocol(msgspec.Struct, frozen=True):
-    """What every version's hello has: it is read first, the rest may mean something else in another one."""
+    """The one field that Hello has in every protocol version.
+
+    It is decoded first, because another version may define the other fields differently."""
 
     protocol: int
 
 
 class Refused(msgspec.Struct, frozen=True):
-    """The accepting side's: no. cause is one stable word, reason is for people."""
+    """The reply that refuses the dialer."""
 
-    cause: str
-    reason: str
+    cause: str  # a stable one-word code
+    reason: str  # the explanation for the operator
 
 
 class HandshakeError(Exception):
-    """The handshake failed. cause is one stable word (for rate-limited logs), the text is for people.
-
-    peer_id: who the other side says it is, None if it has not said.
-    """
+    """The handshake has failed. The exception's message is the explanation for the operator."""
 
     def __init__(self, cause: str, reason: str, peer_id: int | None = None) -> None:
         super().__init__(reason)
-        self.cause = cause
-        self.peer_id = peer_id
+        self.cause = cause  # a stable one-word code, by which log lines are rate-limited
+        self.peer_id = peer_id  # the node id that the other side claims, or None if it has sent none
 
     @property
     def level(self) -> int:
-        """How loudly to log it: a lost data directory or an old release stays so until an operator acts."""
+        """The log level. A lost data directory or an old release is an error, as it needs an operator."""
         return logging.ERROR if self.cause in ("identity", "rules") else logging.WARNING
 
 
 class RefusedByPeerError(HandshakeError):
-    """The other side refused this node and said why."""
+    """The other side has refused this node, and has sent its reason."""
 
 
 class NoTlsError(HandshakeError):
-    """The other side has ended the TLS handshake without a word, as one does that runs without TLS."""
+    """The other side has closed the connection during the TLS handshake, as a node without TLS does."""
 
 
 def wrap_outgoing(sock: socket.socket, certificates: Certificates | None) -> Stream:
-    """Make a freshly connected socket a peer's socket. Dialer threads."""
+    """Configure a newly connected socket, and wrap it in TLS if this node has certificates.
+
+    The dialer threads call this function."""
     _tune(sock)
     return sock if certificates is None else TlsSocket(sock, certificates.current.dial, server=False)
 
@@ -140,13 +147,17 @@ def wrap_outgoing(sock: socket.socket, certificates: Certificates | None) -> Str
 def wrap_incoming(
     sock: socket.socket, certificates: Certificates | None, deadline_s: float = DEADLINE_S
 ) -> Stream:
-    """Make a freshly accepted socket a peer's socket: one that speaks TLS if the dialer does. Raises
-    HandshakeError if this node does not. Handshake threads."""
+    """Configure a newly accepted socket, and wrap it in TLS if the dialer begins a TLS handshake.
+
+    Raise HandshakeError if the dialer uses TLS and this node does not. The handshake threads call this
+    function."""
     _tune(sock)
     sock.settimeout(deadline_s)
+
     with _as_handshake_error():
         if sock.recv(1, socket.MSG_PEEK) != FIRST_BYTE:
             return sock
+
     if certificates is None:
         text = "the dialer uses TLS, but this node does not: set security.tls in its config.yaml"
         raise HandshakeError("tls", text)
@@ -154,7 +165,10 @@ def wrap_incoming(
 
 
 def check_dialer(sock: Stream, hello: Hello, certificates: Certificates | None) -> None:
-    """Whether the one who said hello may speak for node from_id. Raises HandshakeError."""
+    """Raise HandshakeError unless the dialer may act as the node `hello.from_id`.
+
+    A TLS dialer needs that node's certificate. A dialer without TLS is accepted only if this node has no TLS,
+    or is migrating to TLS."""
     if isinstance(sock, TlsSocket):
         _check_certificate(sock, hello.cluster, hello.from_id)
     elif certificates is not None and not certificates.migrating:
@@ -179,11 +193,12 @@ def _tune(sock: socket.socket) -> None:
 
 
 def introduce(sock: Stream, hello: Hello, deadline_s: float = DEADLINE_S) -> Welcome:
-    """The dialing side: send hello on a connected blocking socket and wait for the answer. With TLS nobody
-    hears the hello but the node it is for.
+    """Run the dialer's side of the handshake on a connected, blocking socket. Return the peer's Welcome.
 
-    deadline_s bounds the whole exchange. Raises RefusedByPeerError, HandshakeError, OSError. The caller
-    closes the socket on any of them.
+    With TLS, the peer's certificate is checked before `hello` is sent, so only the intended node receives it.
+    `deadline_s` limits the whole exchange.
+
+    Raise RefusedByPeerError, HandshakeError or OSError. The caller must then close the socket.
     """
     until = time.monotonic() + deadline_s
     with _as_handshake_error():
@@ -193,11 +208,13 @@ def introduce(sock: Stream, hello: Hello, deadline_s: float = DEADLINE_S) -> Wel
             _check_certificate(sock, hello.cluster, hello.to_id)
         _send(sock, FrameType.HELLO, hello)
         frame_type, payload = _read_frame(sock, until)
+
     if frame_type is FrameType.REFUSED:
         refused = _decode(payload, Refused)
         raise RefusedByPeerError(refused.cause[:40], f"the peer refuses this node: {refused.reason[:400]}")
     if frame_type is not FrameType.WELCOME:
         raise HandshakeError("garbage", f"the peer answers hello with a {frame_type.name} frame")
+
     welcome = _decode(payload, Welcome)
     if welcome.node_id != hello.to_id:
         raise HandshakeError("target", f"node {welcome.node_id} responded instead of node {hello.to_id}")
@@ -213,10 +230,12 @@ def _begin_tls(sock: TlsSocket) -> None:
 
 
 def receive(sock: Stream, admit: Callable[[Hello], Welcome], deadline_s: float = DEADLINE_S) -> Hello:
-    """The accepting side: read the hello from a blocking socket, verify it and answer it.
+    """Run the accepting side of the handshake on a blocking socket. Return the dialer's Hello.
 
-    admit gives the answer, or raises HandshakeError. That is raised here too, after telling the other side
-    why, if it is one that would understand; also OSError. The caller then closes the socket.
+    admit(hello) returns the Welcome to send, or raises HandshakeError to refuse the dialer. This function
+    sends the reason for a refusal to the dialer, if the dialer would understand it.
+
+    Raise HandshakeError or OSError. The caller must then close the socket.
     """
     until = time.monotonic() + deadline_s
     try:
@@ -227,10 +246,12 @@ def receive(sock: Stream, admit: Callable[[Hello], Welcome], deadline_s: float =
         hello = _decode_hello(payload)
         welcome = admit(hello)
     except HandshakeError as failure:
-        if failure.cause not in ("garbage", "silence", "closed", "tls"):  # a stranger; TLS has told why
+        # These causes get no reply. Either the dialer is not a node, or TLS has already reported the error.
+        if failure.cause not in ("garbage", "silence", "closed", "tls"):
             why = str(failure).encode()[:600].decode(errors="ignore")
             _send(sock, FrameType.REFUSED, Refused(failure.cause, why))
         raise
+
     sock.settimeout(max(0.001, until - time.monotonic()))
     _send(sock, FrameType.WELCOME, welcome)
     return hello
@@ -245,21 +266,25 @@ def _decode_hello(payload: bytes) -> Hello:
 
 
 def _send(sock: Stream, frame_type: FrameType, content: Hello | Welcome | Refused) -> None:
-    """The send buffer is fresh and empty, so this neither blocks nor sends a part."""
+    """Send one frame. The new socket's send buffer is empty, so the call neither blocks nor sends a part."""
     sock.sendall(encode_frame(frame_type, msgspec.msgpack.encode(content), MAX_HELLO_BYTES))
 
 
 def _read_frame(sock: Stream, until: float) -> tuple[FrameType, bytes]:
-    """Exactly one frame of at most MAX_HELLO_BYTES of payload, by the time until (monotonic seconds)."""
+    """Read exactly one frame, whose payload may have up to MAX_HELLO_BYTES.
+
+    Raise TimeoutError at `deadline`, a monotonic time in seconds."""
     decoder = FrameDecoder(MAX_HELLO_BYTES)
     while True:
         left_s = until - time.monotonic()
         if left_s <= 0:
             raise TimeoutError
+
         sock.settimeout(left_s)
         data = sock.recv(decoder.missing_bytes)
         if not data:
             raise HandshakeError("closed", "the peer closed the connection in the handshake")
+
         frames = decoder.feed(data)
         if frames:
             return frames[0]
@@ -277,6 +302,7 @@ def _decode(payload: bytes, kind: type[_T]) -> _T:
 
 @contextmanager
 def _as_handshake_error() -> Iterator[None]:
+    """Convert a timeout, a TLS error or an invalid frame into a HandshakeError."""
     try:
         yield
     except TimeoutError:

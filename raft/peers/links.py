@@ -1,4 +1,4 @@
-"""The two directions of a peer's connection, as the worker sees them: what comes in, what goes out."""
+"""The worker thread's two connections with a peer: one that it only reads, and one that it only writes."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ _LEAST_READ_BYTES = 1024
 
 @dataclass(slots=True)
 class PeerStatistics:
-    """What went over a peer's connections since this node started. Bytes are without what TLS adds."""
+    """The traffic with one peer since this node started. The byte counts exclude the overhead of TLS."""
 
     bytes_in: int = 0
     bytes_out: int = 0
-    connects_in: int = 0  # connections the peer made to this node
-    connects_out: int = 0  # connections this node made; the first one is no reconnect
+    connects_in: int = 0  # the connections that the peer has made to this node
+    connects_out: int = 0  # the connections that this node has made. All but the first are reconnects.
 
 
 class IncomingLink:
-    """A connection the peer dialed: this node only reads it. Worker only."""
+    """A connection that the peer has dialed, and that this node only reads. Only the worker uses it."""
 
     def __init__(self, connection: IncomingConnection, statistics: PeerStatistics) -> None:
         self.peer_id = connection.peer_id
@@ -37,16 +37,16 @@ class IncomingLink:
         self.sock = connection.sock
         self._statistics = statistics
         self._decoder = FrameDecoder()
-        self._read_bytes = _FIRST_READ_BYTES  # how much to take at once
+        self._read_bytes = _FIRST_READ_BYTES  # the size of the next read
 
     def read(self, buffer: Buffer, codec: MessageCodec) -> list[PeerMessage]:
-        """One recv of at most buffer.size bytes; returns the messages that became complete.
+        """Call recv once, for at most buffer.size bytes. Return the messages that the bytes complete.
 
-        A peer whose messages are many and small gets shorter reads, so that it has about MESSAGES_A_READ a
-        turn; what it sends beyond that waits in its own socket.
+        If a peer sends many small messages, the reads shrink until each returns about MESSAGES_PER_READ.
+        The peer's other messages wait in the socket.
 
-        Raises OSError, also at the end of the stream, and FrameError or MessageError for bytes that are no
-        messages: the caller drops the link on each of them.
+        Raise OSError on an error or at the end of the stream. Raise FrameError or MessageError for invalid
+        bytes. The caller must close the link after any of these errors.
         """
         try:
             data = receive_bytes(self.sock, buffer, self._read_bytes)
@@ -55,24 +55,26 @@ class IncomingLink:
         size = len(data)
         if size == 0:
             raise ConnectionError("closed by the peer")
+
         messages = []
         for frame_type, payload in self._decoder.feed(data):
             if frame_type is not FrameType.MESSAGE:
                 raise MessageError(f"a {frame_type.name} frame after the handshake")
             messages.append(codec.decode(payload))
+
         if len(messages) > MESSAGES_A_READ:
             self._read_bytes = max(_LEAST_READ_BYTES, size * MESSAGES_A_READ // len(messages))
-        elif 2 * size > self._read_bytes:  # TLS makes less of a full read than was taken
+        elif 2 * size > self._read_bytes:  # With TLS, even a full read returns fewer bytes than requested.
             self._read_bytes = min(2 * size, buffer.size)
+
         self._statistics.bytes_in += size
         return messages
 
 
 class OutgoingLink:
-    """A connection this node dialed: it only sends on it. Worker only.
+    """A connection that this node has dialed, and only writes. Only the worker uses it.
 
-    What the socket does not take at once waits in `outbox`, at most outbox_bytes. opened_s is the caller's
-    clock.
+    Bytes that the socket does not accept at once wait in `outbox`, which `outbox_bytes` limits.
     """
 
     def __init__(
@@ -91,10 +93,13 @@ class OutgoingLink:
         self._statistics = statistics
 
     def send(self, frame: bytes, later: bool = False) -> bool:
-        """Send a frame, or keep it. later: keep it for flush() in any case. False: the outbox would pass its
-        bound (an empty one takes any frame). Raises OSError."""
+        """Send a frame, and queue the part that the socket does not accept. Raise OSError if sending fails.
+
+        If `later` is true, queue the whole frame for flush(). Return False, and drop the frame, if the outbox
+        would exceed its limit. An empty outbox accepts a frame of any size."""
         if self.outbox and len(self.outbox) + len(frame) > self._outbox_bytes:
             return False
+
         sent = 0 if self.outbox or later else send(self.sock, frame)
         self._statistics.bytes_out += sent
         if sent < len(frame):
@@ -102,12 +107,13 @@ class OutgoingLink:
         return True
 
     def flush(self) -> None:
-        """Send what the socket takes of the outbox. Raises OSError."""
+        """Send as much of the outbox as the socket accepts. Raise OSError if sending fails."""
         self._statistics.bytes_out += send_waiting(self.sock, self.outbox)
 
     def check(self) -> None:
-        """The socket is readable although the peer never sends here: raises OSError if it is the end,
-        MessageError if it is bytes."""
+        """Find out why the socket is readable, although the peer never sends on this connection.
+
+        Raise OSError if the connection has ended, or MessageError if the peer has sent bytes."""
         try:
             data = self.sock.recv(1)
         except BlockingIOError:

@@ -1,11 +1,14 @@
-"""Whom this node is connected with: the members of its configuration, its guests, a dialer for each of them.
+"""The nodes that this node connects to: its members and guests, with one dialer for each.
 
-A guest is a node that this one does not know as a member, let in because this node has no living leader: it
-may be the leader, added while this node was away. Its address comes from its hello, so that it can be
-answered.
+A *guest* is a node that is not in this node's configuration. Guests are admitted only while this node has no
+live leader, because a guest may be a leader that was added while this node was down. This node dials a guest
+at the address in the guest's Hello, in order to reply to it.
 
-A member may have moved. It is dialed where the log has it, where config.yaml lists it, and where its own
-hello says that it is; the handshake shows whether the right node has answered.
+A member may have moved, so it is dialed at up to three addresses: those in the log, in config.yaml, and in
+the member's own Hello. The handshake verifies that the right node has accepted the connection.
+
+A node's *identity* is the random name of its data directory. A member that presents a different identity than
+the configuration records has lost its disk, and is refused.
 """
 
 from __future__ import annotations
@@ -42,8 +45,8 @@ from super_node.runtime.sockets import Stream
 from super_node.security.tls import Certificates
 
 MAX_GUESTS = 16
-GUEST_LINGER_S = 10.0  # a guest that has been gone for so long is forgotten
-_EXPIRY_S = 1.0
+GUEST_LINGER_S = 10.0  # A guest is forgotten after this long without a connection.
+_EXPIRY_S = 1.0  # the interval between two checks for such guests
 
 _logger = logging.getLogger(__name__)
 
@@ -51,19 +54,14 @@ _logger = logging.getLogger(__name__)
 @dataclass(slots=True)
 class _Guest:
     address: tuple[str, int]
-    seen_s: float  # when it last had a connection, or shook hands
+    seen_s: float  # when the guest last had a connection or a handshake
 
 
 class Peers:
-    """Members, guests, dialers, and what is known of each: one lock, held for no I/O. Any thread.
+    """The members, the guests and their dialers. Any thread may use this object.
 
-    cluster_heard: whether a peer has shown that a cluster of this name has been founded. other_data_wanted:
-    whether a peer has looked for another data directory under this node's id. The worker learns of changes by
-    handover.review() and asks keeps() and dialer() which connections may stay.
-
-    rules: the version in force, as far as this node has applied the log. Who cannot apply them is refused.
-    reached: whether a member has dialed this node at the address that it takes for its own.
-    disowned_by: the peers whose latest reply was that this node is no member, until it follows a leader.
+    One lock guards the state, and is never held during I/O. After a change, this object calls
+    Handover.review(). The worker thread then calls may_stay_connected() and dialer() for each connection.
     """
 
     def __init__(
@@ -81,8 +79,10 @@ class Peers:
         restored: bool = False,
         dialed_in: Container[int] = (),
     ) -> None:
-        """own: what this node says of itself, to nobody yet. listed, confirmations, restored: see
-        PeerNetwork. dialed_in: the peers whose connections the worker reads."""
+        """`own` is the template for this node's Hello, without the fields about the recipient.
+
+        `dialed_in` contains the ids of the peers that have an incoming connection. PeerNetwork describes
+        `listed`, `confirmations` and `restored`."""
         self._restored = restored
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
@@ -111,7 +111,7 @@ class Peers:
         self._running = False
 
     def start(self, raft_port: int) -> None:
-        """Begin to dial; before the first handshake. raft_port: where this node really listens."""
+        """Start dialing. Call this before the first handshake. `raft_port` is the port that is bound."""
         with self._lock:
             self._own = replace(self._own, raft_port=raft_port)
             self._running = True
@@ -119,37 +119,42 @@ class Peers:
                 self._dial(peer_id, self._addresses(peer_id))
 
     def set_members(self, members: Mapping[int, PeerAddress], cluster_id: str) -> None:
-        """From now on these are the members (this node's own entry is ignored): start dialing new ones, drop
-        the connections of those that have gone or whose recorded identity is another one, redial those that
-        have moved. What was sent to one that goes still arrives. Returns before the worker has closed what
-        has to be closed.
+        """Replace the members. An entry for this node itself is ignored.
 
-        cluster_id: the cluster's name for itself; "" leaves it as it is. Take it from a committed
-        configuration alone: nodes with different ones never talk again, so a name that is rolled back later
-        would cut this node off for good.
+        New members are dialed, and members that have moved are redialed. The worker closes the connections
+        of removed members, and of members whose recorded identity has changed. That happens after this method
+        returns, and the messages already sent to a removed member still arrive.
+
+        An empty `cluster_id` keeps the current id. Pass an id only from a committed configuration. Nodes with
+        different ids refuse each other, so an id that is later rolled back would isolate this node forever.
         """
         others = self._others(members)
         with self._lock:
             before, self._members = self._members, others
             self._own = replace(self._own, cluster_id=cluster_id or self._own.cluster_id)
             for peer_id in others.keys() & self._guests.keys():
-                del self._guests[peer_id]  # the configuration knows better where it is
+                del self._guests[peer_id]  # The guest is now a member, so its configured address applies.
             if not self._running:
                 return
+
             for peer_id in self._dialers.keys() - others.keys() - self._guests.keys():
                 self._retire(peer_id)
             for peer_id, member in others.items():
                 if peer_id in before and before[peer_id].identity and not member.identity:
-                    self._retire(peer_id)  # removed and added again: forget its old identity
+                    # The member was removed and added again, so forget its old identity.
+                    self._retire(peer_id)
                     self._heard.pop(peer_id, None)
                 self._dial(peer_id, self._addresses(peer_id))
             self._prune()
+
         self._handover.review()
 
     def follow(self, leader_id: int | None, open_to_strangers: bool) -> None:
-        """Whom this node follows, and whether nodes that are no members may become guests. Then, and of the
-        leader, no recorded identity is held against a peer, for this node may be the one that is behind. When
-        that ends, all connections are looked at again. Worker."""
+        """Set the leader that this node follows, and whether non-members may connect as guests.
+
+        This node's configuration may be outdated. So the leader's identity is never checked against it, and
+        no peer's identity is checked while guests are accepted. After each change, the worker rechecks all
+        connections. Only the worker calls this method."""
         if (leader_id, open_to_strangers) != (self._leader_id, self._open_to_strangers):
             self._leader_id, self._open_to_strangers = leader_id, open_to_strangers
             with self._lock:
@@ -157,12 +162,13 @@ class Peers:
             self._handover.review()
 
     def close(self) -> list[Dialer]:
-        """No dials any more; returns the dialers, stopped but not joined."""
+        """Stop all dialers and return them. The caller joins their threads."""
         with self._lock:
             self._running = False
             dialers = [*self._dialers.values(), *self._retired]
             self._dialers.clear()
             self._retired.clear()
+
         for dialer in dialers:
             dialer.stop()
         return dialers
@@ -170,14 +176,16 @@ class Peers:
     # ---- handshakes ----------------------------------------------------------------------------------------
 
     def admit(self, hello: Hello, source: str) -> Welcome:
-        """The answer to a hello that came from the host source; makes a stranger a guest while that is
-        allowed. Raises HandshakeError. Handshake threads."""
+        """Return the Welcome for a Hello from the host `source`, or raise HandshakeError to refuse it.
+
+        A non-member becomes a guest if guests are accepted. The handshake threads call this method."""
         with self._lock:
             own = self._own
             if not self._running:
                 raise HandshakeError("closed", "this node is stopping")
             if hello.cluster_id and hello.cluster == own.cluster:
                 self.cluster_heard = True
+
             try:
                 check_hello(hello, own)
             except HandshakeError as refusal:
@@ -185,6 +193,7 @@ class Peers:
                     raise _out_of_date(hello.from_id, own.from_id) from None
                 self.other_data_wanted |= refusal.cause == "identity"
                 raise
+
             check_rules(hello.from_id, hello.newest_rules, self.rules)
             if self._restored and not hello.cluster_id:
                 self._check_nameless(hello)
@@ -192,35 +201,43 @@ class Peers:
                 self._check_identity(hello.from_id, self._recorded(hello.from_id), hello.identity)
                 self._note_addresses(hello)
             new = hello.from_id not in self._members and self._admit_guest(hello, source)
+
         self._check_own_data(hello.from_id, hello.confirmed if hello.to_identity else NOTHING)
         if new:
             text = "node %d: is not a member here, and is accepted as a guest; replying to %s:%d"
             _logger.info(text, hello.from_id, *answer_address(hello, source))
+
         confirmed = self._confirmations.of(hello.identity)
         return Welcome(own.from_id, own.run_id, own.identity, own.cluster_id, own.newest_rules, confirmed)
 
     def _greet(self, peer_id: int, sock: Stream, dialed: Address) -> Welcome:
-        """Introduce this node. Raises HandshakeError if it is refused, or unless the node that answers is the
-        one meant; OSError. Dialer threads."""
+        """Run the dialer's side of the handshake, and verify the peer. The dialer threads call this method.
+
+        Raise HandshakeError if the peer refuses this node, or is not the expected node. Raise OSError if the
+        connection fails."""
         with self._lock:
             expected = self._expected(peer_id)
         confirmed = self._confirmations.of(expected)
         hello = replace(self._own, to_id=peer_id, to_identity=expected, confirmed=confirmed, dialed=dialed)
+
         try:
             welcome = introduce(sock, hello)
         except RefusedByPeerError as refusal:
-            # Members of a cluster refuse nodes that have lost their disk, were never added or are too old.
+            # These refusals come from a member of an existing cluster. They mean that this node was never
+            # added, has lost its disk, or runs a release that is too old.
             if refusal.cause in ("sender", "guests", "identity", "rules"):
                 self.cluster_heard = True
             if refusal.cause == "sender" and not self._has_leader():
                 with self._lock:
                     self.disowned_by |= {peer_id}
             raise
+
         with self._lock:
             self.disowned_by -= {peer_id}
             own, expected = self._own, self._expected(peer_id)
         if welcome.cluster_id:
             self.cluster_heard = True
+
         check_cluster_id(peer_id, welcome.cluster_id, own)
         self._check_identity(peer_id, expected, welcome.identity)
         check_rules(peer_id, welcome.newest_rules, self.rules)
@@ -231,8 +248,10 @@ class Peers:
         return self._leader_id is not None and not self._open_to_strangers
 
     def _check_identity(self, peer_id: int, recorded: str, said: str) -> None:
-        """Raises HandshakeError if another data directory than the peer's is recorded for it. A follower
-        leaves it to its leader to call for `replace`: its own record may be from before one."""
+        """Raise HandshakeError if the peer presents a different identity than the recorded identity.
+
+        A follower's record may predate a `replace` of that peer. So a follower reports only that its record
+        may be outdated, and leaves the advice to run `replace` to its leader."""
         if recorded in ("", said):
             return
         if self._has_leader() and self._leader_id != self._own.from_id:
@@ -240,30 +259,35 @@ class Peers:
         raise HandshakeError("identity", _lost_directory(self._mode, peer_id), peer_id)
 
     def _check_nameless(self, hello: Hello) -> None:
-        """A restored node checks a peer that names no cluster id, even while it has no leader.
+        """Check a peer that sends no cluster id to this restored node. This applies even without a leader.
 
-        Every member with data has the id from its snapshot. So this peer is empty or belongs to the old
-        cluster, and an old node would win the vote with its longer log."""
+        In a restored cluster, every member with data has the cluster id from its snapshot. So this peer is
+        either empty or from the old cluster, and an old node would win an election with its longer log."""
         member = self._members.get(hello.from_id)
         if member is None:
             raise refuse_stranger(hello.from_id, self._own)
         self._check_identity(hello.from_id, member.identity, hello.identity)
 
     def _check_own_data(self, peer_id: int, confirmed: Mark) -> None:
-        """Raises HandshakeError (identity), and ends all connections, if this node has less than that."""
+        """Check this node's disk against the mark that the peer has recorded (raft/peers/confirmations.py).
+
+        If the disk has less than it once confirmed, end all connections and raise HandshakeError."""
         self._confirmations.compare(peer_id, confirmed)
         if self._confirmations.set_back:
             with self._lock:
                 for dialer in self._dialers.values():
                     dialer.stop()
             self._handover.review()
+
             node_id = self._own.from_id
             fix = how_to_replace(self._mode, node_id)
             raise HandshakeError("identity", f"node {node_id} {SET_BACK}: {fix}")
 
     def _note_addresses(self, hello: Hello) -> None:
-        """Under the lock: where a member says that it is, and where it has found this node. Raises
-        HandshakeError (copy) if it is still connected from elsewhere."""
+        """Record the address that a member announces, and whether it has reached this node's own address.
+
+        Raise HandshakeError if the same data directory is still connected from another address, which
+        suggests a copy of the node. The caller holds the lock."""
         peer_id, address = hello.from_id, (hello.host, hello.raft_port)
         before = self._announced.get(peer_id, address)
         if before != address and peer_id in self._dialed_in and self._heard.get(peer_id) == hello.identity:
@@ -280,23 +304,26 @@ class Peers:
             self._dial(peer_id, self._addresses(peer_id))
 
     def _admit_guest(self, hello: Hello, source: str) -> bool:
-        """Under the lock. True for a new one. One that is there already may come again while the door is
-        closed: it may be the very leader that closed it."""
+        """Admit a non-member as a guest, or raise HandshakeError. Return whether the guest is new.
+
+        An existing guest may reconnect even when no new guests are accepted, because that guest may be this
+        node's leader. The caller holds the lock."""
         peer_id, now = hello.from_id, self._clock()
         known = peer_id in self._guests
         if not known and not self._open_to_strangers:
             raise refuse_stranger(peer_id, self._own)
         if not known and len(self._guests) >= MAX_GUESTS:
             raise refuse_stranger(peer_id, self._own, len(self._guests))
+
         address = answer_address(hello, source)
         self._guests[peer_id] = _Guest(address, now)
         self._dial(peer_id, (address,))
         return not known
 
-    # ---- the worker's questions ----------------------------------------------------------------------------
+    # ---- for the worker ------------------------------------------------------------------------------------
 
     def keeps(self, peer_id: int, identity: str, cluster_id: str) -> bool:
-        """May a peer that introduced itself so stay connected?"""
+        """Return whether a peer that has presented this identity and cluster id may stay connected."""
         with self._lock:
             own, recorded = self._own, self._recorded(peer_id)
             known = peer_id in self._members or peer_id in self._guests
@@ -304,11 +331,11 @@ class Peers:
         return known and same and not self._confirmations.set_back
 
     def dialer(self, peer_id: int) -> Dialer | None:
-        """Who dials the peer, None if nobody does."""
+        """Return the peer's dialer, or None if the peer is not being dialed."""
         return self._dialers.get(peer_id)
 
     def note_connection(self, peer_id: int, identity: str) -> PeerStatistics:
-        """Note a new connection and what the peer said it is; returns where to count what goes over it."""
+        """Record the identity that a peer has presented on a new connection. Return the peer's counters."""
         with self._lock:
             if identity:
                 self._heard[peer_id] = identity
@@ -317,10 +344,12 @@ class Peers:
             return self._statistics.setdefault(peer_id, PeerStatistics())
 
     def expire_guests(self, *present: Container[int]) -> None:
-        """Forget the guests that have been gone for GUEST_LINGER_S; present: who has a connection in either
-        direction."""
+        """Forget the guests that have had no connection for GUEST_LINGER_S.
+
+        Each container in `connected` has the ids of the peers with a connection in one direction."""
         if not self._guests or self._clock() < self._next_expiry_s:
             return
+
         gone = []
         with self._lock:
             now = self._clock()
@@ -333,56 +362,65 @@ class Peers:
                     del self._guests[peer_id]
                     self._retire(peer_id)
             self._prune()
+
         for peer_id in gone:
             _logger.info("node %d: the guest is gone", peer_id)
 
-    # ---- anybody's questions -------------------------------------------------------------------------------
+    # ---- for any thread ------------------------------------------------------------------------------------
 
     def heard_identities(self) -> dict[int, str]:
-        """The name of its data directory by member or guest, as its last handshake said; who has said none is
-        left out."""
+        """Return the identity from each peer's latest handshake. Omit the peers that have presented none."""
         with self._lock:
             return dict(self._heard)
 
     def statistics(self) -> dict[int, PeerStatistics]:
-        """The live counters by peer."""
+        """Return the counters by peer id. The counters are live objects, not copies."""
         with self._lock:
             return dict(self._statistics)
 
-    # ---- under the lock ------------------------------------------------------------------------------------
+    # ---- the caller holds the lock -------------------------------------------------------------------------
 
     def _others(self, members: Mapping[int, PeerAddress]) -> dict[int, PeerAddress]:
         return {peer_id: each for peer_id, each in members.items() if peer_id != self._own.from_id}
 
     def _trusted(self, peer_id: int) -> bool:
-        """Whether the peer's identity is not held against it: this node may be the one that is behind."""
+        """Return whether the peer may present any identity, because this node's record may be outdated."""
         return self._open_to_strangers or peer_id == self._leader_id
 
     def _recorded(self, peer_id: int) -> str:
+        """Return the identity that the peer must present, or "" if any identity is accepted."""
         member = self._members.get(peer_id)
         return "" if member is None or self._trusted(peer_id) else member.identity
 
     def _expected(self, peer_id: int) -> str:
-        """Whom this node looks for when it dials: a trusted peer as it has introduced itself, if it has;
-        nobody is trusted before."""
+        """Return the identity that this node expects when it dials the peer.
+
+        That is normally the recorded identity. If the peer's identity is trusted, and the peer has presented
+        an identity in an earlier handshake, the presented identity is expected instead."""
         member = self._members.get(peer_id)
         recorded = "" if member is None else member.identity
         return self._heard.get(peer_id, recorded) if self._trusted(peer_id) else recorded
 
     def _addresses(self, peer_id: int) -> tuple[Address, ...]:
-        """Where a member may be, the likeliest first: that on which two sources agree, else the log's."""
+        """Return a member's possible addresses, the most likely first.
+
+        An address on which two sources agree comes first. Otherwise the log's address comes first."""
         member = self._members[peer_id]
         logged = member.host, member.raft_port
         listed, announced = self._listed.get(peer_id), self._announced.get(peer_id)
         if announced == logged:
             return (logged,)
+
         found = (announced, logged) if announced == listed else (logged, announced, listed)
         return tuple(dict.fromkeys(each for each in found if each is not None))
 
     def _dial(self, peer_id: int, addresses: tuple[Address, ...]) -> None:
-        """See to it that the peer is dialed, and at these addresses."""
+        """Ensure that a dialer dials the peer at these addresses.
+
+        An existing dialer is kept if its addresses are the same, or if it has reached the first address."""
         if self._confirmations.set_back:
             return
+
         current = self._dialers.get(peer_id)
         if current is not None:
             if current.addresses == addresses or current.address == addresses[0]:
@@ -390,6 +428,7 @@ class Peers:
                 return
             self._retire(peer_id)
             self._handover.review()
+
         self._statistics.setdefault(peer_id, PeerStatistics())
         dialer = self._dialers[peer_id] = Dialer(
             peer_id,
@@ -403,6 +442,7 @@ class Peers:
         dialer.start()
 
     def _retire(self, peer_id: int) -> None:
+        """Stop the peer's dialer, and keep it in `_retired` until its thread has ended."""
         dialer = self._dialers.pop(peer_id, None)
         self._retired = [each for each in self._retired if not each.join(0)]
         if dialer is not None:
@@ -410,23 +450,25 @@ class Peers:
             self._retired.append(dialer)
 
     def _prune(self) -> None:
-        """Nothing is remembered of who is gone: these tables must not grow with strangers."""
+        """Forget the nodes that are neither members nor guests, so that strangers cannot fill the tables."""
         known = self._members.keys() | self._guests.keys()
         for table in (self._heard, self._announced, self._statistics):
             for peer_id in table.keys() - known:
                 del table[peer_id]
 
 
-# Both nodes log a refusal: its text travels in the Refused frame. So the texts below call both nodes by their
-# numbers and end with what the operator does next.
+# Both nodes log a refusal, because its text is sent in the Refused frame. The texts below therefore name both
+# nodes by their ids, and end with the operator's next step.
 
-_ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # to listen everywhere: nobody else can dial that
+_ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # the wildcard addresses, which another node cannot dial
 SET_BACK = "has less than it once confirmed, as after a return to an older image or copy of its disk"
 
 
 def check_hello(hello: Hello, own: Hello) -> None:
-    """Whether the dialer means this node. Raises HandshakeError: cluster, target, identity (of this node) or
-    sender."""
+    """Raise HandshakeError unless the dialer belongs to this cluster, and has reached the node it intended.
+
+    The error's cause is "cluster", "target", "sender" or "identity". "identity" means that the dialer expects
+    a different data directory on this node."""
     if owner := other_mode(hello.cluster, own.cluster):
         text = f"node {hello.from_id} belongs to {owner}, as node {own.from_id} does"
         raise HandshakeError("cluster", f"{text}: correct the addresses in config.yaml", hello.from_id)
@@ -438,6 +480,7 @@ def check_hello(hello: Hello, own: Hello) -> None:
             hello.from_id,
         )
     check_cluster_id(hello.from_id, hello.cluster_id, own)
+
     if hello.to_id != own.from_id:
         text = f"the dialer expects node {hello.to_id}, but this is node {own.from_id}"
         raise HandshakeError("target", f"{text}: correct the addresses", hello.from_id)
@@ -449,12 +492,12 @@ def check_hello(hello: Hello, own: Hello) -> None:
 
 
 def _may_be_one(cluster_id: str, other: str) -> bool:
-    """False if both nodes know their cluster, and it is not the same."""
+    """Return False if both nodes have a cluster id and the two ids differ. Otherwise return True."""
     return not cluster_id or other in ("", cluster_id)
 
 
 def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
-    """Raises HandshakeError (cluster) if the peer is of another cluster of this name."""
+    """Raise HandshakeError if the peer belongs to another cluster that has the same name."""
     if not _may_be_one(cluster_id, own.cluster_id):
         raise HandshakeError(
             "cluster",
@@ -465,7 +508,9 @@ def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
 
 
 def check_rules(peer_id: int, newest: int, in_force: int) -> None:
-    """Raises HandshakeError (rules) if the peer cannot apply what the cluster writes into its log."""
+    """Raise HandshakeError if the peer's `newest` rules version is older than the version in effect.
+
+    Such a peer could not apply the entries in the cluster's log."""
     if newest < in_force:
         raise HandshakeError(
             "rules",
@@ -476,7 +521,9 @@ def check_rules(peer_id: int, newest: int, in_force: int) -> None:
 
 
 def refuse_stranger(peer_id: int, own: Hello, guests: int | None = None) -> HandshakeError:
-    """The refusal of a node that is no member here. guests: how many there are, if that is the reason."""
+    """Return the error that refuses a non-member.
+
+    If the reason is that this node has too many guests, `guests` is their number."""
     full = "" if guests is None else f" (which has {guests} guests already)"
     mode = mode_of(own.cluster)
     way_in = f"{mode.add} {peer_id} ..." if mode is PRODUCT else mode.add
@@ -489,8 +536,10 @@ def refuse_stranger(peer_id: int, own: Hello, guests: int | None = None) -> Hand
 
 
 def answer_address(hello: Hello, source: str) -> tuple[str, int]:
-    """Where to dial a guest back: its own listening address, at source (where it dialed from) if it listens
-    everywhere. Raises HandshakeError (sender) if it is none."""
+    """Return the address at which to dial a guest, which is the listening address in the guest's Hello.
+
+    If the guest listens on a wildcard address, use `source`, the host from which it has dialed. Raise
+    HandshakeError if the Hello has no valid node id or port."""
     if hello.from_id < 1 or not 0 < hello.raft_port < 65536:
         text = f"node {hello.from_id} is not a member, and sent no address for replies"
         raise HandshakeError("sender", text, hello.from_id)
@@ -498,6 +547,7 @@ def answer_address(hello: Hello, source: str) -> tuple[str, int]:
 
 
 def _out_of_date(knower: int, node_id: int) -> HandshakeError:
+    """Return the error for a case in which node `recorder_id` may have an outdated identity for `node_id`."""
     text = f"the log of node {knower} has another data directory for node {node_id}"
     return HandshakeError(
         "sender", f"{text}: this resolves when it catches up; otherwise the leader's log has the fix"
@@ -512,13 +562,20 @@ def _lost_directory(mode: Mode, node_id: int) -> str:
 
 
 def peer_addresses(state: CoreState) -> dict[int, PeerAddress]:
-    """Everyone this node talks to: the members of the configuration in force, and those of the committed one
-    before it, who still get the log until the change is committed.
+    """Return the address and the required identity of every node that this node exchanges messages with.
 
-    An identity counts only where all of these agree on it. A record that may be taken back must not keep
-    anyone out; nor must one that is out of date: after a restart the committed one is the snapshot's, and a
-    server that was removed and added since comes with another directory. Without it there might be no quorum
-    to commit what says so. A leader goes by its newest record: it must count no other directory's answers."""
+    These nodes are the members of the configuration in effect, and those of the committed configuration
+    before it. A removed member still receives the log until its removal is committed.
+
+    An identity is required only if all of these configurations agree on it, for two reasons:
+
+    - An uncommitted record may be rolled back, so it must not keep a node out.
+    - A committed record may be outdated. After a restart, the committed configuration is the snapshot's.
+      A server that has since been removed and added again has a new identity. Without that server, there
+      might be no quorum to commit the entry that records the new identity.
+
+    A leader always requires the newest recorded identity, because it must not count replies from another
+    data directory."""
     servers = [server for _, configuration in state.configurations for server in configuration.servers]
     recorded: dict[int, set[str]] = {}
     for server in servers:

@@ -1,7 +1,7 @@
-"""The messages between nodes beside those of the algorithm: pings, forwarded commands and digests.
+"""The messages between nodes that are not part of the Raft algorithm: pings, forwarded commands and digests.
 
-The rules of raft/core/messages.py apply. Each message has one narrow type, whose tag names it on the wire.
-The connection identifies the sender. A field is only ever added at the end, with a default.
+The rules of raft/core/messages.py apply. Each message has its own type, whose tag is its name on the wire.
+The connection identifies the sender. Add a field only at the end of a message, and give it a default.
 """
 
 from __future__ import annotations
@@ -16,55 +16,55 @@ from super_node.runtime.figures import Figures
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):
-    """Is your worker alive? nonce tells apart the answers; sent_ms is the sender's own monotonic clock."""
+    """A check that the peer's worker thread is responsive."""
 
-    nonce: int
-    sent_ms: int
+    nonce: int  # matches the Pong to this Ping
+    sent_ms: int  # the sender's monotonic clock
 
 
 class Standing(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """How well a node is placed to lead: see raft/worker/placement.py."""
+    """How suitable a node is as the leader (raft/worker/placement.py)."""
 
     priority: int
     majority_ms: int  # the round trip to the nearest majority of the voters
-    degraded: bool = False  # that round trip is much longer than usual
+    degraded: bool = False  # whether that round trip is much longer than usual
 
 
 class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
-    """Answer to Ping: nonce and sent_ms are echoed, so that the sender can take the round-trip time."""
+    """The reply to Ping. It echoes `nonce` and `sent_ms`, so that the pinger can measure the round trip."""
 
     nonce: int
     sent_ms: int
-    figures: Figures = Figures()
-    wall_ms: int = 0  # the answering node's clock, ms since the epoch; 0: unknown
-    identity: str = ""  # of its data directory
-    confirmed: tuple[int, int] = (0, 0)  # the term and the last committed entry that are safe in there
-    moved_to: Server | None = None  # its addresses, if its log has others
-    standing: Standing | None = None  # None: it should not lead now
+    figures: Figures = Figures()  # the replying node's metrics
+    wall_ms: int = 0  # the replying node's wall clock in milliseconds since the epoch, or 0 if unknown
+    identity: str = ""  # the random name of the replying node's data directory
+    confirmed: tuple[int, int] = (0, 0)  # the term and the last committed index that are durable on its disk
+    moved_to: Server | None = None  # the replying node's addresses, if its log records different addresses
+    standing: Standing | None = None  # None if the replying node should not lead now
 
 
 class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
-    """Commands that only the leader may answer, from the node that has the client.
+    """A client's commands, which the client's node forwards because only the leader may execute them.
 
-    request_id is unique in the sender's run. protocol tells the application how to encode the replies. A node
-    that is not the leader refuses the message and never forwards it, so no command can circle for ever.
-
-    session and number let the sender repeat the message safely (raft/sessions.py). They are b"" and 0 for a
-    command to the leader itself.
+    A receiver that is not the leader refuses the message and never forwards it again, so no command can
+    circulate forever.
     """
 
-    request_id: int
-    protocol: int
+    request_id: int  # unique until the sender restarts
+    protocol: int  # tells the application how to encode the replies
     commands: list[list[bytes]]
+    # `session` and `number` make it safe to send the message again (raft/sessions.py). They are b"" and 0 for
+    # a control command, which is addressed to the leader itself.
     session: bytes = b""
     number: int = 0
 
 
 class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
-    """The response to Forward: one encoded reply for each command, or one error for them all.
+    """The reply to Forward. It has either one encoded reply per command, or one error for all commands.
 
-    error is one of raft/failures.py, and replies is then empty. Every error but INDETERMINATE says that this
-    very message has executed nothing. One that begins with SESSION says that the session cannot be used.
+    `error` is one of the errors in raft/failures.py, and `replies` is then empty. Every error except
+    INDETERMINATE means that this particular message has executed nothing. An error that begins with SESSION
+    means that the session cannot be used.
     """
 
     request_id: int
@@ -73,19 +73,21 @@ class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
 
 
 class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=False):
-    """The digest of the sender's replicated state right after the entry at index: raft/worker/digests.py.
+    """A hash of the sender's replicated state, by which nodes detect divergence (raft/worker/digests.py).
 
-    digest: SHA-256 in hex. Release 0.1.0 also asks for the receiver's own (wanted) and may answer "" or "?":
-    both are ignored, because reports accompany the answers to pings.
+    Release 0.1.0 can set `wanted` to request the receiver's digest, and can reply with the digest "" or "?".
+    This release ignores both, because it sends its reports together with its replies to pings.
     """
 
-    index: int
-    digest: str
+    index: int  # The digest covers the state immediately after this entry.
+    digest: str  # SHA-256 in hex
     wanted: bool = False
 
 
 class ApplicationMessage(msgspec.Struct, frozen=True, array_like=True):
-    """The base of an application's own messages. Each needs a tag, and a place in `message_types`."""
+    """The base class of an application's messages.
+
+    Each subclass needs a tag, and must be in the application's `message_types` (raft/application.py)."""
 
 
 NodeMessage: TypeAlias = Ping | Pong | Forward | ForwardReply | DigestReport

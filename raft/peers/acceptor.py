@@ -62,12 +62,14 @@ class Acceptor:
         self._max_handshakes = max_handshakes
         self._deadline_s = deadline_s
         self._certificates = certificates
+
         self._lock = threading.Lock()
-        self._handshakes: dict[threading.Thread, tuple[socket.socket, str]] = {}  # the oldest first
-        self._broken_off: set[threading.Thread] = set()  # those of them that are about to end
+        # The socket and the source host of each running handshake, oldest first.
+        self._handshakes: dict[threading.Thread, tuple[socket.socket, str]] = {}
+        self._aborted: set[threading.Thread] = set()  # the aborted handshakes whose threads have not ended
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="raft-accept", daemon=True)
-        self._started = 0
+        self._handshake_count = 0  # numbers the threads' names
 
     def start(self) -> None:
         """Start accepting connections."""
@@ -101,71 +103,75 @@ class Acceptor:
                     raise
                 if accepted is not None:
                     sock, (host, _) = accepted
-                    self._begin(sock, host)
+                    self._start_handshake(sock, host)
         except Exception as error:  # noqa: BLE001  A node that no peer can reach must stop.
             self._on_fatal(self._thread.name, error)
 
-    def _begin(self, sock: socket.socket, host: str) -> None:
+    def _start_handshake(self, sock: socket.socket, host: str) -> None:
         """Start the handshake thread for a new connection. At the limit, abort another handshake first."""
-        self._started += 1
+        self._handshake_count += 1
         thread = threading.Thread(
-            target=self._shake, args=(sock, host), name=f"raft-handshake-{self._started}", daemon=True
+            target=self._run_handshake,
+            args=(sock, host),
+            name=f"raft-handshake-{self._handshake_count}",
+            daemon=True,
         )
 
-        most = min(self._max_handshakes, ports.share() // 2)
+        limit = min(self._max_handshakes, ports.share() // 2)
         with self._lock:
-            self._make_room(most)
+            self._make_room(limit)
             # An aborted thread normally ends at once. Twice the limit bounds the threads even if they stall.
-            room = len(self._handshakes) < 2 * most and not self._stopping.is_set()
-            if room:
+            has_room = len(self._handshakes) < 2 * limit and not self._stopping.is_set()
+            if has_room:
                 self._handshakes[thread] = sock, host
 
-        if room:
+        if has_room:
             thread.start()
         else:
             sock.close()
 
-    def _make_room(self, most: int) -> None:
+    def _make_room(self, limit: int) -> None:
         """Abort one handshake if `limit` handshakes are running. The caller holds the lock."""
-        going_on = {
-            thread: host for thread, (_, host) in self._handshakes.items() if thread not in self._broken_off
+        running_hosts = {
+            thread: host for thread, (_, host) in self._handshakes.items() if thread not in self._aborted
         }
-        if len(going_on) < most:
+        if len(running_hosts) < limit:
             return
 
-        busiest = Counter(going_on.values()).most_common(1)[0][0]
-        oldest = next(thread for thread, host in going_on.items() if host == busiest)
-        self._broken_off.add(oldest)
+        busiest_host = Counter(running_hosts.values()).most_common(1)[0][0]
+        oldest = next(thread for thread, host in running_hosts.items() if host == busiest_host)
+        self._aborted.add(oldest)
         shut_down(self._handshakes[oldest][0])
-        text = f"closed to make room: {most} handshakes are in progress"
-        self._quiet_log.warning("too many", busiest, text)
+        text = f"closed to make room: {limit} handshakes are in progress"
+        self._quiet_log.warning("too many", busiest_host, text)
 
-    def _shake(self, sock: socket.socket, host: str) -> None:
+    def _run_handshake(self, sock: socket.socket, host: str) -> None:
         """Run one handshake, and pass the connection to the worker. This is a handshake thread's body."""
         thread = threading.current_thread()
         try:
             try:
-                until = time.monotonic() + self._deadline_s
-                peer = wrap_incoming(sock, self._certificates, self._deadline_s)
-                hello = receive(
-                    peer, lambda hello: self._judge(peer, hello, host), max(0.001, until - time.monotonic())
-                )
-                peer.setblocking(False)
+                deadline = time.monotonic() + self._deadline_s
+                stream = wrap_incoming(sock, self._certificates, self._deadline_s)
+                remaining_s = max(0.001, deadline - time.monotonic())
+                hello = receive(stream, lambda hello: self._authorize(stream, hello, host), remaining_s)
+                stream.setblocking(False)
             finally:
                 with self._lock:
                     del self._handshakes[thread]
-                    self._broken_off.discard(thread)
+                    self._aborted.discard(thread)
 
             _logger.info("node %d: has dialed in from %s (run %s)", hello.from_id, host, hello.run_id[:40])
-            told = hello.identity, hello.cluster_id, hello.newest_rules
-            self._handover.put(hello.from_id, IncomingConnection(hello.from_id, hello.run_id, peer, *told))
+            connection = IncomingConnection(
+                hello.from_id, hello.run_id, stream, hello.identity, hello.cluster_id, hello.newest_rules
+            )
+            self._handover.put(hello.from_id, connection)
             self._on_peer(hello.from_id)
         except HandshakeError as failure:
             sock.close()
             if not self._stopping.is_set():
-                who = host if failure.peer_id is None else f"{host} (node {failure.peer_id})"
+                source = host if failure.peer_id is None else f"{host} (node {failure.peer_id})"
                 self._quiet_log.write(
-                    failure.level, failure.cause, who, f"refused on the raft port: {failure}"
+                    failure.level, failure.cause, source, f"refused on the raft port: {failure}"
                 )
         except OSError as error:
             sock.close()
@@ -175,11 +181,11 @@ class Acceptor:
             sock.close()
             self._on_fatal(thread.name, error)
 
-    def _judge(self, peer: Stream, hello: Hello, host: str) -> Welcome:
+    def _authorize(self, stream: Stream, hello: Hello, host: str) -> Welcome:
         """Authenticate and admit the dialer. Return the reply to its hello, or raise HandshakeError."""
-        check_dialer(peer, hello, self._certificates)
+        check_dialer(stream, hello, self._certificates)
         welcome = self._admit(hello, host)
-        if self._certificates is not None and isinstance(peer, socket.socket):
+        if self._certificates is not None and isinstance(stream, socket.socket):
             text = "has dialed in without TLS, which security.tls.migrating allows"
             self._quiet_log.warning("plain", f"node {hello.from_id}", text)
         return welcome

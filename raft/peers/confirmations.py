@@ -14,11 +14,13 @@ import logging
 import threading
 
 from super_node.raft.core.state import CoreState
-from super_node.raft.peers.handshake import NOTHING, Mark
+from super_node.raft.peers.handshake import NO_MARK, Mark
 
 log = logging.getLogger(__name__)
 
-KEPT = 128  # data directories, the latest; replaced ones too, for an image may bring one back
+# How many data directories have a mark. The most recently updated marks are kept. That includes the marks of
+# replaced directories, because restoring an image can bring such a directory back.
+MAX_MARKS = 128
 
 
 class Confirmations:
@@ -34,40 +36,48 @@ class Confirmations:
         self._identity = identity
         self._syncs = syncs
         self._lock = threading.Lock()
-        self.marks = marks or {}  # replaced, never changed
-        self.own = NOTHING
 
-    def of(self, identity: str) -> Mark:
+        # The marks by the identity of a data directory. This node's own identity is a key only if its disk
+        # was found to be outdated. The dictionary is always replaced, and never changed in place.
+        self.marks = marks or {}
+        # This node's term and last index. The worker updates them before it sends them to any peer.
+        self.own = NO_MARK
+
+    def mark_of(self, identity: str) -> Mark:
         """Return the mark of the data directory with this identity, or NO_MARK."""
-        return self.marks.get(identity, NOTHING)
+        return self.marks.get(identity, NO_MARK)
 
     def note(self, identity: str, mark: Mark) -> None:
         """Record that a peer's disk has the mark's term, and the committed log up to the mark's index."""
-        term, index = self.of(identity)
-        if identity in ("", self._identity) or (mark[0] <= term and mark[1] <= index):
+        term, index = mark
+        old_term, old_index = self.mark_of(identity)
+        if identity in ("", self._identity) or (term <= old_term and index <= old_index):
             return
+
         with self._lock:
-            marks = {name: its for name, its in self.marks.items() if name != identity}
-            marks[identity] = max(term, mark[0]), max(index, mark[1])
-            self.marks = dict(list(marks.items())[-KEPT:])
+            # Move the identity to the end, so that the least recently updated marks are dropped first.
+            marks = {other: other_mark for other, other_mark in self.marks.items() if other != identity}
+            marks[identity] = max(old_term, term), max(old_index, index)
+            self.marks = dict(list(marks.items())[-MAX_MARKS:])
 
     def note_replication(self, state: CoreState) -> None:
         """Record the marks that replication reveals: a leader's followers, or a follower's leader.
 
         A follower may use its commit index for the leader's mark, because the leader fsyncs an entry before
         it reads the replies that commit the entry. Followers learn each other's marks from pings."""
-        recorded = state.configuration.identity_of
+        identity_of = state.configuration.identity_of
         for peer, progress in state.progress.items():
             if progress.match_index:
-                self.note(recorded(peer), (state.term, min(progress.match_index, state.commit_index)))
+                self.note(identity_of(peer), (state.term, min(progress.match_index, state.commit_index)))
 
         if state.leader_id is not None:
-            self.note(recorded(state.leader_id), (state.term, state.commit_index))
+            self.note(identity_of(state.leader_id), (state.term, state.commit_index))
 
     def compare(self, peer_id: int, confirmed: Mark) -> None:
         """Compare this node's disk with the mark that a peer has for it. Set `set_back` if it has less."""
         term, index = self.own
-        if self._syncs and not self.set_back and (term < confirmed[0] or index < confirmed[1]):
+        confirmed_term, confirmed_index = confirmed
+        if self._syncs and not self.set_back and (term < confirmed_term or index < confirmed_index):
             text = "node %d saw this node confirm term %d and entry %d; the disk has term %d and entry %d"
             log.warning(text, peer_id, *confirmed, term, index)
             with self._lock:

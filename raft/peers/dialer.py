@@ -75,8 +75,10 @@ class Dialer:
         certificates: Certificates | None,
     ) -> None:
         self.peer_id = peer_id
+        # The peer's possible addresses, in the order in which they are tried. Any thread may replace them.
         self.addresses = addresses
-        self.address = self._dialed = addresses[0]
+        self.address = addresses[0]  # the address that worked last, which is tried before all others
+        self._current_address = addresses[0]  # the address of the dial in progress
         self._greet = greet
         self._handover = handover
         self._quiet_log = quiet_log
@@ -87,7 +89,7 @@ class Dialer:
         self._condition = threading.Condition()
         self._connected = False
         self._stopped = False
-        self._hurried = False
+        self._skips_pause = False
         self._pause_s = 0.0
         self._socket: socket.socket | None = None  # the socket of the dial in progress
         self._thread = threading.Thread(target=self._run, name=f"raft-dial-{self.peer_id}", daemon=True)
@@ -120,15 +122,15 @@ class Dialer:
             self._connected = False
             self._condition.notify_all()
 
-    def hurry(self) -> None:
+    def skip_pause(self) -> None:
         """End the current pause, or skip the next pause, because the peer has shown that it is up."""
         with self._condition:
-            self._hurried = True
+            self._skips_pause = True
             self._condition.notify_all()
 
     def _run(self) -> None:
         try:
-            while self._wait():
+            while self._wait_until_due():
                 connection = self._dial()
                 with self._condition:
                     if connection is None:
@@ -141,12 +143,12 @@ class Dialer:
         except Exception as error:  # noqa: BLE001  A node that has lost a dialer must stop.
             self._on_fatal(self._thread.name, error)
 
-    def _wait(self) -> bool:
+    def _wait_until_due(self) -> bool:
         """Wait until a dial is due, and return True. Return False once the dialer is stopped."""
         with self._condition:
             self._condition.wait_for(lambda: self._stopped or not self._connected)
-            self._condition.wait_for(lambda: self._stopped or self._hurried, timeout=self._pause_s)
-            self._hurried = False
+            self._condition.wait_for(lambda: self._stopped or self._skips_pause, timeout=self._pause_s)
+            self._skips_pause = False
             return not self._stopped
 
     def _dial(self) -> Outgoing | None:
@@ -158,33 +160,37 @@ class Dialer:
                 return connection
         return None
 
-    def _dial_at(self, where: Address) -> Outgoing | None:
+    def _dial_at(self, peer_address: Address) -> Outgoing | None:
         """Dial one address, and return the connection. On a failure, log the reason and return None."""
-        host, port = self._dialed = where
-        who = f"node {self.peer_id} at {host}:{port}"
+        self._current_address = peer_address
+        host, port = peer_address
+        peer_name = f"node {self.peer_id} at {host}:{port}"
+
         try:
             candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-            for number, (family, kind, protocol, _, address) in enumerate(candidates, start=1):
+            for number, (family, kind, protocol, _, socket_address) in enumerate(candidates, start=1):
                 try:
-                    return self._reach(partial(socket.socket, family, kind, protocol), address)
+                    return self._connect_with_fallback(
+                        partial(socket.socket, family, kind, protocol), socket_address
+                    )
                 except OSError:
                     if number == len(candidates):
                         raise
         except HandshakeError as failure:
-            self._quiet_log.write(failure.level, failure.cause, who, str(failure))
+            self._quiet_log.write(failure.level, failure.cause, peer_name, str(failure))
         except OSError as error:
-            if error.errno == errno.ECONNREFUSED and where == self.address:
+            if error.errno == errno.ECONNREFUSED and peer_address == self.address:
                 self._handover.put_refused(self.peer_id)
             if not self._stopped:
                 cause = errno.errorcode.get(error.errno or 0, type(error).__name__)
-                self._quiet_log.warning(cause, who, f"no connection: {error.strerror or error}")
+                self._quiet_log.warning(cause, peer_name, f"no connection: {error.strerror or error}")
         except (ValueError, OverflowError) as error:  # The host name or the port is invalid. That is no bug.
             self._quiet_log.warning(
                 "address", f"node {self.peer_id} at {host!r}:{port}", f"bad address: {error}"
             )
         return None
 
-    def _reach(self, new_socket: Callable[[], socket.socket], address: Any) -> Outgoing:
+    def _connect_with_fallback(self, new_socket: Callable[[], socket.socket], address: Any) -> Outgoing:
         """Connect with TLS if this node has certificates.
 
         If the peer has no TLS yet and the cluster is migrating to TLS, connect again without TLS."""
@@ -209,9 +215,9 @@ class Dialer:
                 self._socket = sock
             sock.settimeout(CONNECT_TIMEOUT_S)
             sock.connect(address)
-            peer = wrap_outgoing(sock, certificates)
-            welcome = self._greet(peer, self._dialed)
-            peer.setblocking(False)
+            stream = wrap_outgoing(sock, certificates)
+            welcome = self._greet(stream, self._current_address)
+            stream.setblocking(False)
         except BaseException:
             sock.close()
             raise
@@ -220,7 +226,7 @@ class Dialer:
                 self._socket = None
 
         _logger.info("node %d: connected (run %s)", self.peer_id, welcome.run_id[:40])
-        return Outgoing(self, welcome.run_id, peer, welcome.identity, welcome.cluster_id)
+        return Outgoing(self, welcome.run_id, stream, welcome.identity, welcome.cluster_id)
 
 
 def shut_down(sock: socket.socket) -> None:
@@ -251,7 +257,7 @@ class Outgoing(NamedTuple):
 
 
 @dataclass(slots=True)
-class News:
+class ConnectionEvents:
     """Everything that other threads have passed to the worker since its last Handover.take()."""
 
     # Whether the members have changed. If so, the worker rechecks its connections before it adopts new ones.
@@ -270,15 +276,15 @@ class Handover:
     def __init__(self, wake: Callable[[], None]) -> None:
         self._wake = wake
         self._lock = threading.Lock()
-        self._news = News()
+        self._events = ConnectionEvents()
         self._closed = False
         self.empty = True  # The worker reads this flag in every iteration, without the lock.
 
     def put(self, peer_id: int, connection: IncomingConnection | Outgoing) -> None:
         """Pass a new incoming or outgoing connection to the worker."""
-        with self._adding() as news:
+        with self._adding() as events:
             waiting: dict[int, Any] = (
-                news.incoming if isinstance(connection, IncomingConnection) else news.outgoing
+                events.incoming if isinstance(connection, IncomingConnection) else events.outgoing
             )
             stale = connection if self._closed else waiting.get(peer_id)
             if not self._closed:
@@ -293,34 +299,36 @@ class Handover:
 
     def put_refused(self, peer_id: int) -> None:
         """Notify the worker that no process listens at the peer's address (ECONNREFUSED)."""
-        with self._adding() as news:
-            news.refused.add(peer_id)
+        with self._adding() as events:
+            events.refused.add(peer_id)
 
     def review(self) -> None:
         """Ask the worker to recheck all connections, because the members or their identities have changed."""
-        with self._adding() as news:
-            news.review = True
+        with self._adding() as events:
+            events.review = True
 
     @contextlib.contextmanager
-    def _adding(self) -> Iterator[News]:
+    def _adding(self) -> Iterator[ConnectionEvents]:
         """Yield the pending events under the lock, and then wake the worker."""
         with self._lock:
-            yield self._news
+            yield self._events
             self.empty = False
         self._wake()
 
-    def take(self) -> News:
+    def take(self) -> ConnectionEvents:
         """Return and clear all events since the last call. Only the worker may call this method."""
         with self._lock:
-            news, self._news, self.empty = self._news, News(), True
-        return news
+            events = self._events
+            self._events = ConnectionEvents()
+            self.empty = True
+        return events
 
     def close(self) -> None:
         """Close the waiting connections, and every connection that is put later."""
         with self._lock:
             self._closed = True
 
-        news = self.take()
-        stale: list[IncomingConnection | Outgoing] = [*news.incoming.values(), *news.outgoing.values()]
-        for each in stale:
-            each.sock.close()
+        events = self.take()
+        stale: list[IncomingConnection | Outgoing] = [*events.incoming.values(), *events.outgoing.values()]
+        for connection in stale:
+            connection.sock.close()

@@ -60,7 +60,7 @@ class FrameType(IntEnum):
     MESSAGE = 4
 
 
-_FRAME_TYPES: Final = {int(each): each for each in FrameType}
+_FRAME_TYPES: Final = {int(frame_type): frame_type for frame_type in FrameType}
 
 
 class FrameError(Exception):
@@ -112,15 +112,15 @@ class FrameDecoder:
 
     def __init__(self, max_payload: int = MAX_PAYLOAD_BYTES) -> None:
         self._max_payload = max_payload
-        self._pending = bytearray()  # the beginning of a frame whose end has not come yet
-        self._need = HEADER_BYTES  # length that _pending must reach before it can be looked at again
+        self._pending = bytearray()  # the start of a frame that is not complete yet
+        self._needed = HEADER_BYTES  # the length at which _pending is a complete header or a complete frame
 
     @property
     def missing_bytes(self) -> int:
         """How many more bytes certainly belong to the current frame.
 
         A caller that reads at most this many bytes never reads a part of the next frame."""
-        return self._need - len(self._pending)
+        return self._needed - len(self._pending)
 
     def feed(self, data: bytes) -> list[tuple[FrameType, bytes]]:
         """Consume the stream's next bytes. Return the type and the payload of each frame that they complete.
@@ -129,14 +129,17 @@ class FrameDecoder:
         """
         if self._pending:
             self._pending += data
-            if self._need > HEADER_BYTES and len(self._pending) < self._need:  # the header is sound
-                return []
-            data, self._pending = bytes(self._pending), bytearray()
+            if self._needed > HEADER_BYTES and len(self._pending) < self._needed:
+                return []  # The header is already verified, and the payload is still incomplete.
+            data = bytes(self._pending)
+            self._pending = bytearray()
+
         frames: list[tuple[FrameType, bytes]] = []
-        offset, self._need = 0, HEADER_BYTES
+        offset = 0
+        self._needed = HEADER_BYTES
         while len(data) - offset >= HEADER_BYTES:
             header: tuple[bytes, int, int, int, int, int, int] = _unpack_header(data, offset)
-            magic, version, kind, flags, length, head_crc, crc = header
+            magic, version, type_number, flags, length, head_crc, crc = header
 
             # Check the magic and the version first, because another version may define the rest differently.
             if magic != MAGIC:
@@ -147,9 +150,9 @@ class FrameDecoder:
                 )
             if _crc(data[offset : offset + _CHECKED_BYTES]) != head_crc:
                 raise BadChecksumError("CRC mismatch in the header of a frame")
-            frame_type = _FRAME_TYPES.get(kind)
+            frame_type = _FRAME_TYPES.get(type_number)
             if frame_type is None:
-                raise BadHeaderError(f"unknown frame type {kind}")
+                raise BadHeaderError(f"unknown frame type {type_number}")
             if flags:
                 raise BadHeaderError(f"unknown frame flags {flags:#06x}")
             if length > self._max_payload:
@@ -157,7 +160,7 @@ class FrameDecoder:
 
             end: int = offset + HEADER_BYTES + length
             if end > len(data):
-                self._need = end - offset
+                self._needed = end - offset
                 break
 
             payload = data[offset + HEADER_BYTES : end]
@@ -206,7 +209,9 @@ class MessageCodec:
 
         Raise FrameTooLongError if the message does not fit into a frame. The sender must then split it."""
         if message != self._last:
-            self._last, self._last_frame = message, encode_frame(FrameType.MESSAGE, self._encode(message))
+            # Encode first, so that a failure leaves the cache unchanged.
+            self._last_frame = encode_frame(FrameType.MESSAGE, self._encode(message))
+            self._last = message
         return self._last_frame
 
     def decode(self, payload: bytes) -> PeerMessage:

@@ -8,8 +8,8 @@
 
 Each side checks the other, and raft/peers/members.py decides which nodes are admitted.
 
-The handshake runs in a helper thread, on a blocking socket, with one deadline for the whole exchange. A silent
-or slow stranger therefore costs only one helper thread for DEADLINE_S seconds.
+The handshake runs in a helper thread, on a blocking socket, with one deadline for the whole exchange.
+A silent or slow stranger therefore costs only one helper thread for DEADLINE_S seconds.
 
 With `security.tls`, the whole connection uses TLS, and each side's certificate proves its node id.
 """
@@ -49,8 +49,8 @@ USER_TIMEOUT_MS = 2000
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 3))  # seconds, count
 
 Address = tuple[str, int]  # a host and a raft port
-Mark = tuple[int, int]  # a term and a log index
-NOTHING: Mark = (0, 0)
+Mark = tuple[int, int]  # a term and a log index that a node has confirmed (raft/peers/confirmations.py)
+NO_MARK: Mark = (0, 0)
 
 
 class PeerAddress(NamedTuple):
@@ -64,28 +64,23 @@ class PeerAddress(NamedTuple):
 
 
 class Hello(msgspec.Struct, frozen=True):
-    """The dialer's introduction. run_id is new with every start of its process.
+    """The first message on a connection, in which the dialer identifies itself."""
 
-    identity: the name of its data directory. cluster_id: the cluster's random name, "" while it knows none.
-    host, raft_port: where it listens itself. to_identity: the identity that it has recorded for the node it
-    dials, "" for none: so a node that has lost its disk is told in both directions. newest_rules: that it can
-    apply (runtime/rules.py). confirmed: what to_identity has confirmed to it (raft/peers/confirmations.py).
-    dialed: the address at which it has reached the other node.
-    """
-
-    cluster: str
-    protocol: int
+    cluster: str  # the cluster's name
+    protocol: int  # the dialer's PROTOCOL_VERSION
     from_id: int
     to_id: int
-    run_id: str
-    identity: str = ""
-    cluster_id: str = ""
-    host: str = ""
+    run_id: str  # identifies the dialer's process, and changes with every start
+    identity: str = ""  # the random name of the dialer's data directory
+    cluster_id: str = ""  # the cluster's random id, or "" if the dialer has none yet
+    host: str = ""  # `host` and `raft_port` are the dialer's own listening address.
     raft_port: int = 0
+    # The identity that the dialer has recorded for the accepting node, or "". With this field, a node that
+    # has lost its disk is notified both when it dials and when it is dialed.
     to_identity: str = ""
-    newest_rules: int = FIRST
-    confirmed: Mark = NOTHING
-    dialed: Address = ("", 0)
+    newest_rules: int = FIRST  # the newest rules version that the dialer supports (runtime/rules.py)
+    confirmed: Mark = NO_MARK  # the mark that the dialer has recorded for `to_identity`
+    dialed: Address = ("", 0)  # the address at which the dialer has reached the accepting node
 
 
 class Welcome(msgspec.Struct, frozen=True):
@@ -96,7 +91,7 @@ class Welcome(msgspec.Struct, frozen=True):
     identity: str = ""
     cluster_id: str = ""
     newest_rules: int = FIRST
-    confirmed: Mark = NOTHING
+    confirmed: Mark = NO_MARK  # the mark that the accepting node has recorded for the dialer
 
 
 class _Protocol(msgspec.Struct, frozen=True):
@@ -140,7 +135,7 @@ def wrap_outgoing(sock: socket.socket, certificates: Certificates | None) -> Str
     """Configure a newly connected socket, and wrap it in TLS if this node has certificates.
 
     The dialer threads call this function."""
-    _tune(sock)
+    _set_socket_options(sock)
     return sock if certificates is None else TlsSocket(sock, certificates.current.dial, server=False)
 
 
@@ -151,7 +146,7 @@ def wrap_incoming(
 
     Raise HandshakeError if the dialer uses TLS and this node does not. The handshake threads call this
     function."""
-    _tune(sock)
+    _set_socket_options(sock)
     sock.settimeout(deadline_s)
 
     with _as_handshake_error():
@@ -177,14 +172,16 @@ def check_dialer(sock: Stream, hello: Hello, certificates: Certificates | None) 
 
 
 def _check_certificate(sock: TlsSocket, cluster: str, node_id: int) -> None:
-    wanted = node_name(configured_name(cluster), node_id)
+    expected_name = node_name(configured_name(cluster), node_id)
     names = sock.names()
-    if wanted not in names:
-        text = f"the certificate is for {' and '.join(names)[:300] or 'nobody'}, not for {wanted[:300]}"
+    if expected_name not in names:
+        text = (
+            f"the certificate is for {' and '.join(names)[:300] or 'nobody'}, not for {expected_name[:300]}"
+        )
         raise HandshakeError("certificate", f"{text}: give each node its own certificate", node_id)
 
 
-def _tune(sock: socket.socket) -> None:
+def _set_socket_options(sock: socket.socket) -> None:
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in _KEEPALIVE:
@@ -200,14 +197,14 @@ def introduce(sock: Stream, hello: Hello, deadline_s: float = DEADLINE_S) -> Wel
 
     Raise RefusedByPeerError, HandshakeError or OSError. The caller must then close the socket.
     """
-    until = time.monotonic() + deadline_s
+    deadline = time.monotonic() + deadline_s
     with _as_handshake_error():
         sock.settimeout(deadline_s)
         if isinstance(sock, TlsSocket):
             _begin_tls(sock)
             _check_certificate(sock, hello.cluster, hello.to_id)
         _send(sock, FrameType.HELLO, hello)
-        frame_type, payload = _read_frame(sock, until)
+        frame_type, payload = _read_frame(sock, deadline)
 
     if frame_type is FrameType.REFUSED:
         refused = _decode(payload, Refused)
@@ -237,10 +234,10 @@ def receive(sock: Stream, admit: Callable[[Hello], Welcome], deadline_s: float =
 
     Raise HandshakeError or OSError. The caller must then close the socket.
     """
-    until = time.monotonic() + deadline_s
+    deadline = time.monotonic() + deadline_s
     try:
         with _as_handshake_error():
-            frame_type, payload = _read_frame(sock, until)
+            frame_type, payload = _read_frame(sock, deadline)
         if frame_type is not FrameType.HELLO:
             raise HandshakeError("garbage", f"the first frame is a {frame_type.name} frame, not a hello")
         hello = _decode_hello(payload)
@@ -248,19 +245,19 @@ def receive(sock: Stream, admit: Callable[[Hello], Welcome], deadline_s: float =
     except HandshakeError as failure:
         # These causes get no reply. Either the dialer is not a node, or TLS has already reported the error.
         if failure.cause not in ("garbage", "silence", "closed", "tls"):
-            why = str(failure).encode()[:600].decode(errors="ignore")
-            _send(sock, FrameType.REFUSED, Refused(failure.cause, why))
+            explanation = str(failure).encode()[:600].decode(errors="ignore")
+            _send(sock, FrameType.REFUSED, Refused(failure.cause, explanation))
         raise
 
-    sock.settimeout(max(0.001, until - time.monotonic()))
+    sock.settimeout(max(0.001, deadline - time.monotonic()))
     _send(sock, FrameType.WELCOME, welcome)
     return hello
 
 
 def _decode_hello(payload: bytes) -> Hello:
-    theirs = _decode(payload, _Protocol).protocol
-    if theirs != PROTOCOL_VERSION:
-        text = f"the dialer speaks protocol version {theirs}, the node it dialed speaks {PROTOCOL_VERSION}"
+    version = _decode(payload, _Protocol).protocol
+    if version != PROTOCOL_VERSION:
+        text = f"the dialer speaks protocol version {version}, the node it dialed speaks {PROTOCOL_VERSION}"
         raise HandshakeError("version", f"{text}: run the same release on both")
     return _decode(payload, Hello)
 
@@ -270,17 +267,17 @@ def _send(sock: Stream, frame_type: FrameType, content: Hello | Welcome | Refuse
     sock.sendall(encode_frame(frame_type, msgspec.msgpack.encode(content), MAX_HELLO_BYTES))
 
 
-def _read_frame(sock: Stream, until: float) -> tuple[FrameType, bytes]:
+def _read_frame(sock: Stream, deadline: float) -> tuple[FrameType, bytes]:
     """Read exactly one frame, whose payload may have up to MAX_HELLO_BYTES.
 
     Raise TimeoutError at `deadline`, a monotonic time in seconds."""
     decoder = FrameDecoder(MAX_HELLO_BYTES)
     while True:
-        left_s = until - time.monotonic()
-        if left_s <= 0:
+        remaining_s = deadline - time.monotonic()
+        if remaining_s <= 0:
             raise TimeoutError
 
-        sock.settimeout(left_s)
+        sock.settimeout(remaining_s)
         data = sock.recv(decoder.missing_bytes)
         if not data:
             raise HandshakeError("closed", "the peer closed the connection in the handshake")
@@ -293,11 +290,11 @@ def _read_frame(sock: Stream, until: float) -> tuple[FrameType, bytes]:
 _T = TypeVar("_T")
 
 
-def _decode(payload: bytes, kind: type[_T]) -> _T:
+def _decode(payload: bytes, message_type: type[_T]) -> _T:
     try:
-        return msgspec.msgpack.decode(payload, type=kind)
+        return msgspec.msgpack.decode(payload, type=message_type)
     except DECODE_ERRORS as error:
-        raise HandshakeError("garbage", f"not a {kind.__name__}: {error}") from error
+        raise HandshakeError("garbage", f"not a {message_type.__name__}: {error}") from error
 
 
 @contextmanager

@@ -10,9 +10,11 @@ from super_node.raft.peers.frames import FrameDecoder, FrameType, MessageCodec, 
 from super_node.raft.peers.messages import PeerMessage
 from super_node.runtime.sockets import Buffer, receive_bytes, send, send_waiting
 
-MESSAGES_A_READ: Final = 32  # of one peer in one turn, about: a flood of small ones shall not hold up others
+# About this many messages are read from one peer per iteration, so that a flood of small messages from one
+# peer does not delay the others.
+MESSAGES_PER_READ: Final = 32
 _FIRST_READ_BYTES = 4 * 1024
-_LEAST_READ_BYTES = 1024
+_MIN_READ_BYTES = 1024
 
 
 @dataclass(slots=True)
@@ -62,8 +64,8 @@ class IncomingLink:
                 raise MessageError(f"a {frame_type.name} frame after the handshake")
             messages.append(codec.decode(payload))
 
-        if len(messages) > MESSAGES_A_READ:
-            self._read_bytes = max(_LEAST_READ_BYTES, size * MESSAGES_A_READ // len(messages))
+        if len(messages) > MESSAGES_PER_READ:
+            self._read_bytes = max(_MIN_READ_BYTES, size * MESSAGES_PER_READ // len(messages))
         elif 2 * size > self._read_bytes:  # With TLS, even a full read returns fewer bytes than requested.
             self._read_bytes = min(2 * size, buffer.size)
 
@@ -86,8 +88,8 @@ class OutgoingLink:
         self.identity = connection.identity
         self.cluster_id = connection.cluster_id
         self.sock = connection.sock
-        self.opened_s = opened_s
-        self.waits_for_room = False  # registered for EPOLLOUT
+        self.opened_s = opened_s  # when the link was opened, by the caller's clock
+        self.waits_for_writable = False  # whether the socket is registered for EPOLLOUT
         self.outbox = bytearray()
         self._outbox_bytes = outbox_bytes
         self._statistics = statistics

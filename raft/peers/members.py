@@ -27,7 +27,7 @@ from super_node.raft.modes import PRODUCT, Mode, how_to_replace, mode_of, other_
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.dialer import Dialer, Handover
 from super_node.raft.peers.handshake import (
-    NOTHING,
+    NO_MARK,
     Address,
     HandshakeError,
     Hello,
@@ -94,18 +94,28 @@ class Peers:
         self._on_fatal = on_fatal
         self._clock = clock
         self._certificates = certificates
-        self.cluster_heard = self.other_data_wanted = self.reached = False
+
+        # Whether a peer has shown that a cluster with this name has already been founded.
+        self.cluster_heard = False
+        # Whether a peer has expected a different data directory under this node's id.
+        self.other_data_wanted = False
+        # Whether a member has dialed this node at the address that this node considers its own.
+        self.reached = False
+        # The peers whose latest reply was that this node is not a member. follow() clears the set.
         self.disowned_by: frozenset[int] = frozenset()
+        # The rules version (runtime/rules.py) in effect at this node's applied index. A peer that does not
+        # support this version is refused.
         self.rules = FIRST
+
         self._leader_id: int | None = None
-        self._open_to_strangers = False
+        self._accepts_guests = False
         self._lock = threading.Lock()
-        self._members = self._others(members)
+        self._members = self._without_self(members)
         self._guests: dict[int, _Guest] = {}
         self._dialers: dict[int, Dialer] = {}
-        self._retired: list[Dialer] = []
-        self._heard: dict[int, str] = {}
-        self._announced: dict[int, Address] = {}  # by the members themselves
+        self._retired: list[Dialer] = []  # the stopped dialers whose threads may still be running
+        self._presented_identities: dict[int, str] = {}  # from each peer's latest handshake
+        self._announced: dict[int, Address] = {}  # the address in each member's latest Hello
         self._statistics: dict[int, PeerStatistics] = {}
         self._next_expiry_s = 0.0
         self._running = False
@@ -128,9 +138,10 @@ class Peers:
         An empty `cluster_id` keeps the current id. Pass an id only from a committed configuration. Nodes with
         different ids refuse each other, so an id that is later rolled back would isolate this node forever.
         """
-        others = self._others(members)
+        others = self._without_self(members)
         with self._lock:
-            before, self._members = self._members, others
+            old_members = self._members
+            self._members = others
             self._own = replace(self._own, cluster_id=cluster_id or self._own.cluster_id)
             for peer_id in others.keys() & self._guests.keys():
                 del self._guests[peer_id]  # The guest is now a member, so its configured address applies.
@@ -140,23 +151,24 @@ class Peers:
             for peer_id in self._dialers.keys() - others.keys() - self._guests.keys():
                 self._retire(peer_id)
             for peer_id, member in others.items():
-                if peer_id in before and before[peer_id].identity and not member.identity:
+                if peer_id in old_members and old_members[peer_id].identity and not member.identity:
                     # The member was removed and added again, so forget its old identity.
                     self._retire(peer_id)
-                    self._heard.pop(peer_id, None)
+                    self._presented_identities.pop(peer_id, None)
                 self._dial(peer_id, self._addresses(peer_id))
             self._prune()
 
         self._handover.review()
 
-    def follow(self, leader_id: int | None, open_to_strangers: bool) -> None:
+    def follow(self, leader_id: int | None, accepts_guests: bool) -> None:
         """Set the leader that this node follows, and whether non-members may connect as guests.
 
         This node's configuration may be outdated. So the leader's identity is never checked against it, and
         no peer's identity is checked while guests are accepted. After each change, the worker rechecks all
         connections. Only the worker calls this method."""
-        if (leader_id, open_to_strangers) != (self._leader_id, self._open_to_strangers):
-            self._leader_id, self._open_to_strangers = leader_id, open_to_strangers
+        if (leader_id, accepts_guests) != (self._leader_id, self._accepts_guests):
+            self._leader_id = leader_id
+            self._accepts_guests = accepts_guests
             with self._lock:
                 self.disowned_by = frozenset()
             self._handover.review()
@@ -190,24 +202,25 @@ class Peers:
                 check_hello(hello, own)
             except HandshakeError as refusal:
                 if refusal.cause == "identity" and self._has_leader():
-                    raise _out_of_date(hello.from_id, own.from_id) from None
-                self.other_data_wanted |= refusal.cause == "identity"
+                    raise _outdated_record_error(hello.from_id, own.from_id) from None
+                if refusal.cause == "identity":
+                    self.other_data_wanted = True
                 raise
 
             check_rules(hello.from_id, hello.newest_rules, self.rules)
             if self._restored and not hello.cluster_id:
-                self._check_nameless(hello)
+                self._check_without_cluster_id(hello)
             if hello.from_id in self._members:
-                self._check_identity(hello.from_id, self._recorded(hello.from_id), hello.identity)
+                self._check_identity(hello.from_id, self._required_identity(hello.from_id), hello.identity)
                 self._note_addresses(hello)
-            new = hello.from_id not in self._members and self._admit_guest(hello, source)
+            is_new_guest = hello.from_id not in self._members and self._admit_guest(hello, source)
 
-        self._check_own_data(hello.from_id, hello.confirmed if hello.to_identity else NOTHING)
-        if new:
+        self._check_own_data(hello.from_id, hello.confirmed if hello.to_identity else NO_MARK)
+        if is_new_guest:
             text = "node %d: is not a member here, and is accepted as a guest; replying to %s:%d"
-            _logger.info(text, hello.from_id, *answer_address(hello, source))
+            _logger.info(text, hello.from_id, *reply_address(hello, source))
 
-        confirmed = self._confirmations.of(hello.identity)
+        confirmed = self._confirmations.mark_of(hello.identity)
         return Welcome(own.from_id, own.run_id, own.identity, own.cluster_id, own.newest_rules, confirmed)
 
     def _greet(self, peer_id: int, sock: Stream, dialed: Address) -> Welcome:
@@ -216,8 +229,8 @@ class Peers:
         Raise HandshakeError if the peer refuses this node, or is not the expected node. Raise OSError if the
         connection fails."""
         with self._lock:
-            expected = self._expected(peer_id)
-        confirmed = self._confirmations.of(expected)
+            expected = self._expected_identity(peer_id)
+        confirmed = self._confirmations.mark_of(expected)
         hello = replace(self._own, to_id=peer_id, to_identity=expected, confirmed=confirmed, dialed=dialed)
 
         try:
@@ -234,7 +247,8 @@ class Peers:
 
         with self._lock:
             self.disowned_by -= {peer_id}
-            own, expected = self._own, self._expected(peer_id)
+            own = self._own
+            expected = self._expected_identity(peer_id)
         if welcome.cluster_id:
             self.cluster_heard = True
 
@@ -245,27 +259,27 @@ class Peers:
         return welcome
 
     def _has_leader(self) -> bool:
-        return self._leader_id is not None and not self._open_to_strangers
+        return self._leader_id is not None and not self._accepts_guests
 
-    def _check_identity(self, peer_id: int, recorded: str, said: str) -> None:
+    def _check_identity(self, peer_id: int, recorded: str, presented: str) -> None:
         """Raise HandshakeError if the peer presents a different identity than the recorded identity.
 
         A follower's record may predate a `replace` of that peer. So a follower reports only that its record
         may be outdated, and leaves the advice to run `replace` to its leader."""
-        if recorded in ("", said):
+        if recorded in ("", presented):
             return
         if self._has_leader() and self._leader_id != self._own.from_id:
-            raise _out_of_date(self._own.from_id, peer_id)
-        raise HandshakeError("identity", _lost_directory(self._mode, peer_id), peer_id)
+            raise _outdated_record_error(self._own.from_id, peer_id)
+        raise HandshakeError("identity", _lost_directory_text(self._mode, peer_id), peer_id)
 
-    def _check_nameless(self, hello: Hello) -> None:
+    def _check_without_cluster_id(self, hello: Hello) -> None:
         """Check a peer that sends no cluster id to this restored node. This applies even without a leader.
 
         In a restored cluster, every member with data has the cluster id from its snapshot. So this peer is
         either empty or from the old cluster, and an old node would win an election with its longer log."""
         member = self._members.get(hello.from_id)
         if member is None:
-            raise refuse_stranger(hello.from_id, self._own)
+            raise non_member_error(hello.from_id, self._own)
         self._check_identity(hello.from_id, member.identity, hello.identity)
 
     def _check_own_data(self, peer_id: int, confirmed: Mark) -> None:
@@ -288,17 +302,25 @@ class Peers:
 
         Raise HandshakeError if the same data directory is still connected from another address, which
         suggests a copy of the node. The caller holds the lock."""
-        peer_id, address = hello.from_id, (hello.host, hello.raft_port)
-        before = self._announced.get(peer_id, address)
-        if before != address and peer_id in self._dialed_in and self._heard.get(peer_id) == hello.identity:
-            other_way = f": `{PROGRAM} restore` creates a second cluster" if self._mode is PRODUCT else ""
+        peer_id = hello.from_id
+        address = (hello.host, hello.raft_port)
+        old_address = self._announced.get(peer_id, address)
+        if (
+            old_address != address
+            and peer_id in self._dialed_in
+            and self._presented_identities.get(peer_id) == hello.identity
+        ):
+            old_host, old_port = old_address
+            hint = f": `{PROGRAM} restore` creates a second cluster" if self._mode is PRODUCT else ""
             raise HandshakeError(
                 "copy",
-                f"node {peer_id} is still connected from {before[0]}:{before[1]}. Unless it has just moved, "
-                f"stop the copy of it{other_way}",
+                f"node {peer_id} is still connected from {old_host}:{old_port}. Unless it has just moved, "
+                f"stop the copy of it{hint}",
                 peer_id,
             )
-        self.reached |= hello.dialed == (self._own.host, self._own.raft_port)
+
+        if hello.dialed == (self._own.host, self._own.raft_port):
+            self.reached = True
         if hello.host not in _ANY_HOST and 0 < hello.raft_port < 65536:
             self._announced[peer_id] = address
             self._dial(peer_id, self._addresses(peer_id))
@@ -308,27 +330,30 @@ class Peers:
 
         An existing guest may reconnect even when no new guests are accepted, because that guest may be this
         node's leader. The caller holds the lock."""
-        peer_id, now = hello.from_id, self._clock()
-        known = peer_id in self._guests
-        if not known and not self._open_to_strangers:
-            raise refuse_stranger(peer_id, self._own)
-        if not known and len(self._guests) >= MAX_GUESTS:
-            raise refuse_stranger(peer_id, self._own, len(self._guests))
+        peer_id = hello.from_id
+        now = self._clock()
+        is_guest = peer_id in self._guests
+        if not is_guest and not self._accepts_guests:
+            raise non_member_error(peer_id, self._own)
+        if not is_guest and len(self._guests) >= MAX_GUESTS:
+            raise non_member_error(peer_id, self._own, len(self._guests))
 
-        address = answer_address(hello, source)
+        address = reply_address(hello, source)
         self._guests[peer_id] = _Guest(address, now)
         self._dial(peer_id, (address,))
-        return not known
+        return not is_guest
 
     # ---- for the worker ------------------------------------------------------------------------------------
 
-    def keeps(self, peer_id: int, identity: str, cluster_id: str) -> bool:
+    def may_stay_connected(self, peer_id: int, identity: str, cluster_id: str) -> bool:
         """Return whether a peer that has presented this identity and cluster id may stay connected."""
         with self._lock:
-            own, recorded = self._own, self._recorded(peer_id)
-            known = peer_id in self._members or peer_id in self._guests
-        same = recorded in ("", identity) and _may_be_one(cluster_id, own.cluster_id)
-        return known and same and not self._confirmations.set_back
+            own = self._own
+            required_identity = self._required_identity(peer_id)
+            is_member_or_guest = peer_id in self._members or peer_id in self._guests
+
+        ids_match = required_identity in ("", identity) and _cluster_ids_agree(cluster_id, own.cluster_id)
+        return is_member_or_guest and ids_match and not self._confirmations.set_back
 
     def dialer(self, peer_id: int) -> Dialer | None:
         """Return the peer's dialer, or None if the peer is not being dialed."""
@@ -338,32 +363,32 @@ class Peers:
         """Record the identity that a peer has presented on a new connection. Return the peer's counters."""
         with self._lock:
             if identity:
-                self._heard[peer_id] = identity
+                self._presented_identities[peer_id] = identity
             else:
-                self._heard.pop(peer_id, None)
+                self._presented_identities.pop(peer_id, None)
             return self._statistics.setdefault(peer_id, PeerStatistics())
 
-    def expire_guests(self, *present: Container[int]) -> None:
+    def expire_guests(self, *connected: Container[int]) -> None:
         """Forget the guests that have had no connection for GUEST_LINGER_S.
 
         Each container in `connected` has the ids of the peers with a connection in one direction."""
         if not self._guests or self._clock() < self._next_expiry_s:
             return
 
-        gone = []
+        expired = []
         with self._lock:
             now = self._clock()
             self._next_expiry_s = now + _EXPIRY_S
             for peer_id, guest in list(self._guests.items()):
-                if any(peer_id in each for each in present):
+                if any(peer_id in peer_ids for peer_ids in connected):
                     guest.seen_s = now
                 elif now - guest.seen_s >= GUEST_LINGER_S:
-                    gone.append(peer_id)
+                    expired.append(peer_id)
                     del self._guests[peer_id]
                     self._retire(peer_id)
             self._prune()
 
-        for peer_id in gone:
+        for peer_id in expired:
             _logger.info("node %d: the guest is gone", peer_id)
 
     # ---- for any thread ------------------------------------------------------------------------------------
@@ -371,7 +396,7 @@ class Peers:
     def heard_identities(self) -> dict[int, str]:
         """Return the identity from each peer's latest handshake. Omit the peers that have presented none."""
         with self._lock:
-            return dict(self._heard)
+            return dict(self._presented_identities)
 
     def statistics(self) -> dict[int, PeerStatistics]:
         """Return the counters by peer id. The counters are live objects, not copies."""
@@ -380,26 +405,30 @@ class Peers:
 
     # ---- the caller holds the lock -------------------------------------------------------------------------
 
-    def _others(self, members: Mapping[int, PeerAddress]) -> dict[int, PeerAddress]:
-        return {peer_id: each for peer_id, each in members.items() if peer_id != self._own.from_id}
+    def _without_self(self, members: Mapping[int, PeerAddress]) -> dict[int, PeerAddress]:
+        return {peer_id: member for peer_id, member in members.items() if peer_id != self._own.from_id}
 
-    def _trusted(self, peer_id: int) -> bool:
+    def _is_identity_trusted(self, peer_id: int) -> bool:
         """Return whether the peer may present any identity, because this node's record may be outdated."""
-        return self._open_to_strangers or peer_id == self._leader_id
+        return self._accepts_guests or peer_id == self._leader_id
 
-    def _recorded(self, peer_id: int) -> str:
+    def _required_identity(self, peer_id: int) -> str:
         """Return the identity that the peer must present, or "" if any identity is accepted."""
         member = self._members.get(peer_id)
-        return "" if member is None or self._trusted(peer_id) else member.identity
+        return "" if member is None or self._is_identity_trusted(peer_id) else member.identity
 
-    def _expected(self, peer_id: int) -> str:
+    def _expected_identity(self, peer_id: int) -> str:
         """Return the identity that this node expects when it dials the peer.
 
         That is normally the recorded identity. If the peer's identity is trusted, and the peer has presented
         an identity in an earlier handshake, the presented identity is expected instead."""
         member = self._members.get(peer_id)
         recorded = "" if member is None else member.identity
-        return self._heard.get(peer_id, recorded) if self._trusted(peer_id) else recorded
+        return (
+            self._presented_identities.get(peer_id, recorded)
+            if self._is_identity_trusted(peer_id)
+            else recorded
+        )
 
     def _addresses(self, peer_id: int) -> tuple[Address, ...]:
         """Return a member's possible addresses, the most likely first.
@@ -407,12 +436,13 @@ class Peers:
         An address on which two sources agree comes first. Otherwise the log's address comes first."""
         member = self._members[peer_id]
         logged = member.host, member.raft_port
-        listed, announced = self._listed.get(peer_id), self._announced.get(peer_id)
+        listed = self._listed.get(peer_id)
+        announced = self._announced.get(peer_id)
         if announced == logged:
             return (logged,)
 
-        found = (announced, logged) if announced == listed else (logged, announced, listed)
-        return tuple(dict.fromkeys(each for each in found if each is not None))
+        candidates = (announced, logged) if announced == listed else (logged, announced, listed)
+        return tuple(dict.fromkeys(address for address in candidates if address is not None))
 
     def _dial(self, peer_id: int, addresses: tuple[Address, ...]) -> None:
         """Ensure that a dialer dials the peer at these addresses.
@@ -430,7 +460,7 @@ class Peers:
             self._handover.review()
 
         self._statistics.setdefault(peer_id, PeerStatistics())
-        dialer = self._dialers[peer_id] = Dialer(
+        dialer = Dialer(
             peer_id,
             addresses,
             partial(self._greet, peer_id),
@@ -439,21 +469,22 @@ class Peers:
             self._on_fatal,
             self._certificates,
         )
+        self._dialers[peer_id] = dialer
         dialer.start()
 
     def _retire(self, peer_id: int) -> None:
         """Stop the peer's dialer, and keep it in `_retired` until its thread has ended."""
         dialer = self._dialers.pop(peer_id, None)
-        self._retired = [each for each in self._retired if not each.join(0)]
+        self._retired = [retired for retired in self._retired if not retired.join(0)]
         if dialer is not None:
             dialer.stop()
             self._retired.append(dialer)
 
     def _prune(self) -> None:
         """Forget the nodes that are neither members nor guests, so that strangers cannot fill the tables."""
-        known = self._members.keys() | self._guests.keys()
-        for table in (self._heard, self._announced, self._statistics):
-            for peer_id in table.keys() - known:
+        peer_ids = self._members.keys() | self._guests.keys()
+        for table in (self._presented_identities, self._announced, self._statistics):
+            for peer_id in table.keys() - peer_ids:
                 del table[peer_id]
 
 
@@ -488,17 +519,19 @@ def check_hello(hello: Hello, own: Hello) -> None:
         text = f"two nodes claim to be node {own.from_id}: each needs a unique id"
         raise HandshakeError("sender", text, hello.from_id)
     if hello.to_identity and hello.to_identity != own.identity:
-        raise HandshakeError("identity", _lost_directory(mode_of(own.cluster), own.from_id), hello.from_id)
+        raise HandshakeError(
+            "identity", _lost_directory_text(mode_of(own.cluster), own.from_id), hello.from_id
+        )
 
 
-def _may_be_one(cluster_id: str, other: str) -> bool:
+def _cluster_ids_agree(cluster_id: str, other: str) -> bool:
     """Return False if both nodes have a cluster id and the two ids differ. Otherwise return True."""
     return not cluster_id or other in ("", cluster_id)
 
 
 def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
     """Raise HandshakeError if the peer belongs to another cluster that has the same name."""
-    if not _may_be_one(cluster_id, own.cluster_id):
+    if not _cluster_ids_agree(cluster_id, own.cluster_id):
         raise HandshakeError(
             "cluster",
             f"node {peer_id} and node {own.from_id} belong to different clusters: another cluster of the "
@@ -520,22 +553,22 @@ def check_rules(peer_id: int, newest: int, in_force: int) -> None:
         )
 
 
-def refuse_stranger(peer_id: int, own: Hello, guests: int | None = None) -> HandshakeError:
+def non_member_error(peer_id: int, own: Hello, guests: int | None = None) -> HandshakeError:
     """Return the error that refuses a non-member.
 
     If the reason is that this node has too many guests, `guests` is their number."""
-    full = "" if guests is None else f" (which has {guests} guests already)"
+    guests_note = "" if guests is None else f" (which has {guests} guests already)"
     mode = mode_of(own.cluster)
-    way_in = f"{mode.add} {peer_id} ..." if mode is PRODUCT else mode.add
+    add_command = f"{mode.add} {peer_id} ..." if mode is PRODUCT else mode.add
     return HandshakeError(
         "sender" if guests is None else "guests",
-        f"node {peer_id} is not a member in the configuration of node {own.from_id}{full}: it tries again by "
-        f"itself; if it was never added or has been removed, {way_in} is the way in",
+        f"node {peer_id} is not a member in the configuration of node {own.from_id}{guests_note}: it tries "
+        f"again by itself; if it was never added or has been removed, {add_command} is the way in",
         peer_id,
     )
 
 
-def answer_address(hello: Hello, source: str) -> tuple[str, int]:
+def reply_address(hello: Hello, source: str) -> tuple[str, int]:
     """Return the address at which to dial a guest, which is the listening address in the guest's Hello.
 
     If the guest listens on a wildcard address, use `source`, the host from which it has dialed. Raise
@@ -543,18 +576,20 @@ def answer_address(hello: Hello, source: str) -> tuple[str, int]:
     if hello.from_id < 1 or not 0 < hello.raft_port < 65536:
         text = f"node {hello.from_id} is not a member, and sent no address for replies"
         raise HandshakeError("sender", text, hello.from_id)
-    return source if hello.host in _ANY_HOST else hello.host, hello.raft_port
+
+    host = source if hello.host in _ANY_HOST else hello.host
+    return host, hello.raft_port
 
 
-def _out_of_date(knower: int, node_id: int) -> HandshakeError:
+def _outdated_record_error(recorder_id: int, node_id: int) -> HandshakeError:
     """Return the error for a case in which node `recorder_id` may have an outdated identity for `node_id`."""
-    text = f"the log of node {knower} has another data directory for node {node_id}"
+    text = f"the log of node {recorder_id} has another data directory for node {node_id}"
     return HandshakeError(
         "sender", f"{text}: this resolves when it catches up; otherwise the leader's log has the fix"
     )
 
 
-def _lost_directory(mode: Mode, node_id: int) -> str:
+def _lost_directory_text(mode: Mode, node_id: int) -> str:
     return (
         f"node {node_id} has lost its data directory (or has another one, perhaps from before a restore); "
         f"its promises are gone: {how_to_replace(mode, node_id)}"
@@ -577,14 +612,14 @@ def peer_addresses(state: CoreState) -> dict[int, PeerAddress]:
     A leader always requires the newest recorded identity, because it must not count replies from another
     data directory."""
     servers = [server for _, configuration in state.configurations for server in configuration.servers]
-    recorded: dict[int, set[str]] = {}
+    identities: dict[int, set[str]] = {}
     for server in servers:
-        recorded.setdefault(server.id, set()).add(server.identity)
+        identities.setdefault(server.id, set()).add(server.identity)
     if state.role is Role.LEADER:
-        recorded |= {server.id: {server.identity} for server in state.configuration.servers}
-    return {
-        server.id: PeerAddress(
-            server.host, server.raft_port, server.identity if len(recorded[server.id]) == 1 else ""
-        )
-        for server in servers
-    }
+        identities |= {server.id: {server.identity} for server in state.configuration.servers}
+
+    addresses = {}
+    for server in servers:
+        identity = server.identity if len(identities[server.id]) == 1 else ""
+        addresses[server.id] = PeerAddress(server.host, server.raft_port, identity)
+    return addresses

@@ -39,8 +39,8 @@ OUTBOX_BYTES = 64 * 1024 * 1024  # the default limit for the bytes that wait to 
 READ_BYTES = 256 * 1024  # the limit per socket and iteration, so that no peer starves the others
 _BACKLOG = 128
 _JOIN_S = 3.0
-_ID = "0" * 32  # the length of identities and cluster ids
-_HOST = "h" * 253  # the longest
+_LONGEST_ID = "0" * 32  # a placeholder with the length of an identity or a cluster id
+_LONGEST_HOST = "h" * 253  # a placeholder with the maximum length of a host name
 _READABLE = select.EPOLLIN | select.EPOLLRDHUP
 
 _logger = logging.getLogger(__name__)
@@ -91,10 +91,19 @@ class PeerNetwork:
         self.run_id = run_id if run_id is not None else uuid.uuid4().hex
         self.address: tuple[str, int] = (listen_on or host, port)  # start() sets the address that is bound.
 
-        own = Hello(cluster_name, PROTOCOL_VERSION, node_id, 0, self.run_id, identity, cluster_id, host, port)
-        longest = msgspec.structs.replace(own, cluster_id=_ID, raft_port=65535, to_id=2**31, to_identity=_ID)
-        longest = msgspec.structs.replace(longest, confirmed=(2**62, 2**62), dialed=(_HOST, 65535))
-        if len(msgspec.msgpack.encode(longest)) > MAX_HELLO_BYTES:
+        own_hello = Hello(
+            cluster_name, PROTOCOL_VERSION, node_id, 0, self.run_id, identity, cluster_id, host, port
+        )
+        longest_hello = msgspec.structs.replace(
+            own_hello,
+            cluster_id=_LONGEST_ID,
+            raft_port=65535,
+            to_id=2**31,
+            to_identity=_LONGEST_ID,
+            confirmed=(2**62, 2**62),
+            dialed=(_LONGEST_HOST, 65535),
+        )
+        if len(msgspec.msgpack.encode(longest_hello)) > MAX_HELLO_BYTES:
             raise ValueError(f"the cluster name is too long for a hello of {MAX_HELLO_BYTES} bytes")
 
         self._on_fatal = on_fatal
@@ -125,7 +134,11 @@ class PeerNetwork:
         self._handover = Handover(self.poller.wake)
         # Any thread may use `peers`, which decides which nodes may connect.
         self.peers = Peers(
-            *(own, members, self._handover, self._quiet_log, on_fatal),
+            own_hello,
+            members,
+            self._handover,
+            self._quiet_log,
+            on_fatal,
             certificates=certificates,
             listed=listed,
             confirmations=confirmations,
@@ -143,7 +156,7 @@ class PeerNetwork:
         self._acceptor = Acceptor(
             listener,
             self.peers.admit,
-            on_peer=self._hurry,
+            on_peer=self._redial_now,
             handover=self._handover,
             quiet_log=self._quiet_log,
             on_fatal=self._on_fatal,
@@ -176,18 +189,18 @@ class PeerNetwork:
                 continue
             try:
                 if isinstance(link, IncomingLink):
-                    complete = link.read(self._buffer, self._codec)
-                    if not complete:
+                    received = link.read(self._buffer, self._codec)
+                    if not received:
                         self.receiving.add(link.peer_id)
-                    for message in complete:
+                    for message in received:
                         messages.append((link.peer_id, message))  # noqa: PERF401 - faster when compiled
                 elif mask & ~select.EPOLLOUT:
                     link.check()
                 else:
                     link.flush()
-                    self._watch_room(link)
+                    self._watch_writable(link)
             except OSError as error:
-                self._lost(link, str(error))
+                self._on_link_lost(link, str(error))
             except (FrameError, MessageError) as error:
                 self._close_link(link)
                 self._quiet_log.warning(type(error).__name__, f"node {link.peer_id}", f"dropped: {error}")
@@ -206,16 +219,16 @@ class PeerNetwork:
             return False
 
         try:
-            taken = link.send(self._codec.encode(message), self.batches)
+            accepted = link.send(self._codec.encode(message), self.batches)
         except OSError as error:
-            self._lost(link, str(error))
+            self._on_link_lost(link, str(error))
             return False
 
         if self.batches:
             self._batched.add(peer_id)
         elif link.outbox:
-            self._watch_room(link)
-        return taken
+            self._watch_writable(link)
+        return accepted
 
     def flush(self) -> None:
         """Send the messages that were batched."""
@@ -224,9 +237,9 @@ class PeerNetwork:
             if link is not None and link.outbox:
                 try:
                     link.flush()
-                    self._watch_room(link)
+                    self._watch_writable(link)
                 except OSError as error:
-                    self._lost(link, str(error))
+                    self._on_link_lost(link, str(error))
 
     def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
         """Update the rules for admitting peers, and expire old guests. The worker calls this periodically.
@@ -256,22 +269,22 @@ class PeerNetwork:
 
     # ---- internals -----------------------------------------------------------------------------------------
 
-    def _hurry(self, peer_id: int) -> None:
+    def _redial_now(self, peer_id: int) -> None:
         """Skip the dialer's pause, because the peer has dialed in and so is up. Runs in handshake threads."""
         dialer = self.peers.dialer(peer_id)
         if dialer is not None and peer_id not in self._outgoing:
-            dialer.hurry()
+            dialer.skip_pause()
 
-    def _watch_room(self, link: OutgoingLink) -> None:
+    def _watch_writable(self, link: OutgoingLink) -> None:
         """Register the socket for EPOLLOUT while its outbox has bytes, and unregister it otherwise."""
-        if link.waits_for_room != bool(link.outbox):
-            link.waits_for_room = not link.waits_for_room
+        if link.waits_for_writable != bool(link.outbox):
+            link.waits_for_writable = not link.waits_for_writable
             self.poller.epoll.modify(link.sock, _READABLE | (select.EPOLLOUT if link.outbox else 0))
 
-    def _lost(self, link: IncomingLink | OutgoingLink, why: str) -> None:
+    def _on_link_lost(self, link: IncomingLink | OutgoingLink, reason: str) -> None:
         """Close a link that the peer or the network has ended, and report the peer in `broken`."""
-        way = "from" if isinstance(link, IncomingLink) else "to"
-        _logger.info("node %d: connection %s it lost: %s", link.peer_id, way, why)
+        direction = "from" if isinstance(link, IncomingLink) else "to"
+        _logger.info("node %d: connection %s it lost: %s", link.peer_id, direction, reason)
         self.broken.append(link.peer_id)
         self.poller.wake()
         self._close_link(link)
@@ -289,13 +302,13 @@ class PeerNetwork:
 
     def _take_handover(self) -> None:
         """Process the new connections and the other events that the background threads have handed over."""
-        news = self._handover.take()
-        self.refused += sorted(news.refused)
-        if news.review:
+        events = self._handover.take()
+        self.refused += sorted(events.refused)
+        if events.review:
             self._review()
-        for incoming in news.incoming.values():
+        for incoming in events.incoming.values():
             self._adopt_incoming(incoming)
-        for outgoing in news.outgoing.values():
+        for outgoing in events.outgoing.values():
             self._adopt_outgoing(outgoing)
 
     def _review(self) -> None:
@@ -315,48 +328,49 @@ class PeerNetwork:
             self._close_link(link)
 
     def _may_stay(self, link: IncomingConnection | IncomingLink | OutgoingLink) -> bool:
-        return self.peers.keeps(link.peer_id, link.identity, link.cluster_id)
+        return self.peers.may_stay_connected(link.peer_id, link.identity, link.cluster_id)
 
-    def _adopt_incoming(self, new: IncomingConnection) -> None:
+    def _adopt_incoming(self, connection: IncomingConnection) -> None:
         """Start reading from a new connection. Close the peer's previous connection, which it abandoned."""
-        if not self._may_stay(new):
-            new.sock.close()
+        if not self._may_stay(connection):
+            connection.sock.close()
             return
 
-        old = self._incoming.get(new.peer_id)
-        if old is not None:
-            if old.run_id != new.run_id:  # another process: the one we knew has died
-                self.broken.append(new.peer_id)
-            self._close_link(old)
+        old_link = self._incoming.get(connection.peer_id)
+        if old_link is not None:
+            if old_link.run_id != connection.run_id:  # The peer's previous process has died.
+                self.broken.append(connection.peer_id)
+            self._close_link(old_link)
 
-        outgoing = self._outgoing.get(new.peer_id)
-        if outgoing is not None and outgoing.run_id != new.run_id:  # leads to the dead process: dial again
-            self._lost(outgoing, "it has restarted")
+        outgoing = self._outgoing.get(connection.peer_id)
+        if outgoing is not None and outgoing.run_id != connection.run_id:
+            # The outgoing connection leads to the dead process, so dial again.
+            self._on_link_lost(outgoing, "it has restarted")
 
-        statistics = self.peers.note_connection(new.peer_id, new.identity)
+        statistics = self.peers.note_connection(connection.peer_id, connection.identity)
         statistics.connects_in += 1
-        link = IncomingLink(new, statistics)
-        self._incoming[new.peer_id] = link
+        link = IncomingLink(connection, statistics)
+        self._incoming[connection.peer_id] = link
         self._register(link)
 
-    def _adopt_outgoing(self, new: Outgoing) -> None:
+    def _adopt_outgoing(self, connection: Outgoing) -> None:
         """Start sending on a new connection."""
-        peer_id = new.dialer.peer_id
-        if self.peers.dialer(peer_id) is not new.dialer:  # no longer a member, or it has moved
-            new.sock.close()
+        peer_id = connection.dialer.peer_id
+        if self.peers.dialer(peer_id) is not connection.dialer:  # The peer was removed, or has moved.
+            connection.sock.close()
             return
-        if not self.peers.keeps(peer_id, new.identity, new.cluster_id):
-            new.sock.close()
-            new.dialer.broken(0.0)
+        if not self.peers.may_stay_connected(peer_id, connection.identity, connection.cluster_id):
+            connection.sock.close()
+            connection.dialer.broken(0.0)
             return
 
-        old = self._outgoing.get(peer_id)
-        if old is not None:  # of a dialer that has been replaced meanwhile
-            self._close_link(old)
+        old_link = self._outgoing.get(peer_id)
+        if old_link is not None:  # This link is from a dialer that has since been replaced.
+            self._close_link(old_link)
 
-        statistics = self.peers.note_connection(peer_id, new.identity)
+        statistics = self.peers.note_connection(peer_id, connection.identity)
         statistics.connects_out += 1
-        link = OutgoingLink(new, self._outbox_bytes, time.monotonic(), statistics)
+        link = OutgoingLink(connection, self._outbox_bytes, time.monotonic(), statistics)
         self._outgoing[peer_id] = link
         self._register(link)
 

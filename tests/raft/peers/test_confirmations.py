@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from super_node.raft.peers.confirmations import KEPT, Confirmations
+from super_node.raft.peers.confirmations import MAX_MARKS, Confirmations
 from super_node.raft.peers.handshake import Mark, RefusedByPeerError
 from tests.raft.peers.transport_helpers import accept_raw, closed_by_peer, dial_raw, drive, poll
 from tests.support.ports import free_port
@@ -42,8 +42,8 @@ def test_it_is_told_when_it_dials_too(net: SimpleNamespace, listener: socket.soc
 
 def test_notes_only_grow_and_the_latest_are_kept() -> None:
     notes = Confirmations("mine")
-    for number in range(1, 2 * KEPT):
+    for number in range(1, 2 * MAX_MARKS):
         notes.note(f"replaced-{number}", (1, 1))
         notes.note("member", (2, number))
     notes.note("member", (3, 0))  # it was restarted, and does not know yet what is committed
-    assert notes.of("member") == (3, 2 * KEPT - 1) and len(notes.marks) == KEPT
+    assert notes.mark_of("member") == (3, 2 * MAX_MARKS - 1) and len(notes.marks) == MAX_MARKS

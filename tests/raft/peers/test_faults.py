@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from super_node.raft.peers import dialer as dialer_module
-from super_node.raft.peers.dialer import DialBackoff, Handover, IncomingConnection, News, Outgoing
+from super_node.raft.peers.dialer import ConnectionEvents, DialBackoff, Handover, IncomingConnection, Outgoing
 from super_node.raft.peers.frames import FrameType, encode_frame
 from super_node.raft.peers.handshake import PeerAddress
 from super_node.raft.peers.messages import Ping
@@ -212,7 +212,7 @@ def test_a_newer_handover_closes_the_older_and_a_closed_one_closes_all() -> None
     handover.put(2, first)
     handover.put(2, second)
     assert first.sock.fileno() == -1
-    assert handover.take() == News(incoming={2: second})
+    assert handover.take() == ConnectionEvents(incoming={2: second})
     assert handover.empty
     handover.close()
     handover.put(2, third)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from super_node.raft.peers.handshake import PROTOCOL_VERSION, HandshakeError, Hello, RefusedByPeerError
-from super_node.raft.peers.members import GUEST_LINGER_S, MAX_GUESTS, answer_address
+from super_node.raft.peers.members import GUEST_LINGER_S, MAX_GUESTS, reply_address
 from super_node.raft.peers.messages import Ping, Pong
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
@@ -33,14 +33,14 @@ def dial_as_guest(one: Any, peer_id: int, listener: socket.socket, **says: Any) 
 def lone(net: Any, *, is_open: bool = True) -> Any:
     """Node 1, which knows nobody else."""
     one = net.make(1, {1: 0})
-    one.peers.follow(None, open_to_strangers=is_open)
+    one.peers.follow(None, accepts_guests=is_open)
     return one
 
 
 def test_a_leader_that_this_node_does_not_know_is_let_in_and_answered(net: Any) -> None:
     ports = {1: free_port(), 3: free_port()}
     away, leader = net.make(1, {1: ports[1]}), net.make(3, ports, identity="c")
-    away.peers.follow(None, open_to_strangers=True)
+    away.peers.follow(None, accepts_guests=True)
     drive([away, leader], lambda: away.connected(3) and leader.connected(1))
     assert leader.send(1, Ping(1, 1))
     assert drive([away, leader], 1) == [(1, 3, Ping(1, 1))]
@@ -69,7 +69,7 @@ def test_a_guest_stays_and_may_come_again_when_the_door_closes(net: Any, listene
     one = lone(net)
     with dial_as_guest(one, 3, listener), accept_raw(listener, 3):
         drive([one], lambda: one.connected(3) and 3 in one._incoming)
-        one.peers.follow(None, open_to_strangers=False)
+        one.peers.follow(None, accepts_guests=False)
         one.peers.set_members({}, "x")
         poll(one, 0)
         assert one.connected(3)
@@ -121,9 +121,9 @@ def test_a_guest_that_is_gone_makes_room_after_a_while(
 def test_a_guest_that_becomes_a_member_keeps_its_connections(net: Any) -> None:
     ports = {1: free_port(), 3: free_port()}
     one, three = net.make(1, {1: ports[1]}), net.make(3, ports, identity="c")
-    one.peers.follow(None, open_to_strangers=True)
+    one.peers.follow(None, accepts_guests=True)
     drive([one, three], lambda: one.connected(3) and three.connected(1))
-    one.peers.follow(None, open_to_strangers=False)
+    one.peers.follow(None, accepts_guests=False)
     one.peers.set_members(members(ports, n3="c"), "x")
     poll(one, 0)
     assert one.send(3, Ping(1, 1))
@@ -146,10 +146,10 @@ def test_a_guest_with_another_identity_than_is_recorded_for_it_is_no_member(
         one.peers.set_members(members({3: listener.getsockname()[1]}, n3="old"), "")
         poll(one, 0)
         assert one.connected(3)
-        one.peers.follow(3, open_to_strangers=False)
+        one.peers.follow(3, accepts_guests=False)
         poll(one, 0)
         assert one.connected(3)
-        one.peers.follow(2, open_to_strangers=False)
+        one.peers.follow(2, accepts_guests=False)
         poll(one, 0)
         assert not one._by_fd
         assert closed_by_peer(sock)
@@ -190,7 +190,7 @@ def test_a_guest_that_has_moved_is_answered_at_its_new_address(net: Any, listene
 def test_a_guest_that_listens_everywhere_is_answered_where_it_dialed_from() -> None:
     for host in ("", "0.0.0.0", "::"):
         hello = Hello(CLUSTER, PROTOCOL_VERSION, 3, 1, "run", host=host, raft_port=7)
-        assert answer_address(hello, "10.0.0.3") == ("10.0.0.3", 7)
+        assert reply_address(hello, "10.0.0.3") == ("10.0.0.3", 7)
 
 
 @pytest.mark.parametrize(("peer_id", "port"), [(3, 0), (3, 70_000), (0, 7000), (-1, 7000)])

@@ -137,7 +137,7 @@ def test_a_restored_node_without_a_leader_trusts_only_who_knows_its_cluster(
 ) -> None:
     ports = {1: 0, 2: free_port()}
     one = net.make(1, ports, members=members(ports, n2="recorded"), cluster_id="x", restored=True)
-    one.peers.follow(None, open_to_strangers=True)
+    one.peers.follow(None, accepts_guests=True)
     says = {"identity": "another", "host": HOST, "raft_port": ports[2]}
     with pytest.raises(RefusedByPeerError) as caught:
         dial_raw(one.address, peer, 1, **says)
@@ -200,7 +200,7 @@ def test_a_connection_that_waits_for_the_worker_is_checked_again(net: Any, liste
         accept_raw(listener, 2, identity="b") as inward,
         dial_raw(one.address, 2, 1, identity="b") as outward,
     ):
-        eventually(lambda: one._handover._news.incoming and one._handover._news.outgoing)
+        eventually(lambda: one._handover._events.incoming and one._handover._events.outgoing)
         one.peers.set_members(members(ports, n2="another"), "")
         poll(one, 0)
         assert closed_by_peer(inward)
@@ -397,7 +397,7 @@ def test_a_record_that_may_be_out_of_date_calls_for_no_replace(
 ) -> None:
     ports = {n: free_port() for n in (1, 2, 3)}
     one = net.make(1, ports, members=members(ports, n2="old"), identity="mine")
-    one.peers.follow(leader, open_to_strangers=False)
+    one.peers.follow(leader, accepts_guests=False)
     with pytest.raises(RefusedByPeerError) as refused:
         dial_raw(one.address, 2, 1, **says)
     assert ("replace --id" in str(refused.value)) == replace

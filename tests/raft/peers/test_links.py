@@ -10,7 +10,7 @@ import pytest
 from super_node.raft.core.messages import AppendEntries, Entry
 from super_node.raft.peers.dialer import IncomingConnection
 from super_node.raft.peers.frames import MessageCodec
-from super_node.raft.peers.links import MESSAGES_A_READ, IncomingLink, PeerStatistics
+from super_node.raft.peers.links import MESSAGES_PER_READ, IncomingLink, PeerStatistics
 from super_node.raft.peers.messages import PeerMessage, Ping
 from super_node.raft.peers.network import READ_BYTES
 from super_node.runtime.sockets import Buffer
@@ -61,7 +61,7 @@ def test_a_flood_of_small_messages_is_taken_in_small_portions(peer: Peer) -> Non
     while sum(map(len, portions)) < len(flood):
         portions.append(peer.read())
     assert [message for portion in portions for message in portion] == flood
-    assert max(map(len, portions[1:])) <= 2 * MESSAGES_A_READ + 10  # one more may end in it
+    assert max(map(len, portions[1:])) <= 2 * MESSAGES_PER_READ + 10  # one more may end in it
     assert len(portions[0]) <= 200  # nothing is known of it yet
 
 

@@ -249,7 +249,7 @@ def test_members_come_go_and_move(net: Any) -> None:
 def test_a_connection_of_a_member_removed_meanwhile_is_not_adopted(net: Any) -> None:
     one = net.make(1, {1: 0, 2: free_port()})
     with dial_raw(one.address, 2, 1) as sock:
-        eventually(lambda: one._handover._news.incoming)
+        eventually(lambda: one._handover._events.incoming)
         one.peers.set_members({}, "")
         poll(one, 0)
         assert closed_by_peer(sock)

@@ -2,7 +2,7 @@
 
 One rule goes beyond the paper. Raft assumes stable storage, so a server that has lost its disk must not vote.
 Each data directory therefore has a random name, its *identity*, which the leader records in the
-configuration. The *founding* of a cluster is its first elections, before any identity is recorded.
+configuration. The elections that take place before any identity is recorded *found* the cluster.
 """
 
 from __future__ import annotations
@@ -71,9 +71,10 @@ def start_pre_vote(state: CoreState) -> None:
 
 
 def start_election(state: CoreState, *, transfer: bool = False) -> None:
-    """Become a candidate and request votes (paper 5.2). The requests are sent once its vote is on disk.
+    """Become a candidate and request votes (paper 5.2).
 
-    `transfer` is true if the leader has requested this election (thesis 3.10).
+    The requests are sent only after the new term and this node's own vote are on disk. `transfer` is true if
+    the leader has requested this election (thesis 3.10).
     """
     state.become_candidate()
     state.effects.news.append(f"candidate in term {state.term}: asking for votes")
@@ -137,13 +138,13 @@ def would_disrupt_leader(state: CoreState, candidate: int) -> bool:
 
 
 def keeps_its_promises(state: CoreState, request: RequestVote) -> bool:
-    """Return whether this server may vote, because nothing shows that it has lost its disk.
+    """Return whether this server's identity allows it to vote for the candidate.
 
     A server that has lost its disk could contradict its earlier votes and acknowledgements (paper 5.2 and
     5.4.1 assume stable storage). The rules are:
 
     - The server may vote if its own configuration or the candidate's records its current identity. The
-      candidate's configuration counts because a server that was down for long may lack that entry.
+      candidate's configuration counts because a server that has been down may lack that record.
     - Otherwise, the server may not vote if either configuration records a different identity for it.
     - If neither configuration records an identity for it, the server may vote only to found the cluster.
       It must be a founding voter, and the candidate's configuration must record no voter's identity.
@@ -177,8 +178,9 @@ def handle_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None
         # Both nodes have lost the leader, and this node's log is more up-to-date. Campaign at once.
         state.election_deadline_ms = state.now
     elif sender == state.leader_id and request.term > state.term:
-        # The leader has stepped down. If this node kept following it, its partial messages would count as
-        # heartbeats (replication.handle_partial_message), and renew this node's promise not to vote forever.
+        # The leader has stepped down, so stop following it. Otherwise its partial messages would still count
+        # as heartbeats (replication.handle_partial_message). With lease reads, each heartbeat renews this
+        # node's promise not to vote, so the promise would never expire.
         state.become_follower(state.term, None, f"node {sender} no longer leads term {state.term}")
 
 

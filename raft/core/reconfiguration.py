@@ -22,7 +22,7 @@ def change_configuration(state: CoreState, configuration: Configuration) -> int 
 
     Return the entry's index, or the reason for a refusal.
 
-    The quorums of two configurations that differ by one voter always overlap. That makes a change safe only
+    The quorums of two configurations that differ by one voter always overlap. A change is still safe only
     under two conditions. The previous configuration must be committed, and an entry of the current term must
     be committed (Ongaro's correction of 2015). Otherwise a deposed leader's uncommitted configuration could
     return, and its quorum might not overlap with the quorum of this configuration.

@@ -156,7 +156,9 @@ class PendingRead:
 
 
 class CoreState:
-    """The state of one Raft server (paper figure 2). Only raft/core changes it, on the owning thread."""
+    """The state of one Raft server (paper figure 2).
+
+    Only the owning thread changes the state. Except for `founded`, all changes are made inside raft/core."""
 
     def __init__(
         self,
@@ -210,7 +212,7 @@ class CoreState:
         # because a reply can arrive twice.
         self.votes: dict[int, bool] = {}
 
-        # Volatile state on leaders, which is reinitialized in each term.
+        # Volatile state on leaders, which is valid for one term.
         self.progress: dict[int, Progress] = {}
         self.heartbeat_due_ms = 0.0
         self.leave_out_until_ms = 0.0  # The first broadcast after this time goes to every peer.
@@ -411,7 +413,7 @@ class CoreState:
     # --- transitions ----------------------------------------------------------------------------------
 
     def save_hard_state(self) -> None:
-        """Ask the node to store the term and the vote, before it sends any message of the same effects."""
+        """Add the term and the vote to the effects. The node stores them before it sends any message."""
         self.effects.hard_state = HardState(self.term, self.voted_for)
 
     def become_follower(self, term: int, leader_id: int | None, reason: str) -> None:
@@ -509,7 +511,9 @@ class CoreState:
         self.lease_from_ms = float("-inf")
 
     def fail_follower_reads(self, sent_until_ms: float = float("inf")) -> None:
-        """Fail the reads whose ReadIndexRequest was sent at or before `sent_until_ms`. By default, all."""
+        """Fail the reads whose ReadIndexRequest was sent at or before `sent_until_ms`.
+
+        Without that argument, fail all reads that wait for the leader."""
         for request_id, sent_ms in list(self.follower_reads.items()):
             if sent_ms > sent_until_ms:
                 break

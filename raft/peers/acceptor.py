@@ -1,4 +1,4 @@
-"""The listener on the raft port. One thread accepts, and a short-lived thread runs each handshake."""
+"""The listener for other nodes. One thread accepts, and a short-lived thread runs each handshake."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Acceptor:
     """The listener that accepts connections, and passes those of verified peers to the worker thread.
 
     At most `max_handshakes` handshakes run at a time. To make room for another, the acceptor aborts the
-    oldest handshake of the host that has the most. Silent strangers therefore cannot keep peers out.
+    oldest handshake of the host with the most handshakes. Silent strangers therefore cannot keep peers out.
 
     The handshake threads call two callbacks. admit(hello, source_host) decides whether to accept a dialer,
     as handshake.receive() describes. on_peer(peer_id) is called after each successful handshake.
@@ -69,7 +69,7 @@ class Acceptor:
         self._aborted: set[threading.Thread] = set()  # the aborted handshakes whose threads have not ended
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="raft-accept", daemon=True)
-        self._handshake_count = 0  # numbers the threads' names
+        self._handshake_count = 0  # a counter for the threads' names
 
     def start(self) -> None:
         """Start accepting connections."""

@@ -3,9 +3,9 @@
 Such a node has forgotten votes and entries that the other nodes rely on (paper 5.2, 5.4).
 
 On a healthy disk, two values never decrease: the term, and the index of the last committed entry. Every node
-records both values, called a *mark*, for each of its peers. In each handshake, the node sends the peer its
-mark, and the peer compares the mark with its own disk. The peer's state at that moment is always newer than
-the mark, so a delayed handshake cannot cause a false alarm.
+records both values, called a *mark*, for each of its peers. Each handshake carries the mark that the sender
+has recorded for the receiver, and the receiver compares that mark with its own disk. The receiver's state is
+always newer than the mark, so a delayed handshake cannot cause a false alarm.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from super_node.raft.peers.handshake import NO_MARK, Mark
 
 log = logging.getLogger(__name__)
 
-# How many data directories have a mark. The most recently updated marks are kept. That includes the marks of
-# replaced directories, because restoring an image can bring such a directory back.
+# The maximum number of marks. The most recently updated marks are kept. That includes the marks of
+# replaced data directories, because restoring an image can bring such a directory back.
 MAX_MARKS = 128
 
 
 class Confirmations:
-    """The marks of this node's peers. The worker records them, and the handshake threads read and compare.
+    """The marks of this node's peers. The worker thread records them, and the handshakes use them.
 
     `identity` is the random name of this node's data directory. `marks` are the marks that an earlier run has
     saved. `syncs` is false for a node that runs without fsync, which promises no durability.
@@ -61,7 +61,7 @@ class Confirmations:
             self.marks = dict(list(marks.items())[-MAX_MARKS:])
 
     def note_replication(self, state: CoreState) -> None:
-        """Record the marks that replication reveals: a leader's followers, or a follower's leader.
+        """On a leader, record the followers' marks. On a follower, record the leader's mark.
 
         A follower may use its commit index for the leader's mark, because the leader fsyncs an entry before
         it reads the replies that commit the entry. Followers learn each other's marks from pings."""
@@ -74,7 +74,7 @@ class Confirmations:
             self.note(identity_of(state.leader_id), (state.term, state.commit_index))
 
     def compare(self, peer_id: int, confirmed: Mark) -> None:
-        """Compare this node's disk with the mark that a peer has for it. Set `set_back` if it has less."""
+        """Check a peer's mark for this node. If this node's disk is behind that mark, set `set_back`."""
         term, index = self.own
         confirmed_term, confirmed_index = confirmed
         if self._syncs and not self.set_back and (term < confirmed_term or index < confirmed_index):

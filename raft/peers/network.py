@@ -118,9 +118,9 @@ class PeerNetwork:
         self._outgoing: dict[int, OutgoingLink] = {}
         self._by_fd: dict[int, IncomingLink | OutgoingLink] = {}
 
-        # The worker reads and clears the next three attributes.
-        # The peers with a connection that has ended, so that their process may have died. Connections that
-        # this node has closed do not count.
+        # The worker reads and clears the next three attributes. `broken` has the peers whose connection has
+        # ended, which may mean that their process has died. Connections that this node has closed do not
+        # count.
         self.broken: list[int] = []
         self.refused: list[int] = []  # the peers at whose address no process was listening
         self.receiving: set[int] = set()  # the peers whose bytes have arrived without completing a message
@@ -242,7 +242,7 @@ class PeerNetwork:
                     self._on_link_lost(link, str(error))
 
     def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
-        """Update the rules for admitting peers, and expire old guests. The worker calls this periodically.
+        """Update which peers are admitted, and expire old guests. The worker calls this periodically.
 
         `leader_id` is the leader that this node follows. `leaderless` means that this node has no live
         leader, in which case non-members may connect as guests. `rules` is the rules version in effect.
@@ -331,7 +331,7 @@ class PeerNetwork:
         return self.peers.may_stay_connected(link.peer_id, link.identity, link.cluster_id)
 
     def _adopt_incoming(self, connection: IncomingConnection) -> None:
-        """Start reading from a new connection. Close the peer's previous connection, which it abandoned."""
+        """Start reading from a new connection. Close the peer's previous incoming connection."""
         if not self._may_stay(connection):
             connection.sock.close()
             return

@@ -118,9 +118,10 @@ class LogStore:
     # --- writing
 
     def append(self, entries: Sequence[Entry]) -> tuple[int, float]:
-        """Write entries that directly follow the last entry. Return the bytes and the seconds of fdatasync.
+        """Write entries that directly follow the last entry.
 
         Each segment that receives entries gets one write and one fdatasync. Normally that is one segment.
+        Return the number of bytes written, and the seconds spent in fdatasync.
 
         Raise DiskFullError if the disk is full. The log is then unchanged, and the caller may retry later.
         Raise InvariantViolation, also with the log unchanged, if the entries do not follow the last entry.
@@ -172,7 +173,7 @@ class LogStore:
         return size, seconds
 
     def seal(self) -> None:
-        """Make the next entry begin a new segment, so that truncate_prefix() can remove all current ones."""
+        """Make the next entry begin a new segment, so that all current entries can later be compacted."""
         self._sealed_index = self.last_index
 
     def _is_sealed(self) -> bool:
@@ -284,7 +285,7 @@ class LogStore:
 
     @contextmanager
     def _changing_files(self) -> Iterator[None]:
-        """Guard a change of the files. Refuse it if the store has failed. Fail the store if it fails."""
+        """Refuse a change of the files if the store has failed, and record a StorageError as its failure."""
         self.check_alive()
         try:
             yield
@@ -297,7 +298,7 @@ class LogStore:
     def term(self, index: int) -> int:
         """Return the term of the entry at `index`, which ranges from first_index - 1 to last_index.
 
-        Index 0 has term 0. Raise CompactedError for a lower index, and IndexError for a higher index.
+        Raise CompactedError below that range, and IndexError above it. Index 0 has term 0.
         """
         if self.first_index - 1 <= index <= self.last_index:
             return self._terms.term(index)

@@ -40,7 +40,7 @@ class SegmentPreparer:
         self._wanted = True  # whether a file has been requested, or is being created
         self._ready: Segment | None = None
         self._stopping = False
-        self._count = 0  # numbers the temporary files
+        self._count = 0  # a counter for the names of the temporary files
         # The error that ended the thread. The log store checks it before every append.
         self.failure: StorageError | None = None
         self.full = self._is_full()  # whether the disk lacks space for another file. Any thread may read it.

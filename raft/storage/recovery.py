@@ -51,7 +51,7 @@ class Recovery:
         self._snapshot_term = snapshot_term
         self._files: list[tuple[int, Path]] = []  # the first index and the path of each segment, sorted
 
-        self.segments: list[Segment] = []  # oldest first. Only the last segment's file is open.
+        self.segments: list[Segment] = []  # The oldest is first. Only the last segment's file is open.
         self.terms = TermIndex()
         self.base_index = 0  # the index before the first usable entry
         self.last_index = 0  # the index of the last entry, or base_index if the log is empty

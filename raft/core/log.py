@@ -55,7 +55,8 @@ class RaftLog:
         self.tail_bytes = 0
         self.operations: list[LogOperation] = []  # the changes for the next effects
 
-        # The first index after the last reset(), and the term before it. The reader sees a reset only later.
+        # Where the log begins after the latest reset(), and the term of the entry before that. The reader
+        # cannot supply these values until the node has executed the reset.
         self.floor = 1
         self.floor_term = 0
 
@@ -162,13 +163,10 @@ class RaftLog:
         The pending appends are subtracted from `room`. `low` means that the disk is nearly full, and that
         a leader should accept no more writes."""
         if room is not None:
-            room -= sum(
-                [
-                    _size(operation.entries)
-                    for operation in self.operations
-                    if isinstance(operation, AppendLog)
-                ]
-            )
+            for operation in self.operations:
+                if isinstance(operation, AppendLog):
+                    room -= _size(operation.entries)
+
         self.room = room
         self.low = low
 

@@ -19,8 +19,8 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
     the leader after the round began (thesis 6.4).
 
     A commit or a read needs only a majority. For leave_out_ms after a broadcast to all peers, further
-    broadcasts therefore go only to the fastest majority. The peers that are left out later receive several
-    entries in one message, and need only one fsync for them. Raft treats this like a slow network.
+    broadcasts therefore go only to the fastest majority. Each skipped peer later receives several entries
+    in one message, and needs only one fsync for them. Raft treats this like a slow network.
     """
     now = state.now
     options = state.options
@@ -39,8 +39,8 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
         heartbeat = heartbeat or state.left_out_due_ms != NEVER
         state.leave_out_until_ms = now + options.leave_out_ms
         state.left_out_due_ms = NEVER
-        # Only a heartbeat postpones the next heartbeat. Otherwise, under steady load, a peer that can be sent
-        # no entries would never receive a message.
+        # Only a heartbeat postpones the next heartbeat. Otherwise, under steady load, a peer that gets no
+        # entries (for example because its probe was lost) would never receive a message.
         if heartbeat:
             state.heartbeat_due_ms = now + options.heartbeat_interval_ms
 
@@ -189,11 +189,8 @@ def _end_catch_up_round(state: CoreState, progress: Progress) -> None:
 def _on_conflict(state: CoreState, peer: int, progress: Progress, response: AppendEntriesResponse) -> None:
     """Handle a rejection: move next_index back, past a whole conflicting term at once (end of paper 5.3)."""
     rejected_index = response.prev_log_index
-    if (
-        progress.match_index
-        and rejected_index <= progress.match_index
-        and response.round > progress.match_round
-    ):
+    was_acknowledged = progress.match_index > 0 and rejected_index <= progress.match_index
+    if was_acknowledged and response.round > progress.match_round:
         _on_lost_entries(state, peer, progress, response)
 
     if rejected_index <= progress.match_index or rejected_index >= progress.next_index:

@@ -79,10 +79,11 @@ class Peers:
         restored: bool = False,
         dialed_in: Container[int] = (),
     ) -> None:
-        """`own` is the template for this node's Hello, without the fields about the recipient.
+        """Record the members. Dialing begins only with start().
 
-        `dialed_in` contains the ids of the peers that have an incoming connection. PeerNetwork describes
-        `listed`, `confirmations` and `restored`."""
+        `own` is the template for this node's Hello, without the fields about the recipient. `dialed_in`
+        contains the ids of the peers that have an incoming connection. PeerNetwork describes `listed`,
+        `confirmations` and `restored`."""
         self._restored = restored
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
@@ -163,9 +164,10 @@ class Peers:
     def follow(self, leader_id: int | None, accepts_guests: bool) -> None:
         """Set the leader that this node follows, and whether non-members may connect as guests.
 
-        This node's configuration may be outdated. So the leader's identity is never checked against it, and
-        no peer's identity is checked while guests are accepted. After each change, the worker rechecks all
-        connections. Only the worker calls this method."""
+        This node's configuration may be outdated, so the leader may connect even if its identity differs
+        from the recorded identity. While guests are accepted, the same applies to every peer.
+
+        Only the worker calls this method. After each change, the worker rechecks all connections."""
         if (leader_id, accepts_guests) != (self._leader_id, self._accepts_guests):
             self._leader_id = leader_id
             self._accepts_guests = accepts_guests
@@ -264,8 +266,8 @@ class Peers:
     def _check_identity(self, peer_id: int, recorded: str, presented: str) -> None:
         """Raise HandshakeError if the peer presents a different identity than the recorded identity.
 
-        A follower's record may predate a `replace` of that peer. So a follower reports only that its record
-        may be outdated, and leaves the advice to run `replace` to its leader."""
+        `super-node replace` gives a member a new identity, which a follower's log may not have yet. A
+        follower therefore reports only that its record may be outdated, and does not advise `replace`."""
         if recorded in ("", presented):
             return
         if self._has_leader() and self._leader_id != self._own.from_id:
@@ -424,11 +426,9 @@ class Peers:
         an identity in an earlier handshake, the presented identity is expected instead."""
         member = self._members.get(peer_id)
         recorded = "" if member is None else member.identity
-        return (
-            self._presented_identities.get(peer_id, recorded)
-            if self._is_identity_trusted(peer_id)
-            else recorded
-        )
+        if self._is_identity_trusted(peer_id):
+            return self._presented_identities.get(peer_id, recorded)
+        return recorded
 
     def _addresses(self, peer_id: int) -> tuple[Address, ...]:
         """Return a member's possible addresses, the most likely first.
@@ -582,7 +582,7 @@ def reply_address(hello: Hello, source: str) -> tuple[str, int]:
 
 
 def _outdated_record_error(recorder_id: int, node_id: int) -> HandshakeError:
-    """Return the error for a case in which node `recorder_id` may have an outdated identity for `node_id`."""
+    """Return the error that says that the log of `recorder_id` may have an old identity for `node_id`."""
     text = f"the log of node {recorder_id} has another data directory for node {node_id}"
     return HandshakeError(
         "sender", f"{text}: this resolves when it catches up; otherwise the leader's log has the fix"

@@ -1,12 +1,34 @@
-"""Creates MongoDB clients with bounded timeouts, and explains what is wrong with an invalid URI.
+"""Creates the MongoDB clients through which rewards and intervals are stored.
 
-Rewards and intervals reach MongoDB through these clients: the leader's thread in database/projector.py takes
-the ledger's changes, and database/writer.py writes them to `rewards`, `intervals` and the other collections.
-database/documents.py defines the documents, and database/queries.py reads them.
+`rewards` has one document for each follower, which is a service that the cluster scores. Its main fields:
 
-A copy of the ledger that loses outcomes would be worse than none. So writes wait for a majority and its
-journal unless the URI overrides that, and unacknowledged writes (w=0) are rejected. No error message contains
-a password.
+    {"_id": "node-1", "node": "node-1", "state": "active",
+     "amount": 25,                      # the balance: earned - penalties - claimed + adjusted
+     "earned": 30, "penalties": 5, "claimed": 0, "adjusted": 0,
+     "updated_at": ISODate("2026-03-01T12:04:00Z"),
+     "applied_index": 812}              # the Raft log entry that last changed the follower
+
+`intervals` has one document for each follower's outcome in one interval. Its main fields:
+
+    {"_id": {"interval": 4, "node": "node-1"}, "interval": 4, "node": "node-1",
+     "opened_at": ISODate("2026-03-01T12:03:00Z"), "closed_at": ISODate("2026-03-01T12:04:00Z"),
+     "outcome": "hit",                  # or "missed" or "excused"
+     "delta": 10, "amount": 25,         # the points for this interval, and the new balance
+     "leader": 2, "term": 3, "applied_index": 812}
+
+docs/reference/mongodb.md has all fields and collections. An outcome reaches MongoDB in five steps:
+
+1. The leader closes the interval with a Raft log entry (fleet/intervals.py).
+2. Every node applies the entry, and queues the outcomes in its copy of the ledger (ledger/outbox.py).
+3. The leader's projector thread takes a batch from that queue (database/projector.py).
+4. The thread converts the batch to documents (database/turn_documents.py), and writes them idempotently
+   (database/writer.py) through a client from `new_client` below.
+5. The leader logs that the batch is stored, and every node removes the batch from its queue.
+
+An incomplete history would be worse than none. So a write waits until a majority of MongoDB's servers has
+journaled it, unless the URI overrides that. Unacknowledged writes (w=0) are rejected.
+
+No error message from this module contains a password.
 """
 
 from __future__ import annotations
@@ -31,21 +53,21 @@ logger = logging.getLogger(__name__)
 
 Document = dict[str, Any]
 
-# What holds unless the URI says otherwise.
+# The URI can override each of these options.
 _DEFAULTS: dict[str, Any] = {
     "appname": "super-node",
     "serverSelectionTimeoutMS": 2_000,
     "connectTimeoutMS": 2_000,
-    "socketTimeoutMS": 20_000,  # one chunk of writes must fit in, on a slow disk too
-    "wTimeoutMS": 10_000,  # a majority that does not come is reported before the socket gives up
+    "socketTimeoutMS": 20_000,  # long enough to write one chunk of documents to a slow disk
+    "wTimeoutMS": 10_000,  # shorter than the socket's timeout, so a missing majority is reported as such
     "w": "majority",
     "journal": True,
 }
-# In addition, for a MongoDB on another machine, which may be on another continent.
+# These options override _DEFAULTS for a MongoDB on another machine, which may be on another continent.
 _REMOTE_DEFAULTS: dict[str, Any] = {
     "serverSelectionTimeoutMS": 5_000,  # three round trips of 400 ms with TLS, and retransmissions
     "connectTimeoutMS": 5_000,
-    "compressors": "zlib",  # with packet loss, TCP carries little over a long distance
+    "compressors": "zlib",  # TCP has little throughput on a long route that loses packets
 }
 
 _MAY_HOLD_A_SECRET = re.compile(r"(?i)@|password|authMechanismProperties")
@@ -74,6 +96,7 @@ def new_client(
         raise DatabaseConfigError(
             f"database.uri: w=0 (unacknowledged writes) would lose outcomes; remove w: {redact_uri(uri)}"
         )
+
     defaults = _DEFAULTS if is_loopback_uri(uri) else _DEFAULTS | _REMOTE_DEFAULTS
     options = {name: value for name, value in defaults.items() if name.lower() not in given}
     if "fsync" in given:  # the older word for it; MongoDB takes one of the two
@@ -82,6 +105,7 @@ def new_client(
         names = ("serverSelectionTimeoutMS", "connectTimeoutMS", "socketTimeoutMS")
         options |= dict.fromkeys(names, timeout_ms)
     options |= {"tz_aware": True, "connect": False, "event_listeners": list(event_listeners)}
+
     try:
         return driver.MongoClient(uri, **options)
     except (driver.errors.PyMongoError, ValueError, TypeError, OSError) as problem:
@@ -101,21 +125,23 @@ def _options(uri: str) -> dict[str, str]:
     """Return the URI's options, by their names in lower case. Raises DatabaseConfigError."""
     if not isinstance(uri, str) or not uri.startswith(_SCHEMES):
         raise DatabaseConfigError("database.uri: must begin with mongodb:// or mongodb+srv://")
+
     query = uri.partition("?")[2]
     try:
         if not uri.startswith("mongodb+srv://"):
             driver.uri_parser.parse_uri(uri)
-        if query:  # pymongo would only warn about a wrong option and go on without it
+        if query:  # on its own, pymongo would only warn about an invalid option, and ignore it
             driver.uri_parser.split_options(query, validate=True, warn=False)
     except (driver.errors.PyMongoError, ValueError, TypeError, OSError) as problem:
         raise DatabaseConfigError(_explain(uri, problem)) from None
+
     return {name.lower(): value for name, value in parse_qsl(query, keep_blank_values=True)}
 
 
 class Connection:
     """Holds the client for a URI, and recreates it when a certificate file that the URI names changes.
 
-    Only one thread at a time may use it. make: calls new_client for that URI."""
+    `create_client` must call new_client for that URI. Only one thread at a time may use a Connection."""
 
     def __init__(self, uri: str, make: Callable[[], MongoClient[Document]]) -> None:
         self._uri, self._make = uri, make
@@ -130,9 +156,11 @@ class Connection:
         if self._files is None:
             given = _options(self._uri)
             self._files = [Path(given[name]) for name in _FILES if name in given]
+
         seen: list[object] = [stamp(file) for file in self._files]
         if (client := self._client) is not None and seen == self._seen:
             return client
+
         self._seen = seen
         try:
             made = self._make()
@@ -144,9 +172,11 @@ class Connection:
                 problem,
             )
             return self._client
+
         if self._client is not None:
             logger.info("the changed certificates for MongoDB are in use")
             self._client.close()
+
         self._client = made
         return made
 
@@ -168,13 +198,15 @@ def _secrets(uri: str, given: Mapping[str, str]) -> list[str]:
 def _explain(uri: str, problem: Exception, secrets: list[str] | None = None) -> str:
     """Return one line about an invalid URI. pymongo's message is dropped if it could quote a secret.
 
-    secrets: None if the URI cannot be parsed, in which case any part of it may be secret."""
+    `secrets` is None if the URI cannot be parsed. Any part of the URI may then be secret."""
     reason = " ".join(str(problem).split())
     if isinstance(problem, SSLError):
         reason = f"a file of a tls option cannot be used: {why(problem)}"
+
     if _MAY_HOLD_A_SECRET.search(uri) if secrets is None else any(each in reason for each in secrets):
         reason = (
             "not a valid MongoDB URI (user name and password must be percent-encoded, as by "
             "urllib.parse.quote_plus; the host is host or host:port)"
         )
+
     return f"database.uri: {reason}: {redact_uri(uri)}"

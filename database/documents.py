@@ -1,9 +1,13 @@
-"""The documents in MongoDB, made from the ledger's rows: a row's fields, as their types say. And the indexes.
+"""Converts the ledger's rows to MongoDB documents, and defines the collections' indexes.
 
-Amounts, log indexes and terms are always int64, so a field never changes its BSON type as it grows; small
-counts and the interval number (part of an `_id`) are plain ints. Times are BSON dates: aware UTC datetimes of
-millisecond precision. The functions that make documents are pure. Those for each turn's documents are in
-turn_documents.py.
+The type of a row's field decides the field's BSON type:
+
+- Amounts, log indexes and terms are always int64, so a field never changes its BSON type as it grows.
+- Small counts are plain ints. So is the interval number, which is part of an `_id`.
+- Times are BSON dates, which are aware UTC datetimes with millisecond precision.
+
+The functions that create documents are pure. database/turn_documents.py creates the most frequent documents,
+and docs/reference/mongodb.md describes every field.
 """
 
 from __future__ import annotations
@@ -54,8 +58,9 @@ if TYPE_CHECKING:
 
 Document = dict[str, Any]
 
-# Of all documents; the checkpoint says in which they are written. Release 0.1.0 did not say: that is 1.
-# Whoever raises it has the checkpoint say so before the first document is written in the new format.
+# The format version of all documents, which is stored in the checkpoint. A checkpoint without a version is
+# from release 0.1.0, and has format 1. A release that raises the version must store the new version in the
+# checkpoint before it writes any document in the new format.
 FORMAT = 1
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -67,12 +72,12 @@ def to_date(at_ms: int) -> datetime: ...
 @overload
 def to_date(at_ms: None) -> None: ...
 def to_date(at_ms: int | None) -> datetime | None:
-    """Milliseconds since the epoch as a date; None stays None. Exact: no float is involved."""
+    """Convert milliseconds since the epoch to a date, and keep None. The result is exact: no float is used."""
     return None if at_ms is None else _EPOCH + _MILLISECOND * at_ms
 
 
 def plain(value: Any) -> Any:
-    """A value of a document as the ledger has it: a date as ms since the epoch, an Int64 as an int."""
+    """Convert a document's value to the ledger's types: a date to ms since the epoch, an Int64 to an int."""
     if isinstance(value, datetime):
         return (value - _EPOCH) // _MILLISECOND
     if isinstance(value, list):
@@ -83,7 +88,7 @@ def plain(value: Any) -> Any:
 
 
 def to_data(data: bytes | None) -> str | Binary | None:
-    """What a follower reported: text if it is valid UTF-8, else binary."""
+    """Return the data of a follower's report as text if it is valid UTF-8, and otherwise as binary."""
     if data is None:
         return None
     try:
@@ -92,7 +97,7 @@ def to_data(data: bytes | None) -> str | Binary | None:
         return Binary(data)
 
 
-# What becomes of a field, by its type. All others stay as they are.
+# The conversion for each type of field. Fields of other types are stored unchanged.
 _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     Time: to_date,
     Time | None: to_date,
@@ -122,7 +127,7 @@ def fields_of(row: type[msgspec.Struct]) -> tuple[tuple[str, str, Callable[[Any]
 
 
 def _document(key: object, kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:
-    """The fields of `kind` in the row, which may have more."""
+    """Return a document with the given `_id`, and with those fields of the row that `kind` defines."""
     return {"_id": key, **_named(kind, row)}
 
 
@@ -139,7 +144,7 @@ def _time_fields(time: Totals) -> Document:
 
 
 def totals_of(document: Document) -> Totals | None:
-    """Return the counted time in a document of `rewards` or `days`, if it has any."""
+    """Return the uptime totals in a document of `rewards` or `days`, or None if it has no such fields."""
     if "up_s" not in document:
         return None
     up, down, maintenance, unmeasured = (round(1000 * document[name]) for name in Totals().seconds())
@@ -160,7 +165,7 @@ def reason_fields(outage: Outage) -> Document:
 
 
 def summary_document(closed: ClosedInterval) -> Document:
-    """A document of `summary`: an interval as a whole, for ever the same."""
+    """Return a document of `summary`: the totals of one interval, which never change."""
     return _document(closed.number, ClosedInterval, closed)
 
 
@@ -170,7 +175,9 @@ def pause_document(pause: Pause) -> Document:
 
 
 def paused_day_document(node: str, start: int, day: Day, applied_index: int) -> Document:
-    """Return a document of `paused_days`. One of `days` would need the day's points, which are not kept."""
+    """Return a document of `paused_days`, for a day that ended while MongoDB was disabled.
+
+    Such a day gets no document in `days`, because the ledger does not keep each day's points."""
     key = {"node": node, "day": to_date(start)}
     times = sum_of([day]).seconds()
     return {"_id": key, **key, **times, "mean_ms": day.mean_ms, "applied_index": Int64(applied_index)}
@@ -220,18 +227,21 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
 
 def _excuse_document(row: ExcuseRow) -> Document:
     key: Document = {"node": row.node, "from": to_date(row.changed[0][0])}
-    if row.revision:  # without a withdrawal, a moment is excused only once
+    if row.revision:  # a moment can be excused again after a withdrawal, so the revision keeps `_id` unique
         key["revision"] = Int64(row.revision)
     return _document(key, ExcuseRow, row)
 
 
 def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[str, Document]:
-    """Money is stored as decimal strings, because an amount can exceed both 64 bits and Decimal128."""
+    """Return the collection and the document of a row about pay.
+
+    Money is stored as decimal strings, because an amount can exceed both 64 bits and Decimal128."""
     if isinstance(row, PayoutRecord):
         of_period = row.of_period.fields() if row.of_period else {}
         return "payouts", _document(row.name, PayoutRow, row) | msgspec.to_builtins(of_period)
     if isinstance(row, Period):
         return "periods", _document(row.number, Period, row)
+
     index = {"applied_index": Int64(row.applied_index)}
     if isinstance(row, PageRow):
         key: Document = {"payout": row.payout, "page": row.page}
@@ -240,6 +250,7 @@ def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[st
         for line, document in zip(tables["lines"], page["lines"], strict=True):
             document["large_weight_ms"] = str(line.weight_ms) if line.weight_ms > MAX_LONG else ""
         return "payments", {"_id": key, **key, "sha256": row.sha256, **page, **index}
+
     key = {"node": row.node, "period": row.figures.period}
     parts = [_named(Part, each) for each in row.figures.parts]
     totals = {"gained_before": Int64(row.figures.gained_before), "cut": _named(Cut, row.cut)}
@@ -260,11 +271,13 @@ def _transaction_document(row: Transaction) -> Document:
 
 
 def _check_document(check: Check) -> Document:
-    """Return a check without its secrets. A check that uses no newer option keeps the fields of version 8."""
+    """Return a health check without its secrets.
+
+    A check that uses no option newer than rules version 8 has only the fields of that version."""
     rules = versioned.rules_needed(check)
     document = check.shown(rules)
     if rules >= Rules.CHECK_OPTIONS:
-        del document["secrets_lost"]  # a fact about the cluster's state, which a restore derives again
+        del document["secrets_lost"]  # this describes the cluster's state, and a restore derives it again
         document["secrets_index"] = Int64(check.secrets_index)
         for fresh in filter(None, (each["fresh"] for each in (document, *document.get("also", ())))):
             fresh["lag"] = Int64(fresh["lag"])
@@ -281,8 +294,9 @@ def checkpoint_document(
     look_again: bool = False,
     projected_index: int = 0,
 ) -> Document:
-    """The document of `projection`: everything up to log index applied_index is in MongoDB, which belongs to
-    the cluster of that random id (releases before 0.3.0 did not say). Checkpoint has the other fields."""
+    """Return the document of `projection`, which records that MongoDB has everything up to `applied_index`.
+
+    Checkpoint in database/writer.py describes the fields."""
     document = {
         "_id": cluster_name,
         "applied_index": Int64(applied_index),
@@ -297,7 +311,7 @@ def checkpoint_document(
 
 # --- The indexes ---
 
-KEYS = {
+KEYS = {  # the key of each collection's index
     "intervals": [("node", ASCENDING), ("interval", DESCENDING)],
     "days": [("node", ASCENDING), ("day", DESCENDING)],
     "bans": [("node", ASCENDING), ("from", DESCENDING)],
@@ -333,19 +347,22 @@ _INDEX_NOT_FOUND = 27
 
 
 def ensure_indexes(database: Database[dict[str, Any]], intervals_ttl_days: int) -> None:
-    """Create what is missing, correct the TTL, leave alone what people added. intervals_ttl_days: at least 1.
+    """Create the missing indexes, and correct the TTL. Indexes that operators have added are not changed.
 
-    Raises PyMongoError when MongoDB is away or refuses. Only the projector thread calls this.
+    `intervals_ttl_days` must be at least 1. Raises PyMongoError if MongoDB is unreachable or rejects a
+    command. Only the projector thread calls this function.
     """
     if intervals_ttl_days < 1:
         # expireAfterSeconds 0 would delete every outcome at once.
         raise ValueError(f"intervals_ttl_days must be at least 1, not {intervals_ttl_days}")
+
     expire_s = intervals_ttl_days * _DAY_S
     for collection in (*KEYS, "summary"):
         indexes = database[collection].index_information()
         existing = {tuple(index["key"]): (name, index) for name, index in indexes.items()}
         if collection in KEYS and tuple(KEYS[collection]) not in existing:
             database[collection].create_index(KEYS[collection])
+
         if collection not in EXPIRING:
             continue
         if tuple(TTL_KEY) not in existing:
@@ -357,7 +374,7 @@ def ensure_indexes(database: Database[dict[str, Any]], intervals_ttl_days: int) 
 
 
 def retention_days(database: Database[dict[str, Any]]) -> int:
-    """Return the longest time for which the database keeps turns now; 0 if it has no TTL index."""
+    """Return for how many days the TTL indexes keep outcomes at most, or 0 if there is no TTL index."""
     longest_s = 0
     for collection in EXPIRING:
         for index in database[collection].index_information().values():
@@ -370,7 +387,8 @@ def _change_ttl(database: Database[dict[str, Any]], collection: str, name: str, 
     try:
         database.command("collMod", collection, index={"name": name, "expireAfterSeconds": expire_s})
     except driver.errors.OperationFailure:
-        # Without collMod, or before MongoDB 5.1 when the index had no TTL at all: build it anew.
+        # collMod fails if the user may not run it. Before MongoDB 5.1, it also fails on an index that has no
+        # TTL yet. Rebuild the index instead.
         try:
             database[collection].drop_index(name)
         except driver.errors.OperationFailure as problem:

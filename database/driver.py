@@ -1,4 +1,4 @@
-"""pymongo, imported on its first use: it is large, and a cluster without MongoDB never needs it.
+"""Imports pymongo on its first use, because it is large and a cluster without MongoDB never needs it.
 
 Write `driver.NAME` inside functions. Importing one of pymongo's names from here would import pymongo.
 """
@@ -40,9 +40,10 @@ _SUBMODULES = ("errors", "read_concern", "uri_parser")
 
 @cache
 def load() -> ModuleType:
-    """Import pymongo. Thread-safe. Raises ImportError or OSError, and can then be called again."""
+    """Import pymongo. Thread-safe. Raises ImportError or OSError, after which the call can be retried."""
     pymongo = import_module("pymongo")
-    for name in _SUBMODULES:  # Python does not bind a submodule again that a failed attempt has imported
+    # If a failed attempt has already imported a submodule, Python does not bind it to the package again.
+    for name in _SUBMODULES:
         setattr(pymongo, name, import_module(f"pymongo.{name}"))
     return pymongo
 

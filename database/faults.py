@@ -1,7 +1,7 @@
-"""What is wrong with MongoDB, and what to do about it: pymongo's errors, as the log tells them.
+"""Turns pymongo's errors into a log message and a fix.
 
-MongoDB numbers its errors in src/mongo/base/error_codes.yml. Some pass by themselves: then the client is told
-so by a label, or the number is one of PASSING. The others need a person, who is told the fix.
+MongoDB lists its error codes in src/mongo/base/error_codes.yml. An error is transient if it has one of
+_TRANSIENT_LABELS, or if its code is in TRANSIENT_CODES. Every other error needs an operator.
 """
 
 from __future__ import annotations
@@ -18,13 +18,19 @@ _LABELS = ("RetryableWriteError", "TransientTransactionError", "RetryableError",
 _NO_MAJORITY = 64
 PASSING = frozenset(
     {
-        *(6, 7, 89, 202, 317, 384, 407, 9001),  # between its own servers
-        *(91, 189, 216, 10058, 10107, 11600, 11602, 13435, 13436),  # it stops, or elects another primary
-        *(133, 134, 149, 150, 239, 246, 250, 272, 13388),  # the primary, or a shard, is not known yet
-        *(24, 43, 50, 90, 237, 262, 279, 281, 282, 290, 310, 355, 453, 471, 473, 485),  # interrupted
+        # Network errors between MongoDB's own servers.
+        *(6, 7, 89, 202, 317, 384, 407, 9001),
+        # MongoDB is shutting down, or is electing another primary.
+        *(91, 189, 216, 10058, 10107, 11600, 11602, 13435, 13436),
+        # The primary, or a shard, is not known yet.
+        *(133, 134, 149, 150, 239, 246, 250, 272, 13388),
+        # The operation was interrupted.
+        *(24, 43, 50, 90, 237, 262, 279, 281, 282, 290, 310, 355, 453, 471, 473, 485),
         *(11601, 46841, 91331, 10045600),
-        *(46, 107, 112, 117, 215, 365, 391, 406, 412, 50915),  # something else is under way
-        *(402, 433, 449, 450, 462, 463),  # it has too much to do
+        # A conflicting operation is in progress.
+        *(46, 107, 112, 117, 215, 365, 391, 406, 412, 50915),
+        # MongoDB is overloaded.
+        *(402, 433, 449, 450, 462, 463),
     }
 )
 _LOGIN = "correct user, password and authSource in database.uri"
@@ -36,7 +42,7 @@ _TLS = (
 )
 _WRITE_CONCERN = "correct w in database.uri: its replica set has no such members"
 _INDEX = "drop the index that was added to the collection"
-_FIXES = {
+_FIXES = {  # by error code
     **dict.fromkeys((11, 18, 334), _LOGIN),
     13: "give the user of database.uri the role readWrite on the database",
     **dict.fromkeys((79, 100), _WRITE_CONCERN),
@@ -58,14 +64,15 @@ class DatabaseFault(NamedTuple):
 
 
 def fault_of(problem: Exception, client: driver.MongoClient[dict[str, Any]] | None = None) -> DatabaseFault:
-    """What an error of pymongo, or a RefusedDocumentError, means. client: whose error it is."""
+    """Explain an error of pymongo, or a RefusedDocumentError. `client` is the client that raised it."""
     if isinstance(problem, driver.errors.ServerSelectionTimeoutError) and client is not None:
-        # After a refused login pymongo takes the server for lost, and says no more than that.
+        # After a failed login, pymongo reports only that it found no server. Look up the real error.
         servers = client.topology_description.server_descriptions().values()
         for server in servers:
             if isinstance(server.error, driver.errors.OperationFailure):
                 problem = server.error
                 break
+
     reason = brief(problem)
     code = getattr(problem, "code", None) or 0
     if isinstance(problem, driver.errors.ConfigurationError) and _is_failed_lookup(problem):
@@ -75,10 +82,12 @@ def fault_of(problem: Exception, client: driver.MongoClient[dict[str, Any]] | No
         return DatabaseFault(
             "refused", f"cannot be used: {reason}", "correct database.uri, or its name server"
         )
+
     if isinstance(problem, driver.errors.ConnectionFailure):
         if "SSL handshake failed" in reason:
             return DatabaseFault("refused", f"failed the TLS handshake: {reason}", _TLS)
         return DatabaseFault("away", f"is away: {reason}", f"start it or correct database.uri; {WAITING}")
+
     if code == _NO_MAJORITY:
         return DatabaseFault("away", f"has no majority: {reason}", f"start its missing members; {WAITING}")
     if code in PASSING or any(getattr(problem, "has_error_label", _no)(label) for label in _LABELS):
@@ -89,7 +98,7 @@ def fault_of(problem: Exception, client: driver.MongoClient[dict[str, Any]] | No
 
 
 def brief(problem: Exception) -> str:
-    """pymongo's words without its descriptions of the topology and of raw server answers."""
+    """Return pymongo's message, without its dumps of the topology and of the server's reply."""
     text = " ".join(str(problem).split())
     for tail in (" (configured timeouts", ", Timeout: ", ", full error: "):
         text = text.partition(tail)[0]

@@ -1,13 +1,22 @@
-"""Projector: the thread that brings the ledger's outcomes to MongoDB, whatever fails on the way.
+"""The projector is the thread that copies the ledger's changes to MongoDB, and retries after any failure.
 
-It pulls a batch from the node (which gives one only while it leads), writes outcomes, then followers, then
-the checkpoint, and only then tells the node that the batch is written, so that the replicated outbox may be
-trimmed. Whatever fails in between, the same rows are written again; LedgerWriter makes that harmless.
+Only the leader's projector writes. For each batch, it does the following:
 
-At the start of every leadership and after every outage the checkpoint in MongoDB is compared with the ledger,
-and before every batch, and while idle, with what was found last. Behind it, MongoDB was wiped, restored or
-disabled: all that the ledger keeps is written anew. Ahead of it, or another cluster's: nothing is written
-there. A checkpoint of this cluster that is ahead shows a return to an older state: see ledger/lineage.py.
+1. Pull the batch from the outbox, which is the ledger's replicated queue of changes (ledger/outbox.py).
+2. Write the outcomes, and then the followers.
+3. Write the checkpoint: the document that records up to which log index MongoDB is complete.
+4. Report the batch as written, so that the outbox can be trimmed.
+
+After a failure between these steps, the same rows are written again. LedgerWriter makes that harmless.
+
+The projector compares the checkpoint with the ledger when the node becomes the leader, and after every outage.
+Before every batch, and while it is idle, it checks that nobody else has changed the checkpoint.
+
+- If the checkpoint is behind the ledger, MongoDB was wiped, restored or disabled. The projector then does a
+  *rewrite*: it writes everything that the ledger still has.
+- If the checkpoint is ahead of the ledger, the cluster was restored to an older state (ledger/lineage.py).
+  The projector writes nothing.
+- If the checkpoint belongs to another cluster, the projector writes nothing.
 """
 
 from __future__ import annotations
@@ -48,35 +57,40 @@ IDLE_PAUSE_S = 0.02  # a source that answers None at once must not make the thre
 
 
 class ProjectionSource(Protocol):
-    """The node, as the projector sees it. Every method is called by the projector thread only."""
+    """The projector's interface to the node. Only the projector thread calls these methods."""
 
     def pull(self, begin: int | None, timeout_s: float) -> ProjectionBatch | None:
-        """The oldest rows that are not yet written; blocks up to timeout_s for some.
+        """Return the oldest rows that are not yet written, and wait up to `timeout_s` if there are none.
 
-        None: not the leader, nothing to write, or stopping. The same rows come again until `written` has
-        taken effect. begin: instead, some followers and claims from that place on, whether they were written
-        or not; with the first of them come all adjustments, payouts and terms.
+        Return None if there is nothing to write, or if the node is stopping or is not the leader. The same
+        rows are returned again until `written` has taken effect.
+
+        If `begin` is set, return a part of a rewrite instead: followers and claims from that position on,
+        whether they were written or not. The first part also has all adjustments, payouts and terms.
         """
 
     def written(self, upto_index: int) -> None:
-        """Everything up to that log index is in MongoDB: propose ~PROJECTED. Ignored when not the leader."""
+        """Propose ~PROJECTED, which records that MongoDB has everything up to this log index.
+
+        Do nothing if the node is not the leader."""
 
     def applied_index(self) -> int | None:
-        """The last applied log index, or None unless this node is the leader, has applied an entry of its own
-        term (so it has everything that any earlier leader could have projected) and its quorum answers."""
+        """Return the last applied log index, or None if this node may not write to MongoDB.
+
+        A node may write if it is the leader, reaches a quorum, and has applied an entry of its own term. It
+        then has everything that an earlier leader could have written."""
 
     def projected_index(self) -> int:
-        """Up to where MongoDB has everything, says the ledger (the last applied ~PROJECTED; 0: nothing)."""
+        """Return the index in the last applied ~PROJECTED, or 0. MongoDB should be complete up to there."""
 
     def cluster_id(self) -> str:
-        """The cluster's random name, "" as long as its first leader has not given it one."""
+        """Return the cluster's random id, or "" until the first leader has chosen it."""
 
 
 class Projector:
-    """One per node, started once. Any thread may call start() and stop(), and read the attributes.
+    """A node's projector thread, which can be started once.
 
-    state: ok (also: not the writer) | away | refused (MongoDB takes no document of ours) | foreign |
-    newer (a newer release has changed the documents' format: this one writes none) | disabled
+    Any thread may call start() and stop(), and read the public attributes.
     """
 
     def __init__(
@@ -100,21 +114,22 @@ class Projector:
         wall_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
         monotonic_s: Callable[[], float] = time.monotonic,
     ) -> None:
-        """client_factory is called in the thread, again when a file of certificates that the uri names has
-        changed. Messages show the uri without its secrets.
+        """Prepare the thread. It connects to MongoDB only after start().
 
-        on_fatal(thread name, exception): a bug; the thread has ended.
-        is_enabled(): database.enabled. on_disabled(): closes the node's other connections to MongoDB.
-        pauses(): the outbox's, as of the source's latest batch.
-        foreign_confirm_s: a checkpoint ahead of the ledger must still be so after this long, because a leader
-        that is being deposed without knowing it may see its successor's.
+        `client_factory` is called in the thread, and again whenever a certificate file in `uri` changes.
+        `on_fatal` receives the thread's name and the exception if a bug ends the thread.
+        `is_enabled` returns the setting database.enabled.
+        `on_disabled` closes the node's other connections to MongoDB.
+        `pauses` returns the times during which MongoDB was disabled, as of the source's latest batch.
+        `foreign_confirm_s` is how long foreign data must persist before it is reported. A leader that does
+        not know yet that it is deposed may see the checkpoint of the next leader.
         """
         self._source = source
         self._connection = Connection(uri, client_factory)
         self._database_name = database_name
         self._cluster_name = cluster_name
         self._node_id = node_id
-        self._address = redact_uri(uri)
+        self._address = redact_uri(uri)  # for messages, without secrets
         self._ttl_days = intervals_ttl_days
         self._on_fatal = on_fatal
         self._meter = meter or Meter()
@@ -127,12 +142,14 @@ class Projector:
         self._wall_ms = wall_ms
         self._monotonic_s = monotonic_s
 
-        self.successor_id = ""  # of the restored cluster that has taken the database over
-        self.later_history: StoredHistory | None = None  # of this cluster; the ledger decides if it is later
+        # The id of the cluster that was restored from this one and has taken over the database, or "".
+        self.successor_id = ""
+        # A history of this cluster in MongoDB that seems to be ahead of the log. The ledger decides if it is.
+        self.later_history: StoredHistory | None = None
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
 
-        # Only the projector thread touches what follows.
+        # Only the projector thread uses the following attributes.
         self._client: driver.MongoClient[Document] | None = None
         self._writer: LedgerWriter | None = None
         self._in_contact = False
@@ -149,18 +166,28 @@ class Projector:
 
     @property
     def state(self) -> str:
-        """See above."""
+        """The state of the connection to MongoDB.
+
+        - ok: writes succeed, or this node is not the leader.
+        - away: MongoDB is unreachable, or has a transient error.
+        - refused: MongoDB rejects the login or the documents.
+        - foreign: the database has another cluster's ledger, or a later history of this cluster.
+        - newer: a newer release has changed the format of the documents, so this release writes nothing.
+        - disabled: database.enabled is false.
+        """
         return self._meter.database_state
 
     def start(self) -> None:
-        """Start the thread. Raises RuntimeError when it was started before."""
+        """Start the thread. Raises RuntimeError if it was started before."""
         if self._thread is not None:
             raise RuntimeError("the projector was started before")
         self._thread = threading.Thread(target=self.run, name=THREAD_NAME, daemon=True)
         self._thread.start()
 
     def stop(self, timeout_s: float = 5.0) -> bool:
-        """Ask the thread to end and wait for it. False: it is still in a call to MongoDB (it is a daemon)."""
+        """Stop the thread, and wait for it to end.
+
+        Return False if it is still in a call to MongoDB. It is a daemon, so it does not delay the exit."""
         self._stopping.set()
         if self._thread is None or self._thread is threading.current_thread():
             return True
@@ -168,19 +195,19 @@ class Projector:
         return not self._thread.is_alive()
 
     def run(self) -> None:
-        """The thread's body. It survives every error of MongoDB; anything else is a bug: on_fatal."""
+        """Run the thread. MongoDB's errors are retried. Any other error is a bug, and goes to `on_fatal`."""
         try:
             while not self._stopping.is_set():
                 pause_s = self._round() if self._is_enabled() else self._stay_disconnected()
                 if pause_s:
                     self._stopping.wait(pause_s)
-        except Exception as bug:  # noqa: BLE001  handed on, never swallowed
+        except Exception as bug:  # noqa: BLE001  it is passed on, never swallowed
             self._on_fatal(THREAD_NAME, bug)
         finally:
             self._connection.close()
 
     def _connected(self) -> LedgerWriter:
-        """The writer. Raises DatabaseConfigError."""
+        """Return a writer that uses the current client. Raises DatabaseConfigError."""
         client = self._connection.client()
         if self._writer is None or client is not self._client:
             self._client = client
@@ -197,7 +224,7 @@ class Projector:
     def _may_write(self) -> bool:
         return not self._stopping.is_set() and self._is_enabled() and self._source.applied_index() is not None
 
-    # --- one round ---
+    # --- One iteration ---
 
     def _stay_disconnected(self) -> float:
         if self.state != "disabled":
@@ -208,7 +235,7 @@ class Projector:
         return self._poll_s
 
     def _round(self) -> float:
-        """Do the next piece of work; returns how long to pause, in seconds."""
+        """Do the next piece of work, and return for how many seconds to pause."""
         try:
             driver.load()  # also on a Raft follower, so that a new leader writes at once
         except (ImportError, OSError) as problem:  # such as during an upgrade, which must not stop the node
@@ -222,12 +249,14 @@ class Projector:
                 return IDLE_PAUSE_S
             if self.state == "disabled":
                 self._end_outage()
+
             writer = self._connected()
             look_again = self._look_again_s is not None and self._monotonic_s() >= self._look_again_s
             if (look_again or not self._in_contact) and not self._make_contact(writer):
                 return IDLE_PAUSE_S
             if look_again:
                 self._rewriting, self._look_again_s = 0, None
+
             batch = self._source.pull(self._rewriting, self._poll_s)
             if batch is None:
                 self._watch_checkpoint(writer)
@@ -247,24 +276,31 @@ class Projector:
             return self._back_off()
         except (driver.errors.PyMongoError, RefusedDocumentError, DatabaseConfigError) as problem:
             return self._failed(problem)
+
         self._succeeded()
         return IDLE_PAUSE_S if batch is None else 0.0
 
     def _make_contact(self, writer: LedgerWriter) -> bool:
-        """Compare MongoDB with the ledger. False: not now, and look again soon."""
+        """Compare MongoDB with the ledger, and start a rewrite if MongoDB is behind.
+
+        Return False if the comparison must be retried soon. Raises ForeignDataError."""
         if (pauses := self._pauses()) != self._known_pauses:
             self._known_pauses = pauses
             self._rewriting = None
-        if pauses and pauses[-1].until is None:  # the source has yet to see that MongoDB is enabled
+        if pauses and pauses[-1].until is None:  # the source does not know yet that MongoDB is enabled again
             return False
-        projected = self._source.projected_index()  # before the checkpoint, which only moves forward
+
+        # Read this index first. The checkpoint only moves forward, so it cannot then falsely seem behind.
+        projected = self._source.projected_index()
         checkpoint = writer.read_checkpoint()
         applied, cluster_id = self._source.applied_index(), self._source.cluster_id()
         if applied is None or not cluster_id:
             return False
+
         stored = 0 if checkpoint is None else checkpoint.applied_index
         ours = checkpoint is None or checkpoint.cluster_id in ("", cluster_id)
-        # A restored cluster goes on in its predecessor's database, unless that one has written more since.
+        # A restored cluster takes over its predecessor's database, unless the predecessor has written to the
+        # database since the restore.
         inherited = checkpoint is not None and succeeds(cluster_id, checkpoint.cluster_id)
         if checkpoint is not None and succeeds(checkpoint.cluster_id, cluster_id):
             self.successor_id = checkpoint.cluster_id
@@ -281,10 +317,12 @@ class Projector:
             )
         if writer.has_reward_beyond(applied):
             raise ForeignDataError(f"it has followers changed after this cluster's last log index {applied}")
+
         if self._checkpoint is None and checkpoint is not None and checkpoint.look_again:
             self._looks_s = list(LOOK_AGAIN_S)
             self._plan_look()
         writer.ensure_indexes(self._ttl_days, is_inherited=inherited)
+
         wanted = max(projected, 0 if self._checkpoint is None else self._checkpoint.applied_index)
         if stored < wanted:
             if self._rewriting is None:
@@ -292,12 +330,13 @@ class Projector:
             if self._rewriting is None or _place(checkpoint) != _place(self._checkpoint):
                 self._rewriting = 0  # else an outage broke it off
             self._looks_s = list(LOOK_AGAIN_S)
+
         self._checkpoint = checkpoint
         self._in_contact = ours or self._write_checkpoint(writer, stored, checkpoint)
         return self._in_contact
 
     def _watch_checkpoint(self, writer: LedgerWriter) -> None:
-        """While there is nothing to write, notice soon if a copy of this cluster writes, and so may pay."""
+        """Read the checkpoint while idle, to notice a copy of this cluster that could pay the owners again."""
         if self._monotonic_s() < self._watch_at_s or not self._may_write():
             return
         self._watch_at_s = self._monotonic_s() + self._poll_s
@@ -309,6 +348,7 @@ class Projector:
             self.later_history = checkpoint.history(differs=differs)
 
     def _lacks_pause(self, checkpoint: Checkpoint | None) -> bool:
+        """Return whether the checkpoint is from before a time during which MongoDB was disabled."""
         stored = 0 if checkpoint is None else checkpoint.applied_index
         return any(stored < each.applied_index for each in self._known_pauses)
 
@@ -316,6 +356,7 @@ class Projector:
         if self._lacks_pause(checkpoint) and self._lacks_pause(self._checkpoint):
             logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
             return
+
         stored = 0 if checkpoint is None else checkpoint.applied_index
         logger.warning(
             "MongoDB database %s at %s was wiped or restored from a backup: it has log indexes up "
@@ -331,13 +372,16 @@ class Projector:
         )
 
     def _write(self, writer: LedgerWriter, batch: ProjectionBatch) -> bool:
-        """Write a batch in the order that a crash forgives. False: the checkpoint was not as expected."""
+        """Write a batch, and then the checkpoint, so that a crash in between loses nothing.
+
+        Return False if MongoDB must be compared with the ledger again."""
         was_paused = self._pauses() != self._known_pauses
         checkpoint = writer.read_checkpoint()
         if was_paused or _place(checkpoint) != _place(self._checkpoint):
-            # MongoDB was disabled, wiped or restored meanwhile, or has another writer: compare it again.
+            # MongoDB was disabled, wiped or restored meanwhile, or has another writer.
             self._in_contact = False
             return False
+
         upto = batch.upto_index
         if self._rewriting is None:
             self._write_queued(writer, batch, checkpoint)
@@ -357,9 +401,11 @@ class Projector:
             if self._rewriting is not None:
                 return True
             self._plan_look()
+
         if not self._write_checkpoint(writer, upto, self._checkpoint):
             self._in_contact = False
             return False
+
         self._meter.database_written_s = self._wall_ms() / 1000
         self._source.written(upto)
         return True
@@ -394,14 +440,15 @@ class Projector:
             projected_index=self._source.projected_index(),
         ):
             return False
+
         stored = upto if expected is None else max(upto, expected.applied_index)
         self._checkpoint = Checkpoint(stored, self._node_id, None, cluster_id)
         return True
 
-    # --- after a round ---
+    # --- After an iteration ---
 
     def _reset(self) -> None:
-        """No longer the leader: forget the checkpoint."""
+        """Forget the checkpoint and the rewrite, because this node no longer writes."""
         self._in_contact = False
         self._checkpoint = None
         self._rewriting, self._looks_s, self._look_again_s = None, [], None
@@ -415,7 +462,7 @@ class Projector:
         self._meter.database_state = "ok"
 
     def _succeeded(self) -> None:
-        """A round went through: if it is the first after an outage, say so."""
+        """Record a successful iteration. If it ends an outage, log that."""
         if self._outage_since_s is not None:
             logger.info(
                 "MongoDB at %s accepts writes again after %.1f s; writing the queued rows",
@@ -425,13 +472,13 @@ class Projector:
         self._end_outage()
 
     def _failed(self, problem: Exception) -> float:
-        """MongoDB is away or refuses what is written. Returns how long to pause, in seconds."""
+        """Report that MongoDB is unreachable or rejects a write. Return for how many seconds to pause."""
         fault = fault_of(problem, self._client)
         self._report(fault.state, f"MongoDB at {self._address} {fault.what} – {fault.fix}")
         return self._back_off()
 
     def _found_foreign_data(self, problem: ForeignDataError) -> float:
-        """The same for a database that belongs to another cluster, which must show twice."""
+        """Report foreign data once it has lasted `foreign_confirm_s`. Return for how many seconds to pause."""
         now_s = self._monotonic_s()
         self._in_contact = False
         if self._suspected_since_s is None:
@@ -439,6 +486,7 @@ class Projector:
         remaining_s = self._suspected_since_s + self._foreign_confirm_s - now_s
         if remaining_s > 0:
             return min(remaining_s, LAST_RETRY_S)
+
         whose = "the ledger of another or an earlier cluster"
         fix = FOREIGN_FIX
         if self.successor_id:
@@ -454,12 +502,13 @@ class Projector:
         return self._back_off()
 
     def _report(self, state: str, line: str) -> None:
-        """Log the line when an outage begins or changes its kind; again at times if a person must act."""
+        """Log the line if the state changes. Repeat it every REMINDER_S while an operator must act."""
         now_s = self._monotonic_s()
         if self.state != state or (state != "away" and now_s - self._reminded_s >= REMINDER_S):
             level = logging.WARNING if state == "away" else logging.ERROR
             self._meter.tell(DATABASE, line, level, logger)
             self._reminded_s = now_s
+
         if self._outage_since_s is None:
             self._outage_since_s = now_s
         self._meter.database_state = state

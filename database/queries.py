@@ -22,15 +22,13 @@ _AT_ONCE = 40
 
 
 class Query(NamedTuple):
-    """Selects documents of one collection.
-
-    sort: a field, with "-" before it for descending order. limit: 0 means all. then: further stages."""
+    """Selects documents of one collection."""
 
     collection: str
     match: Document
-    sort: str = ""
-    limit: int = 0
-    then: Sequence[Document] = ()
+    sort: str = ""  # a field's name, with the prefix "-" for descending order
+    limit: int = 0  # 0 means no limit
+    then: Sequence[Document] = ()  # further stages of the pipeline
 
 
 def run_together(database: Database[Document], queries: Sequence[Query]) -> list[list[Document]]:
@@ -46,6 +44,7 @@ def _aggregate(database: Database[Document], queries: Sequence[Query]) -> list[l
         pipeline.append({"$unionWith": {"coll": query.collection, "pipeline": _pipeline(query, number)}})
     for each in database[queries[0].collection].aggregate(pipeline, batchSize=_WHOLE_BATCH):
         found[each["query"]].append(each["document"])
+
     for query, documents in zip(queries, found, strict=True):
         if query.sort:  # the order of a union is unspecified
             documents.sort(key=itemgetter(query.sort.lstrip("-")), reverse=query.sort.startswith("-"))
@@ -53,11 +52,13 @@ def _aggregate(database: Database[Document], queries: Sequence[Query]) -> list[l
 
 
 def _pipeline(query: Query, number: int) -> list[Document]:
+    """Return a query's stages. The last stage labels each document with the query's number."""
     stages: list[Document] = [{"$match": query.match}]
     if query.sort:
         direction = DESCENDING if query.sort.startswith("-") else ASCENDING
         stages.append({"$sort": {query.sort.lstrip("-"): direction}})
     if query.limit:
         stages.append({"$limit": query.limit})
+
     labeled = {"_id": 0, "query": {"$literal": number}, "document": "$$ROOT"}
     return [*stages, *query.then, {"$project": labeled}]

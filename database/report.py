@@ -1,8 +1,10 @@
-"""Who earned what on which days, read from MongoDB: the collection `days` holds each follower's sums as they
-were at the end of each day (UTC), so that what a period brought is the difference of two documents.
-A correction that was made after such a day is applied to its document when it is read.
+"""Reads reports and the followers' history from MongoDB.
 
-The sums at a midnight are unknown if MongoDB was disabled then. Nothing is computed from such a midnight.
+The collection `days` has each follower's running totals at the end of each day (UTC). The result of a period
+is therefore the difference between two documents. A correction that excuses downtime after a day has ended is
+applied to that day's document when the document is read.
+
+If MongoDB was disabled at a midnight, the totals at that midnight are unknown. No report begins or ends there.
 """
 
 from __future__ import annotations
@@ -35,17 +37,18 @@ DISABLED = "this needs MongoDB, but database.enabled is false"
 AWAY_S = 5.0  # after a failure MongoDB counts as away so long: nobody waits for it
 CHECKPOINT_S = 2.0
 _FIRST_DAY = datetime(2000, 1, 1, tzinfo=UTC)  # no cluster is older
-_CHUNK = 1000  # followers asked for at once
+_CHUNK = 1000  # the number of followers in one query
 RECORD_KINDS = ("adjustments", "bans", "claims")
 _SUMS = ("earned", "penalties", "adjusted", "claimed")
 _TURNS = ("answered", "missed", "excused")
 _NOT_SUMMED = ("follower", "uptime_percent", "unmeasured_percent", "uptime_basis")
-# What an uptime is computed from: counted time, the turns of days before the upgrade to 0.9.0, or both.
+# The basis of an uptime: measured time, the counts of turns from before release 0.9.0, or both.
 BY_TIME, BY_TURNS, MIXED = "time", "turns", "mixed"
 UNTIMED_NOTE = (
     "for the days before the upgrade to 0.9.0, the uptime is computed from answered and missed turns"
 )
-# Followers whose time the ledger keeps counting. A full ledger skips absent ones that never earned points.
+# Matches the followers whose time the ledger still counts. A full ledger stops counting the time of an absent
+# follower that has never earned points.
 _COUNTED = {"retired": False, "$or": [{"state": "active"}, {"earned": {"$gt": 0}}]}
 _PAUSES = Query("pauses", {}, "from")
 _NOTHING: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)
@@ -55,11 +58,11 @@ _UPTIME_FIELDS = {"_id": 0} | dict.fromkeys(
 
 
 class ReportError(Exception):
-    """There is no report: MongoDB is away, or has what contradicts itself. The text says which."""
+    """A report cannot be made, because MongoDB is unreachable or inconsistent. The message has the cause."""
 
 
 class DatabaseUnreachableError(ReportError):
-    """MongoDB does not answer. The text has its address, which is not for everybody."""
+    """MongoDB is unreachable. The message has MongoDB's address, so show visitors `public` instead."""
 
     public = "MongoDB does not respond"
 
@@ -69,13 +72,15 @@ class DisabledError(ReportError):
 
 
 class RefusalError(DatabaseUnreachableError):
-    """MongoDB does not let this client read."""
+    """MongoDB rejects this client, for example because of its login."""
 
     public = f"MongoDB rejects this node: `{PROGRAM} rewards` shows the operator why"
 
 
 class FollowerReport(NamedTuple):
-    """One follower in a period. opening + earned − penalties + adjusted − claimed = closing."""
+    """One follower's line in the report of a period.
+
+    opening + earned − penalties + adjusted − claimed = closing"""
 
     follower: str
     turns: int
@@ -83,7 +88,7 @@ class FollowerReport(NamedTuple):
     missed: int
     excused: int
     banned_s: int
-    uptime_percent: float | None  # None: nothing was measured
+    uptime_percent: float | None  # None if nothing was measured
     opening: int
     earned: int
     penalties: int
@@ -94,16 +99,16 @@ class FollowerReport(NamedTuple):
     down_s: float = 0.0
     maintenance_s: float = 0.0
     unmeasured_s: float = 0.0
-    unmeasured_percent: float | None = None  # of the four times together
+    unmeasured_percent: float | None = None  # the unmeasured share of the four times above
     uptime_basis: str = BY_TIME
 
     @property
     def points(self) -> int:
-        """What the period brought, whatever was paid out."""
+        """The follower's net points in the period, before any claim."""
         return self.earned - self.penalties + self.adjusted
 
     def checked(self) -> FollowerReport:
-        """The line, if its sums add up. Raises ReportError."""
+        """Return this line. Raises ReportError if its sums do not add up."""
         due = self.opening + self.points - self.claimed
         if due != self.closing:
             raise ReportError(f"{self.follower}: the balance is {self.closing}, but its sums give {due}")
@@ -111,35 +116,39 @@ class FollowerReport(NamedTuple):
 
 
 class Report(NamedTuple):
-    """until: when the last interval in MongoDB ended. warnings: what the lines lack."""
+    """The report of a period."""
 
-    until: datetime | None
+    until: datetime | None  # when the last interval in MongoDB ended
     lines: Iterator[FollowerReport]
-    warnings: list[str]
+    warnings: list[str]  # each names data that the lines do not include
 
 
 class FollowerRecord(NamedTuple):
-    """One follower's history. periods: empty if MongoDB does not know the follower. newest: its documents for
-    each kind, with times in ms since the epoch. A claim also has the state of its payment."""
+    """One follower's history."""
 
-    periods: list[FollowerReport]
+    periods: list[FollowerReport]  # empty if MongoDB does not have the follower
+    # The newest documents of each of RECORD_KINDS, with times in ms since the epoch. A claim also has the
+    # state of its payment.
     newest: dict[str, list[Document]]
 
 
 def lines_as_csv(lines: Iterable[FollowerReport], *, all_columns: bool) -> Iterator[str]:
-    """Return the lines of a CSV report. By default it ends with `closing`, as programs expect since 0.1.0."""
+    """Return the lines of a CSV report.
+
+    By default the last column is `closing`, because programs written for release 0.1.0 expect that."""
     width = len(FollowerReport._fields) if all_columns else FollowerReport._fields.index("closing") + 1
     return to_csv(FollowerReport._fields[:width], (line[:width] for line in lines))
 
 
 def total(lines: Iterable[FollowerReport]) -> FollowerReport:
-    """All lines as one. Raises ReportError if its sums do not add up."""
+    """Return the sum of the lines. Raises ReportError if its sums do not add up."""
     sums: Document = {name: 0 for name in FollowerReport._fields if name not in _NOT_SUMMED}
     bases = set()
     for line in lines:
         bases.add(line.uptime_basis)
         for name in sums:
             sums[name] += getattr(line, name)
+
     sums |= {name: round(float(sums[name]), 3) for name in Totals().seconds()}
     basis = MIXED if len(bases) > 1 else next(iter(bases), BY_TIME)
     return FollowerReport(follower="all", uptime_percent=None, uptime_basis=basis, **sums).checked()
@@ -157,13 +166,15 @@ def notes(period: str, together: FollowerReport, warnings: Sequence[str] = ()) -
 
 
 def midnight(at: datetime) -> datetime:
-    """When that day began, UTC."""
+    """Return the start of the UTC day that contains a moment."""
     return at.astimezone(UTC).replace(hour=0, minute=0, second=0, microsecond=0)
 
 
 class Records:
-    """Reads one database. Any thread. Every method may wait for MongoDB, and raise ReportError: also if the
-    database holds the ledger of another cluster than the one of this name and id. "": nobody knows it.
+    """Reads the history in one database. Any thread may use it.
+
+    Every method may wait for MongoDB, and may raise ReportError. It also raises ReportError if the database
+    belongs to a cluster with another name or id. An empty `cluster_name` or `cluster_id` is not compared.
 
     MongoDB may be far away, so queries that do not depend on each other are sent together."""
 
@@ -182,13 +193,14 @@ class Records:
         self._away_until, self._problem = 0.0, DatabaseUnreachableError()
 
     def close(self) -> None:
-        """End the connections."""
+        """Close the connections."""
         self._connection.close()
 
     def has_all_until(self, end: datetime) -> bool:
-        """Whether MongoDB has every change from before end: so it is once the checkpoint vouches for a later
-        one, and every follower's time is counted that far. Waits a little for a checkpoint that is just to be
-        written."""
+        """Return whether MongoDB has every change from before `end`.
+
+        That is so if the checkpoint covers a later change, and every follower's time is counted up to `end`.
+        The checkpoint is written after the changes, so this method waits briefly for it."""
         deadline = time.monotonic() + CHECKPOINT_S
         own = {"_id": self._cluster_name} if self._cluster_name else {}
         (later,) = self._ask(Query("rewards", {"updated_at": {"$gte": end}}, limit=1))
@@ -203,7 +215,7 @@ class Records:
         return False
 
     def report(self, begin: datetime, end: datetime, *, members: bool = True) -> Report:
-        """Return the lines that `lines` yields, and how complete they are."""
+        """Return the report from one midnight to another. `lines` describes the arguments."""
         newest, followers, pauses, checkpoints = self._ask(
             Query("summary", {}, "-closed_at", 1),
             _followers_after("", members),
@@ -220,13 +232,15 @@ class Records:
         return Report(newest[0]["closed_at"] if newest else None, lines, warnings)
 
     def lines(self, begin: datetime, end: datetime, *, members: bool = True) -> Iterator[FollowerReport]:
-        """Each follower that had time, turns or points from begin to end, both midnights, by name.
-        members: with the cluster's own nodes."""
+        """Yield a line for each follower that had time, turns or points in a period, in order of name.
+
+        `begin` and `end` must be midnights. `members` includes the cluster's own nodes."""
         return self.report(begin, end, members=members).lines
 
     def _lines(
         self, followers: list[Document], begin: datetime, end: datetime, members: bool
     ) -> Iterator[FollowerReport]:
+        """Yield the lines, a chunk at a time. `followers` is the first chunk."""
         now = min(end, datetime.now(UTC))
         while names := [each["_id"] for each in followers]:
             some = _between(names)
@@ -249,14 +263,16 @@ class Records:
     def record(
         self, name: str, lengths: Sequence[int], count: int, tenure: Tenure = ALWAYS
     ) -> FollowerRecord:
-        """Return one follower's last so many days, today included, and its last `count` of each kind.
+        """Return one follower's results over its most recent days, and its newest documents.
 
-        lengths: in ascending order. Those that reach beyond the tenure are left out."""
+        `lengths` are numbers of days in ascending order, and include today. `count` is the number of
+        documents of each kind. `tenure` limits the result to the time in which one owner had the follower, so
+        a length that reaches further back is left out."""
         begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
         own, shown = {"node": name}, [{"$project": {"node": 0, "applied_index": 0}}]
         pauses, days, corrections, *found = self._ask(
             _PAUSES,
-            # There is a document a day at most, so these reach as far back as is needed.
+            # A follower has at most one document a day, so this many reach back far enough.
             Query("days", own, "-day", max(lengths) + 1),
             _corrections(name, min(begins)),
             Query("adjustments", own | _within(tenure, "at"), "-at", count, shown),
@@ -313,13 +329,16 @@ class Records:
             each |= {"paid_at": paid_at, "undone_at": undone_at, "state": state}
 
     def turns(self, name: str, before: int, count: int, tenure: Tenure = ALWAYS) -> list[Document]:
-        """The last so many turns of one follower in earlier intervals than that, newest first, as ~FOLLOWER
-        tells those that the ledger keeps."""
+        """Return a follower's last `count` turns before the interval with the number `before`, newest first.
+
+        The turns have the same form as the recent turns that ~FOLLOWER returns from the ledger."""
         earlier = {"node": name, "interval": {"$lt": before}} | _within(tenure, "opened_at", "closed_at")
         (documents,) = self._ask(Query("intervals", earlier, "-interval", count))
+
         excused = [turn["interval"] for turn in documents if turn["outcome"] == TurnOutcome.EXCUSED]
         summaries = self._ask(Query("summary", {"_id": {"$in": excused}}))[0] if excused else []
         excuses = {summary["_id"]: summary["excuse"] for summary in summaries}
+
         return [
             {
                 **{
@@ -335,7 +354,7 @@ class Records:
         ]
 
     def probes(self, name: str, begin_ms: int, end_ms: int, count: int) -> list[Document]:
-        """Return `opened_at` and `seen` of the first and the last `count` probed turns in that time."""
+        """Return `opened_at` and `seen` of the probed turns among a time span's first and last `count`."""
         within = {"node": name, "opened_at": {"$gte": to_date(begin_ms), "$lt": to_date(end_ms)}}
         first, last = self._ask(*(Query("intervals", within, by, count) for by in ("interval", "-interval")))
         probed = (each for each in (*first, *last) if each.get("seen"))
@@ -344,9 +363,9 @@ class Records:
     def outages(
         self, names: Sequence[str], begin_ms: int, end_ms: int
     ) -> dict[str, list[tuple[int, int, str]]]:
-        """Return each follower's ended outages that reach into that time: from, until and the reason.
+        """Return each follower's ended outages that overlap a time span, as (from, until, reason).
 
-        They are as they were measured, without corrections."""
+        The outages are as they were measured, without corrections."""
         found: dict[str, list[tuple[int, int, str]]] = {}
         overlapping = {"from": {"$lt": to_date(end_ms)}, "until": {"$gt": to_date(begin_ms)}}
         for each in self._of_followers("outages", names, overlapping):
@@ -358,10 +377,13 @@ class Records:
     def excused(
         self, names: Sequence[str], since_ms: int, last_ms: int | None
     ) -> dict[str, list[tuple[int, int]]]:
-        """Return each follower's spans in the corrections from since_ms to last_ms (None: now)."""
+        """Return each follower's excused spans, from the corrections made between two moments.
+
+        If `last_ms` is None, the latest corrections count too."""
         found: dict[str, list[tuple[int, int]]] = {}
         made = {"$gte": to_date(since_ms)} | ({} if last_ms is None else {"$lte": to_date(last_ms)})
         documents = self._of_followers("corrections", names, {"at": made})
+
         for each in sorted(documents, key=lambda each: each["applied_index"]):
             spans = found.setdefault(each["node"], [])
             spans += spans_of(each)
@@ -383,11 +405,12 @@ class Records:
         return [plain(each) for each in found]
 
     def _ask(self, *queries: Query) -> list[list[Document]]:
-        """Return the documents of each query, in one round trip that also checks whose database this is."""
+        """Return the documents of each query. The same round trip checks which cluster owns the database."""
         if not self.is_enabled():
             raise DisabledError(DISABLED)
         if time.monotonic() < self._away_until:
             raise copy(self._problem)
+
         try:
             database = self._client()[self._settings.name]
             checkpoints, *found = run_together(database, [Query("projection", {}), *queries])
@@ -402,11 +425,12 @@ class Records:
                 self._problem = DatabaseUnreachableError(f"{who} does not respond: {brief(problem)}")
             self._away_until = time.monotonic() + AWAY_S
             raise copy(self._problem) from problem
+
         self._check_owner(checkpoints)
         return found
 
     def _check_owner(self, checkpoints: Iterable[Document]) -> None:
-        """Raises ReportError if another cluster writes here. Releases before 0.3.0 wrote no id."""
+        """Raise ReportError if the database belongs to another cluster. Releases before 0.3.0 wrote no id."""
         if not self._cluster_name:
             return
         name, cluster_id = self._cluster_name, self._cluster_id()
@@ -417,6 +441,7 @@ class Records:
             owner = f"of another cluster named {name}: its id is {owners[name]}, this one's {cluster_id}"
         else:
             return
+
         fix = "set database.name in config.yaml to a database that only this cluster uses"
         raise ReportError(f"the database {self._settings.name} holds the ledger {owner}; {fix}")
 
@@ -426,7 +451,9 @@ def _is_paused(pauses: Iterable[Document], at: datetime) -> bool:
 
 
 def _check_pause(pause: Document, begin: datetime, end: datetime) -> str:
-    """Return the warning for a report that contains a pause. Raises ReportError if it has only a part."""
+    """Return the warning for a report that contains a time during which MongoDB was disabled.
+
+    Raises ReportError if the report begins or ends during that time."""
     span = f"from {pause['from']:%Y-%m-%d %H:%M} to {pause['until']:%Y-%m-%d %H:%M} UTC"
     cause = f"MongoDB has no history {span}, because database.enabled was false"
     if _is_paused([pause], begin) or _is_paused([pause], end):
@@ -435,7 +462,7 @@ def _check_pause(pause: Document, begin: datetime, end: datetime) -> str:
 
 
 def _followers_after(name: str, members: bool) -> Query:
-    """Return the query for the next ids. members: with the cluster's own nodes."""
+    """Return the query for the next chunk of followers' ids. `members` includes the cluster's own nodes."""
     kinds = {} if members else {"kind": "outside"}
     return Query("rewards", {"_id": {"$gt": name}, **kinds}, "_id", _CHUNK, [{"$project": {"_id": 1}}])
 
@@ -449,7 +476,9 @@ def _within(tenure: Tenure, *fields: str) -> Document:
 
 
 def _claims_within(tenure: Tenure) -> Document:
-    """Return the condition for one owner's claims. Other owners' points can be claimed in its time too."""
+    """Return the condition that matches one owner's claims.
+
+    The time alone is not enough: a former owner's points can be claimed during this owner's tenure."""
     if tenure == ALWAYS:
         return {}
     own = {"owner": {"$in": [tenure.owner, "", None]}, "payout": {"$nin": tenure.other_payouts}}
@@ -457,12 +486,12 @@ def _claims_within(tenure: Tenure) -> Document:
 
 
 def _corrections(some: Document | str, since: datetime) -> Query:
-    """Return the query for some followers' corrections that were made from that moment on."""
+    """Return the query for the followers' corrections that were made at or after a moment."""
     return Query("corrections", {"node": some, "at": {"$gte": since}})
 
 
 def _last_days(some: Document, until: datetime) -> Query:
-    """Return the query for the last document of `days` before a midnight, for each of some followers."""
+    """Return the query for each follower's last document of `days` before a midnight."""
     newest: list[Document] = [
         {"$sort": {"node": ASCENDING, "day": DESCENDING}},
         {"$group": {"_id": "$node", "day": {"$first": "$$ROOT"}}},
@@ -479,23 +508,26 @@ def _by_follower(documents: Iterable[Document]) -> dict[str, list[Document]]:
 
 
 def _banned_s(bans: Iterable[Document], begin: datetime, end: datetime) -> int:
-    """Return how much of these bans lies between begin and end."""
+    """Return how many seconds of these bans lie between `begin` and `end`."""
     return sum(int((min(each["until"], end) - max(each["from"], begin)).total_seconds()) for each in bans)
 
 
 def _with_id(document: Document) -> Document:
+    """Convert a claim, adjustment or ban to the ledger's types, and replace its `_id` with its own `id`."""
     key = document.pop("_id")
     shown = {field: plain(value) for field, value in document.items()}
     return shown | {"id": key.get("claim") or key.get("adjust")}
 
 
 def _between(names: Sequence[str]) -> Document:
-    """From the first name to the last. An index finds a range sooner than many single names."""
+    """Return a condition for the range that contains the names. An index finds that faster than a list."""
     return {"$gte": min(names, default=""), "$lte": max(names, default="")}
 
 
 def _corrected(day: Document, corrections: Iterable[Document], until: datetime) -> Document:
-    """Return the last document before a midnight, with the corrections that were made after that."""
+    """Return a document of `days` with the corrections applied that were made at or after `until`.
+
+    `day` is the follower's last document before the midnight `until`. Excused time counts as maintenance."""
     if "down_s" not in day:
         return day
     excused_ms = sum(
@@ -523,6 +555,7 @@ def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Followe
         turn_ms = after.untimed.turn_ms if after.untimed else 1
         fields["uptime_percent"] = percent(time.up_ms + hits * turn_ms, time.down_ms + misses * turn_ms)
         fields["uptime_basis"] = MIXED if time.up_ms or time.down_ms else BY_TURNS
+
     fields |= {each: new[each] - old[each] for each in _SUMS}
     fields |= {"opening": int(old["amount"]), "closing": int(new["amount"])}
     return FollowerReport(
@@ -533,7 +566,7 @@ def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Followe
 def _daily_uptime(
     days: dict[datetime, Document], dates: Sequence[datetime], corrections: Sequence[Document]
 ) -> list[tuple[int, int]]:
-    """Return the time up and down on each date but the first. Untimed turns count as in _line."""
+    """Return the ms up and down on each date except the first. Untimed turns count as they do in _line."""
     untimed = days[max(days)].get("untimed") if days else None
     turn_ms = untimed["turn_ms"] if untimed else 1
     totals, stored = [], _NOTHING
@@ -551,13 +584,15 @@ def _daily_uptime(
 
 
 def _untimed(day: Document) -> tuple[int, int]:
-    """Return how many turns a follower had answered and missed, up to that day, before time was counted."""
+    """Return the day's totals of answered and missed turns from before release 0.9.0 began to count time."""
     turns = day.get("untimed", day) or _NOTHING
     return turns["answered"], turns["missed"]
 
 
 def to_csv(head: Sequence[str], rows: Iterable[Sequence[Any]]) -> Iterator[str]:
-    """The lines of a CSV file for programs. People get to_xlsx: a spreadsheet changes names in a CSV file."""
+    """Yield the lines of a CSV file for programs.
+
+    For people, use to_xlsx: a spreadsheet changes names such as 0042 when it opens a CSV file."""
     for row in chain([head], rows):
         text = io.StringIO()
         csv.writer(text, lineterminator="\n").writerow(row)

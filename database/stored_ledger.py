@@ -1,4 +1,4 @@
-"""Finds out which cluster's ledger a database has."""
+"""Finds out which cluster's ledger is stored in a database."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from super_node.settings import DatabaseSettings
 
 
 class StoredLedger(NamedTuple):
-    """Whose ledger a database has, for how many days it keeps turns, and how far its history reaches."""
+    """A description of the ledger in a database."""
 
     cluster_id: str = ""
-    retention_days: int = 0
-    history: StoredHistory | None = None
+    retention_days: int = 0  # for how long the database keeps outcomes
+    history: StoredHistory | None = None  # how far the stored history reaches
 
 
 def stored_ledger(settings: DatabaseSettings, cluster_name: str) -> StoredLedger:
-    """Return the defaults if the database has no cluster of this name, or MongoDB does not answer."""
+    """Describe the stored ledger. Return the defaults if it has another name, or MongoDB is unreachable."""
     try:
         with new_client(settings.uri) as client:
             database = client.get_database(settings.name, read_preference=driver.ReadPreference.PRIMARY)

@@ -1,7 +1,8 @@
-"""The three documents that every turn writes: those of `intervals`, `rewards` and `days`.
+"""Creates the three documents that each turn of a follower changes: in `intervals`, `rewards` and `days`.
 
-The followers of an interval have most values in common, so only what differs from the first is converted.
-The module is compiled.
+These are by far the most frequent documents, so this module is written for speed, and mypyc compiles it. The
+followers of an interval have most values in common. So the first row is converted whole, and of every other
+row only the values that differ from the first row's.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, percent, unmeasured_percent
 from super_node.ledger.outbox import DayRow, ExplainedRow, IntervalRow
 
-_Layout = dict[str, Callable[[Any], Any] | None]  # the fields' names and conversions, in order
+# The names of a document's fields in order, each with its conversion, or None if the value is stored as it is.
+_Layout = dict[str, Callable[[Any], Any] | None]
 
 
 def _layout(kind: Any) -> _Layout:
@@ -32,6 +34,7 @@ def _seconds(ms: int) -> float:
 
 _INTERVAL: Final = _layout(IntervalRow)
 _REWARD: Final = _layout(FollowerRow)
+# A document of `days` has the fields of _TIME in place of DayRow.time.
 _DAY: Final = dict(takewhile(lambda field: field[0] != "time", _layout(DayRow).items()))
 _TIME: Final[_Layout] = {
     **dict.fromkeys(("up_s", "down_s", "maintenance_s", "unmeasured_s"), _seconds),
@@ -48,7 +51,7 @@ _HEALTH: Final[_Layout] = {
 
 
 class _Converter:
-    """Converts the values of rows to fields. first: all fields of the first row."""
+    """Converts the values of similar rows to document fields. It converts only what differs between rows."""
 
     def __init__(self, layout: _Layout) -> None:
         self._names, self._conversions = list(layout), list(layout.values())
@@ -56,7 +59,7 @@ class _Converter:
         self.first: Document = {}
 
     def add_differences(self, document: Document, values: tuple[Any, ...]) -> Document:
-        """Add the fields that differ from the first row's to the document, and return it."""
+        """Add those of a row's fields to the document that differ from the first row's. Return the document."""
         if not self._first_values:
             self._first_values = values
             self.first = {name: self._converted(at, values[at]) for at, name in enumerate(self._names)}
@@ -72,7 +75,7 @@ class _Converter:
 
 
 class SimilarDocuments:
-    """One document for each of `nodes`, with the same fields: `shared`, overwritten by its `own`."""
+    """One document for each of several followers. Fields that the documents have in common are stored once."""
 
     def __init__(self, nodes: list[str], ids: Sequence[Any], shared: Document, own: list[Document]) -> None:
         self.nodes, self.ids, self.shared, self.own = nodes, ids, shared, own
@@ -106,6 +109,7 @@ def follower_documents(followers: Sequence[Follower]) -> tuple[SimilarDocuments,
 
 
 def _sums(each: Follower) -> tuple[Any, ...]:
+    """Return a follower's values in the order of _DAY."""
     return (
         each.id, day_of(each.updated_at),
         each.balance, each.earned, each.penalties, each.claimed, each.adjusted,
@@ -114,12 +118,14 @@ def _sums(each: Follower) -> tuple[Any, ...]:
 
 
 def _times(timesheet: Timesheet) -> tuple[Any, ...]:
+    """Return a timesheet's values in the order of _TIME."""
     up, down, maintenance, unmeasured = timesheet.times
     share = unmeasured_percent(up + down + maintenance, unmeasured)
     return up, down, maintenance, unmeasured, percent(up, down), share, timesheet.untimed
 
 
 def _health(follower: Follower, timesheet: Timesheet) -> tuple[Any, ...]:
+    """Return a follower's values in the order of _HEALTH."""
     return (
         timesheet.until, timesheet.health, timesheet.since, timesheet.outage,
         timesheet.passed, timesheet.retired, timesheet.removed, follower.departed,
@@ -134,7 +140,7 @@ def interval_documents(rows: Sequence[IntervalRow]) -> list[Document]:
     first = {"_id": None} | converter.first
     for row in rows:
         document = converter.add_differences(first.copy(), astuple(row))
-        # The order of the two keys is part of the identity in MongoDB.
+        # MongoDB treats an _id with these two fields in the other order as a different _id.
         document["_id"] = {"interval": row.interval, "node": row.node}
         if isinstance(row, ExplainedRow):
             why = row.why

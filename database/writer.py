@@ -1,17 +1,19 @@
-"""The writes of one leader: each outcome once, nothing moved backwards, however often a batch is replayed.
+"""Writes the ledger's rows to MongoDB idempotently: a batch may be written any number of times.
 
-Three rules make a replay, a reordering or a deposed leader harmless:
+Three rules make it harmless if a batch is repeated, arrives out of order, or comes from a deposed leader:
 
-- an outcome (`intervals`, `summary`) is inserted and never changed; finding it there already is success;
-- every other document is replaced only by one of a higher applied_index (the fence);
-- the checkpoint moves only forward, only from where it was expected, and only after everything that it
-  vouches for was acknowledged.
+- An outcome (`intervals`, `summary`) is inserted and never changed. An outcome that already exists counts as
+  written.
+- Every other document is replaced only by a document with a higher `applied_index`. This condition is called
+  the *fence*.
+- The checkpoint records up to which log index MongoDB is complete. It only moves forward, by
+  compare-and-set, after MongoDB has acknowledged everything up to that index.
 
-One database holds one ledger. Whose it is stands in the checkpoint; before 0.3.0 it did not, so outcomes that
-are there already are compared, by sample, with the ledger's: one of the same interval and follower that
-differs comes from another life of a cluster with this name (ForeignDataError).
+One database holds one ledger, and the checkpoint has the id of the ledger's cluster. Releases before 0.3.0
+stored no id. So a sample of the outcomes that already exist is compared with the ledger's outcomes. A
+difference shows that an earlier cluster with the same name has used the database (ForeignDataError).
 
-Only the projector thread uses a LedgerWriter.
+Only the projector thread (database/projector.py) uses a LedgerWriter.
 """
 
 from __future__ import annotations
@@ -60,51 +62,53 @@ if TYPE_CHECKING:
 
 _Row = TypeVar("_Row")
 _IGNORED_TTL = "ignored_ttl_days"  # a field of the checkpoint
-STATEMENT_ROWS = 125  # documents in one update statement, each of which scans the statement's list
-# After the other collections, so a restore finds all shares of a closed period, all pages of a payout, and
-# the payout of each transaction.
+# The maximum number of documents in one update statement. MongoDB scans the statement's list for each of them.
+STATEMENT_ROWS = 125
+# These collections are written after all others, in this order. A restore then finds all shares of a closed
+# period, all pages of a payout, and the payout of each transaction.
 _WRITTEN_LAST = {"shares": 1, "periods": 2, "payments": 3, "payouts": 4, "journal": 5}
 
 
 class RefusedDocumentError(Exception):
-    """MongoDB does not take a document, for the reason that its error code gives, or BSON cannot hold it."""
+    """MongoDB has rejected a document, or the document cannot be encoded as BSON."""
 
     def __init__(self, message: str, code: int | None = None) -> None:
         super().__init__(message if code is None else f"{message} (code {code})")
-        self.code = code
+        self.code = code  # MongoDB's error code, if any
 
 
 class ForeignDataError(Exception):
-    """The database holds the ledger of another cluster, or of an earlier life of this one."""
+    """The database holds the ledger of another cluster, or a history that this cluster's log does not have."""
 
 
 class NewerFormatError(Exception):
-    """A newer release has written the documents in a format that this one does not know."""
+    """A newer release has written the documents in a format that this release does not know."""
 
 
 class InterruptedWriteError(Exception):
-    """`keep_going` said no between two chunks."""
+    """A write was abandoned between two chunks, because `keep_going` returned False."""
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """The document of `projection`, as found."""
+    """The document of the collection `projection`, which records how far MongoDB is complete."""
 
-    applied_index: int
-    written_by: int | None
+    applied_index: int  # MongoDB has every change up to this log index
+    written_by: int | None  # the id of the node that wrote the checkpoint
     at: datetime | None
-    cluster_id: str = ""  # "": a release before 0.3.0 has written it
-    look_again: bool = False  # MongoDB was set back, and may lack something that was written anew
-    projected_index: int = 0  # of the writer's ledger; 0 before 0.13.0
+    cluster_id: str = ""  # the cluster's random id; empty if a release before 0.3.0 wrote the checkpoint
+    look_again: bool = False  # whether a rewrite must be repeated, because MongoDB may have lost rows again
+    projected_index: int = 0  # the writing node's Outbox.projected_index; 0 before release 0.13.0
 
     @classmethod
     def of(cls, document: Document) -> Checkpoint:
-        """Return the checkpoint in a document. Raises RefusedDocumentError if the document is none."""
+        """Parse a document of `projection`. Raises RefusedDocumentError if it is not a checkpoint."""
         applied_index = document.get("applied_index")
         if not isinstance(applied_index, int):
             raise RefusedDocumentError(
                 f"the document {document['_id']!r} in collection `projection` is not a checkpoint: "
                 f"its applied_index is {applied_index!r}; delete that document"
             )
+
         projected_index = document.get("projected_index")
         return cls(
             applied_index=applied_index,
@@ -116,15 +120,16 @@ class Checkpoint(msgspec.Struct, frozen=True):
         )
 
     def history(self, *, differs: bool = False) -> StoredHistory:
-        """Return what the ledger compares with its own state."""
+        """Return the checkpoint in the form that the ledger compares with its own state."""
         written_at = plain(self.at) if isinstance(self.at, datetime) else 0
         return StoredHistory(int(self.applied_index), int(self.projected_index), written_at, differs)
 
 
 class LedgerWriter:
-    """Writes rows to one database. Every method raises PyMongoError when MongoDB is away.
+    """Writes rows to one database. Every method raises PyMongoError if MongoDB is unreachable.
 
-    chunk_rows: documents in one request; keep_going is asked before each.
+    One request has at most `chunk_rows` documents. `keep_going` is called before each request, and can
+    interrupt the write by returning False.
     """
 
     def __init__(
@@ -138,8 +143,8 @@ class LedgerWriter:
         keep_going: Callable[[], bool] = lambda: True,
     ) -> None:
         self._client = client
-        # A secondary may be behind, and so may what a majority is known to have, just after an election: both
-        # would look like a database that was set back.
+        # A secondary may lag, and so may a majority read just after an election in MongoDB. Either would look
+        # like a database that was restored to an older state.
         self._database = client.get_database(
             database_name,
             read_preference=driver.ReadPreference.PRIMARY,
@@ -155,10 +160,10 @@ class LedgerWriter:
         self._keep_going = keep_going
 
     def ensure_indexes(self, intervals_ttl_days: int, *, is_inherited: bool = False) -> None:
-        """Create or correct the indexes of `intervals` and `summary`.
+        """Create the missing indexes, and set how long outcomes are kept.
 
-        is_inherited: a restored cluster is taking the database over. If its config.yaml would shorten the
-        retention, the checkpoint notes that value, and the retention stays until the key is changed."""
+        `is_inherited` means that a restored cluster is taking over the database. A shorter retention in that
+        cluster's config.yaml is then recorded in the checkpoint, and is ignored until the setting changes."""
         existing_days = retention_days(self._database)
         checkpoint = {"_id": self._cluster_name}
         if is_inherited and intervals_ttl_days < existing_days:
@@ -173,10 +178,10 @@ class LedgerWriter:
             self._projection.update_one(checkpoint, {"$unset": {_IGNORED_TTL: ""}})
 
     def read_checkpoint(self) -> Checkpoint | None:
-        """How far the projection got; None when nothing was ever written (or all of it is gone).
+        """Return the checkpoint, or None if nothing was ever written or the database was wiped.
 
-        Raises RefusedDocumentError when the document is there but is not a checkpoint, NewerFormatError, and
-        ForeignDataError if there is only that of a cluster with another name.
+        Raises RefusedDocumentError if the document is not a checkpoint, NewerFormatError if its format is
+        unknown, and ForeignDataError if only a cluster with another name has a checkpoint.
         """
         found = self._projection.find_one({"_id": self._cluster_name})
         if found is None:
@@ -184,6 +189,7 @@ class LedgerWriter:
             if other is not None:
                 raise ForeignDataError(f"it belongs to the cluster {other['_id']!r}")
             return None
+
         checkpoint = Checkpoint.of(found)
         written_in = found.get("format", 1)
         if written_in not in range(1, FORMAT + 1):
@@ -191,15 +197,16 @@ class LedgerWriter:
         return checkpoint
 
     def has_reward_beyond(self, applied_index: int) -> bool:
-        """Whether a `rewards` document is newer than that log index."""
+        """Return whether any document of `rewards` is newer than this log index."""
         return self._rewards.find_one({"applied_index": {"$gt": applied_index}}) is not None
 
     def compare_replay(
         self, summaries: Sequence[ClosedInterval], rows: Sequence[Row | Terms], since: int
     ) -> None:
-        """Raise ForeignDataError if MongoDB has another interval or transaction under one of these numbers.
+        """Raise ForeignDataError if MongoDB has a different interval or transaction with the same number.
 
-        since: the projected index. A restore can leave abandoned transactions from before that entry."""
+        Only a sample is compared. `since` is the projected index. Stored transactions up to that index are
+        ignored, because a restore can leave abandoned transactions there."""
         for document in map(summary_document, _sample(summaries)):
             self._compare(self._summary, {"_id": document["_id"]}, document, ("closed_at",))
 
@@ -211,9 +218,9 @@ class LedgerWriter:
     def insert_outcomes(
         self, intervals: Sequence[IntervalRow], summaries: Sequence[ClosedInterval] = ()
     ) -> int:
-        """Insert what is not there yet. Returns how many outcomes were new.
+        """Insert the outcomes and summaries that do not exist yet. Return how many outcomes were new.
 
-        Raises RefusedDocumentError; ForeignDataError when what is there already says something else.
+        Raises RefusedDocumentError. Raises ForeignDataError if an existing outcome differs.
         """
         new = 0
         for some_intervals in self._chunks(intervals):
@@ -222,19 +229,20 @@ class LedgerWriter:
                 known = self._insert(self._intervals, documents)
             new += len(documents) - len(known)
             for document in _sample(known):
-                # Found through the index (node, interval); an _id of two keys has no fast way everywhere.
+                # Use the index on (node, interval). Not every server can quickly find an _id of two fields.
                 query = {"node": document["node"], "interval": document["interval"]}
                 self._compare(self._intervals, query, document, ("opened_at", "outcome", "applied_index"))
+
         for some_summaries in self._chunks(summaries):
             with _encoding(self._summary.name):
                 self._insert(self._summary, [summary_document(closed) for closed in some_summaries])
         return new
 
     def write_rows(self, rows: Sequence[Row | Terms]) -> int:
-        """Bring claims and all other rows up to date, behind the fence. Returns how many changed.
+        """Write claims and all other rows, subject to the fence. Return how many documents changed.
 
-        Raises ForeignDataError when a claim that was accepted is there already and says something else: only
-        a refused one may be made anew under its id.
+        Raises ForeignDataError if an accepted claim is already stored with different content. Only the id of
+        a refused claim can be used again.
         """
         changed = 0
         # One entry of the log may bring several versions of a document, which the fence cannot tell apart.
@@ -251,8 +259,10 @@ class LedgerWriter:
         return changed
 
     def _erase_audit(self, rows: Sequence[Row | Terms]) -> None:
-        """Clear the audit entries of the erased owners among the rows, also those that the ledger has
-        dropped. The entries keep their applied_index, so the fence stops a replay of their former values."""
+        """Remove the personal data of the erased owners among the rows from `audit`.
+
+        This includes audit entries that the ledger no longer has. An entry keeps its applied_index, so the
+        fence prevents a repeated batch from restoring the data."""
         erased = {
             each.id: each.erased_index for each in rows if isinstance(each, Owner) and each.erased_index
         }
@@ -272,7 +282,7 @@ class LedgerWriter:
             audit.bulk_write(list(some), ordered=False)
 
     def write_rewards(self, followers: Sequence[Follower]) -> int:
-        """Bring followers and their days up to date, behind the fence. Returns how many followers changed."""
+        """Write the followers to `rewards` and `days`, subject to the fence. Return how many changed."""
         changed = 0
         for some in self._similar_chunks(followers):
             with _encoding(self._rewards.name):
@@ -283,7 +293,7 @@ class LedgerWriter:
         return changed
 
     def write_anew(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
-        """Have MongoDB hold these, of which it may have any, all or none. Returns how many it lacked."""
+        """Write those followers and rows that MongoDB lacks or has in an older version. Return how many."""
         lacked = 0
         for some in self._similar_chunks(followers):
             with _encoding(self._rewards.name):
@@ -310,6 +320,7 @@ class LedgerWriter:
         for some_rows in self._chunks([*rows, *outages, *shares]):
             for name, named in groupby(map(row_document, some_rows), itemgetter(0)):
                 lacked += self._complete(self._database[name], [document for _, document in named])
+
         self._erase_audit(rows)
         return lacked
 
@@ -323,13 +334,13 @@ class LedgerWriter:
         look_again: bool = False,
         projected_index: int = 0,
     ) -> bool:
-        """Vouch for everything up to applied_index. False: the stored one is not what was expected.
+        """Record that MongoDB has everything up to `applied_index`, and belongs to `cluster_id`.
 
-        expected: what is known to be stored; None: nothing. Another one means that the database was wiped or
-        set back meanwhile, or that somebody else writes there: neither may be papered over. cluster_id:
-        whose database it is from now on. look_again, projected_index: see Checkpoint.
+        This is a compare-and-set. `expected` is the checkpoint that should be stored, or None if there should
+        be none. Return False if another checkpoint is stored. The database was then wiped or restored, or has
+        another writer, and overwriting the checkpoint would hide that.
         """
-        if expected is not None:  # a leader elected again repeats what MongoDB has
+        if expected is not None:  # a new leader may repeat a batch that MongoDB already has
             applied_index = max(applied_index, expected.applied_index)
         document = checkpoint_document(
             *(self._cluster_name, applied_index, self._node_id, at_ms, cluster_id),
@@ -344,6 +355,7 @@ class LedgerWriter:
             "applied_index": {"$in": sorted(indexes)},
             "cluster_id": {"$in": list(owners)},  # None: or there is no such field
         }
+
         with _encoding(self._projection.name):
             try:
                 result = self._journaled_projection().update_one(
@@ -354,13 +366,15 @@ class LedgerWriter:
         return bool(result.matched_count) or result.upserted_id is not None
 
     def announce_rewrite(self, applied_index: int) -> None:
-        """Let a restore know that documents are missing until the checkpoint reaches this index."""
+        """Mark the database as incomplete until the checkpoint reaches this index. A restore reads the mark."""
         behind = {"_id": self._cluster_name, "applied_index": {"$lt": applied_index}}
         self._journaled_projection().update_one(behind, {"$set": {"rewrite_index": Int64(applied_index)}})
 
     def _journaled_projection(self) -> Collection[Document]:
-        """A mongod that stands alone answers w=majority before the write is in its journal, w=1 afterwards.
-        The journal is in order: a checkpoint that is in it comes after all that it vouches for."""
+        """Return the collection `projection`, with a write concern that waits for the journal.
+
+        A standalone mongod acknowledges w=majority before the write is in its journal, but w=1 only after
+        that. The journal is sequential, so a journaled checkpoint makes all earlier writes durable too."""
         concern = self._projection.write_concern.document if self._has_server("Standalone") else {}
         if concern.get("w") == "majority":
             return self._projection.with_options(write_concern=driver.WriteConcern(**{**concern, "w": 1}))
@@ -368,8 +382,10 @@ class LedgerWriter:
 
     @cached_property
     def _is_mongod(self) -> bool:
-        """Whether one statement may update many documents. A sharded cluster may skip some of them
-        (SERVER-20361), and a compatible server, such as the demo's, may take quadratic time."""
+        """Whether the server is a real, unsharded mongod. Only there does one statement update many documents.
+
+        A sharded cluster may skip some of the documents (SERVER-20361). A compatible server, such as the
+        demo's, may take quadratic time."""
         engines = self._client.server_info().get("storageEngines", ())
         return "wiredTiger" in engines and not self._has_server("Mongos")
 
@@ -377,7 +393,7 @@ class LedgerWriter:
         servers = self._client.topology_description.server_descriptions().values()
         return any(each.server_type_name == kind for each in servers)
 
-    # --- one chunk ---
+    # --- One chunk ---
 
     def _chunks(self, rows: Sequence[_Row]) -> Iterator[Sequence[_Row]]:
         for start in range(0, len(rows), self._chunk_rows):
@@ -392,8 +408,10 @@ class LedgerWriter:
     def _replace_together(
         self, collection: Collection[Document], documents: SimilarDocuments, oldest: int
     ) -> int:
-        """Do what _replace does, with few statements if all documents exist: MongoDB takes longer to plan a
-        statement than to change a document. oldest: their lowest applied_index. Returns how many changed."""
+        """Write the documents like _replace, but with few statements. Return how many documents changed.
+
+        This is faster if all documents exist, because MongoDB takes longer to plan a statement than to change
+        a document. `oldest_index` is the lowest applied_index of the documents."""
         if not self._is_mongod:
             return self._replace(collection, documents.whole())[0]
         ids, node = documents.ids, "$_id" if collection is self._rewards else "$_id.node"
@@ -406,13 +424,15 @@ class LedgerWriter:
         except driver.errors.PyMongoError as problem:
             if problem.timeout:
                 raise
-            # pymongo retries only updates of single documents, and only their errors name the document.
+            # Fall back to one update for each document. pymongo retries only those updates, and only their
+            # errors name the document.
             return self._replace(collection, documents.whole())[0]
         return changed if changed == len(ids) else changed + self._complete(collection, documents.whole())
 
     def _complete(self, collection: Collection[Document], documents: list[Document]) -> int:
-        """Write those of the documents that are missing or older; returns how many. Looking first is faster
-        than _replace by far: usually most are there, or none."""
+        """Write the documents that are missing or are stored in an older version. Return how many.
+
+        Reading first is much faster than _replace, because usually either most documents exist or none do."""
         wanted = {_key(each): each for each in documents}
         found = collection.find({"_id": {"$in": [each["_id"] for each in documents]}}, {"applied_index": 1})
         stored = {_key(each): each.get("applied_index") for each in found}
@@ -423,6 +443,7 @@ class LedgerWriter:
             if not isinstance(index, int) or index < wanted[key]["applied_index"]
         ]
         count = len(missing) + len(older)
+
         if missing:
             older += self._insert(collection, missing)  # those that somebody else has made just now
         if older:
@@ -430,7 +451,7 @@ class LedgerWriter:
         return count
 
     def _insert(self, collection: Collection[Document], documents: list[Document]) -> list[Document]:
-        """Insert each document; returns those whose _id was there already."""
+        """Insert the documents, and return those whose _id already existed."""
         try:
             collection.insert_many(documents, ordered=False)
         except driver.errors.BulkWriteError as problem:
@@ -440,19 +461,24 @@ class LedgerWriter:
     def _replace(
         self, collection: Collection[Document], documents: list[Document]
     ) -> tuple[int, list[Document]]:
-        """Make documents or replace older ones; returns how many, and those that were there already, as
-        new or newer, or from a race."""
+        """Insert the documents, or replace their older versions.
+
+        Return how many were written, and the documents whose upsert failed with a duplicate _id. For those,
+        MongoDB had the same version or a newer one, or another writer inserted a version at the same time."""
         with _encoding(collection.name):
             refused = self._update(collection, documents, upsert=True)[1]
-            # A refusal means that the document exists – but it may have been made by an older leader at the
-            # very same moment. Without upsert the fence decides, and no error is possible.
+            # A deposed leader may have just inserted an older version of a duplicate. So try again without
+            # upsert: the fence then decides, and no duplicate key error is possible.
             newer = self._update(collection, refused, upsert=False)[0] if refused else 0
         return len(documents) - len(refused) + newer, refused
 
     def _update(
         self, collection: Collection[Document], documents: list[Document], upsert: bool
     ) -> tuple[int, list[Document]]:
-        """How many documents there were to replace, and those that could not be made."""
+        """Update each document, subject to the fence.
+
+        Return the number of matched documents, and the documents whose upsert failed with a duplicate _id. If
+        any upsert failed, the number is 0."""
         updates = [
             driver.UpdateOne(_fence(document), {"$set": _fields(document)}, upsert=upsert)
             for document in documents
@@ -480,20 +506,23 @@ class LedgerWriter:
 
 
 def _paused_days(follower: Follower, pauses: Sequence[Pause]) -> Iterator[Document]:
+    """Yield a document for each of the follower's past days that overlaps a pause."""
     for start, day in DailyTotals.decode(follower.daily).closed_by_day().items():
         if any(each.begins_at < start + DAY_MS and start <= (each.until or start) for each in pauses):
             yield paused_day_document(follower.id, start, day, follower.applied_index)
 
 
 def _key(document: Document) -> object:
+    """Return the document's _id in a hashable form."""
     key = document["_id"]
     return tuple(key.values()) if isinstance(key, dict) else key
 
 
 def _fence(document: Document) -> Document:
-    # With `node`, by which a collection may be sharded. A payout has none.
+    """Return a filter that matches only an older version of the document."""
+    # The filter includes `node`, because a collection may be sharded by it. A payout has no `node`.
     keys: Document = {name: document[name] for name in ("_id", "node") if name in document}
-    # "Not $gte" takes a document, too, in which somebody has spoilt the index.
+    # Unlike $lt, "$not $gte" also matches a document whose applied_index is missing or is not a number.
     return {**keys, "applied_index": {"$not": {"$gte": document["applied_index"]}}}
 
 
@@ -511,7 +540,7 @@ def _fields(document: Document) -> Document:
 
 
 def _sample(rows: Sequence[_Row]) -> Sequence[_Row]:
-    """First, middle and last: in another life all outcomes differ, so a few show it."""
+    """Return the first, middle and last row. That is enough, because another history differs in every row."""
     if len(rows) <= 3:
         return rows
     return [rows[0], rows[len(rows) // 2], rows[-1]]
@@ -520,10 +549,10 @@ def _sample(rows: Sequence[_Row]) -> Sequence[_Row]:
 def _already_there(
     collection: str, documents: list[Document], problem: driver.errors.BulkWriteError
 ) -> list[Document]:
-    """The documents that were refused because their _id exists; raises for every other kind of refusal."""
+    """Return the documents that failed with a duplicate _id. Raises RefusedDocumentError for other errors."""
     details: dict[str, Any] = dict(problem.details or {})
     for failure in details.get("writeErrors", ()):
-        # A unique index that somebody added also answers 11000, and that outcome would be lost.
+        # A unique index that an operator has added causes the same code, but then the document is not stored.
         by_id = failure.get("keyPattern", {"_id": 1}) == {"_id": 1}
         if failure.get("code") != DUPLICATE_KEY or not by_id:
             message = f"{collection} {documents[failure['index']]['_id']!r}: {failure.get('errmsg')}"
@@ -535,7 +564,7 @@ def _already_there(
 
 @contextmanager
 def _encoding(collection: str) -> Iterator[None]:
-    """Documents that cannot be encoded, and single writes that the server refuses, as one typed error."""
+    """Raise RefusedDocumentError if a document cannot be encoded, or if the server rejects a single write."""
     try:
         yield
     except (BSONError, OverflowError, UnicodeError) as problem:

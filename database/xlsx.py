@@ -1,7 +1,9 @@
-"""Writes a table as an .xlsx file. A spreadsheet shows each name in it unchanged, whereas in a CSV file it
-takes 0042 for a number, 12:30 for a time and =A1 for a formula.
+"""Writes a table as an .xlsx file.
 
-The XML (ECMA-376, part 1) is streamed into the ZIP file. openpyxl takes a minute for a million rows, and it
+A spreadsheet shows each name in an .xlsx file unchanged. In a CSV file, it would take 0042 for a number,
+12:30 for a time and =A1 for a formula.
+
+The XML (ECMA-376, part 1) is streamed into the ZIP file. openpyxl is too slow for a million rows. It also
 writes each sheet to a temporary file, which fails in a container with a read-only file system.
 """
 
@@ -39,12 +41,12 @@ _FROZEN_HEAD = (
     '<sheetViews><sheetView workbookViewId="0">'
     '<pane ySplit="1" topLeftCell="A2" activePane="bottomLeft" state="frozen"/></sheetView></sheetViews>'
 )
-# Excel offers to make a number of the text 0042, unless it is told not to look.
+# Turns off Excel's offer to convert text such as 0042 to a number.
 _NO_WARNING = '<ignoredErrors><ignoredError sqref="A1:XFD1048576" numberStoredAsText="1"/></ignoredErrors>'
 
 
 class TooManyRowsError(Exception):
-    """A spreadsheet cannot hold the table."""
+    """The table has more rows than a spreadsheet can hold."""
 
 
 def to_xlsx(
@@ -54,19 +56,24 @@ def to_xlsx(
     rows: Iterable[Sequence[Cell]],
     notes: Iterable[tuple[str, Cell]] = (),
 ) -> None:
-    """Write the head and the rows into a sheet named title, and the notes (label, value) into a second sheet,
-    so that people can sort the table and programs can read it to its end. Raises TooManyRowsError, OSError.
+    """Write the header row `head` and the rows into a sheet named `title`.
+
+    The notes, which are pairs of a label and a value, go into a second sheet. People can then sort the table,
+    and programs can read it to its end. Raises TooManyRowsError or OSError.
     """
     rows = iter(rows)
     first = list(islice(rows, _SAMPLE))
     widths = [max(14, max(map(_width, column)) + 2) for column in zip(head, *first, strict=True)]
+
     head_row = f"<row>{''.join(_text(name, _BOLD) for name in head)}</row>"
-    name = re.sub(r"[\\/?*\[\]:']", "-", title)[:31]  # Excel allows no other names
+    name = re.sub(r"[\\/?*\[\]:']", "-", title)[:31]  # Excel's limits for the name of a sheet
     sheets = {name: _sheet(widths, chain([head_row], _rows(chain(first, rows))), _FROZEN_HEAD)}
     if noted := [f"<row>{_text(label, _BOLD)}{_cell(value)}</row>" for label, value in notes]:
         sheets["notes"] = _sheet((24, 24), noted)
+
     parts: dict[str, Iterable[str]] = {path: [xml] for path, xml in _package(list(sheets)).items()}
     parts |= {f"xl/worksheets/sheet{n}.xml": sheet for n, sheet in enumerate(sheets.values(), 1)}
+
     with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED) as archive:
         archive.comment = _MARK + title.encode(errors="replace")
         for path, pieces in parts.items():
@@ -76,7 +83,7 @@ def to_xlsx(
 
 
 def own_title(path: Path) -> str | None:
-    """The title that to_xlsx gave the file. None: somebody else has written or saved it."""
+    """Return the title that to_xlsx gave the file, or None if another program has written or saved it."""
     try:
         with zipfile.ZipFile(path) as archive:
             comment = archive.comment
@@ -89,17 +96,20 @@ def _package(names: Sequence[str]) -> dict[str, str]:
     """Return all parts of a workbook except its sheets, by path."""
     parts = [("worksheet", f"worksheets/sheet{n}.xml") for n in range(1, len(names) + 1)]
     parts.append(("styles", "styles.xml"))
+
     types = "".join(
         f'<Override PartName="/xl/{path}" '
         f'ContentType="application/vnd.openxmlformats-officedocument.spreadsheetml.{kind}+xml"/>'
         for kind, path in (("sheet.main", "workbook.xml"), *parts)
     )
-    from xml.sax.saxutils import quoteattr  # here, because it imports urllib.request
+
+    from xml.sax.saxutils import quoteattr  # imported late, because it loads urllib.request
 
     sheets = "".join(
         f'<sheet name={quoteattr(_NOT_IN_XML.sub("-", name))} sheetId="{n}" r:id="rId{n}"/>'
         for n, name in enumerate(names, 1)
     )
+
     return {
         "[Content_Types].xml": f'<Types xmlns="{_SCHEMAS}/package/2006/content-types">'
         '<Default Extension="rels" ContentType="application/vnd.openxmlformats-package.relationships+xml"/>'
@@ -128,6 +138,7 @@ def _styles() -> str:
         'applyNumberFormat="1" applyFont="1"/>'
         for position, number in enumerate((0, 49, 49, 3, 2, *money))
     ]
+
     font = '<sz val="11"/><name val="Calibri"/>'
     return (
         f'<styleSheet xmlns="{_MAIN}"><numFmts count="{len(money)}">{formats}</numFmts>'
@@ -177,7 +188,7 @@ def _cell(value: Cell) -> str:
 
 
 def _money(value: Decimal) -> str:
-    """Return a number, or text if a spreadsheet would round the number."""
+    """Return a cell with a number, or with text if a spreadsheet would round the number."""
     exact = f"{value:f}"
     whole, _, decimals = exact.partition(".")
     if len((whole + decimals).strip("-0")) > _MOST_DIGITS or len(decimals) > _MOST_DECIMALS:
@@ -186,7 +197,9 @@ def _money(value: Decimal) -> str:
 
 
 def _text(value: str, style: int) -> str:
-    """Return a text cell. Excel reads _x0041_ as A, unless the text is split into runs."""
+    """Return a text cell.
+
+    Excel reads _x0041_ as an escape for the letter A. Splitting the text into runs after "_" prevents that."""
     pieces = escape(_NOT_IN_XML.sub("\ufffd", value), quote=False).replace("_x", "_\0x").split("\0")
     if len(pieces) == 1:
         text = f'<t xml:space="preserve">{pieces[0]}</t>'

@@ -42,7 +42,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, unquote_plus
 
 from super_node.database import driver
-from super_node.security.tls import reason as why
+from super_node.security.tls import reason as tls_reason
 from super_node.security.tls import stamp
 from super_node.settings import is_loopback_uri, redact_uri
 
@@ -72,7 +72,7 @@ _REMOTE_DEFAULTS: dict[str, Any] = {
 
 _MAY_HOLD_A_SECRET = re.compile(r"(?i)@|password|authMechanismProperties")
 _SCHEMES = ("mongodb://", "mongodb+srv://")
-_FILES = ("tlscafile", "tlscertificatekeyfile", "tlscrlfile")  # options of a URI that name files
+_FILE_OPTIONS = ("tlscafile", "tlscertificatekeyfile", "tlscrlfile")  # a URI's options that name files
 
 
 class DatabaseConfigError(ValueError):
@@ -91,15 +91,15 @@ def new_client(
 
     Raises DatabaseConfigError if the URI is invalid or requests unacknowledged writes (w=0).
     """
-    given = _options(uri)
-    if given.get("w", "").isdigit() and int(given["w"]) == 0:
+    uri_options = _options(uri)
+    if uri_options.get("w", "").isdigit() and int(uri_options["w"]) == 0:
         raise DatabaseConfigError(
             f"database.uri: w=0 (unacknowledged writes) would lose outcomes; remove w: {redact_uri(uri)}"
         )
 
     defaults = _DEFAULTS if is_loopback_uri(uri) else _DEFAULTS | _REMOTE_DEFAULTS
-    options = {name: value for name, value in defaults.items() if name.lower() not in given}
-    if "fsync" in given:  # the older word for it; MongoDB takes one of the two
+    options = {name: value for name, value in defaults.items() if name.lower() not in uri_options}
+    if "fsync" in uri_options:  # the older name of `journal`, and MongoDB rejects both together
         options.pop("journal", None)
     if timeout_ms is not None:
         names = ("serverSelectionTimeoutMS", "connectTimeoutMS", "socketTimeoutMS")
@@ -108,8 +108,8 @@ def new_client(
 
     try:
         return driver.MongoClient(uri, **options)
-    except (driver.errors.PyMongoError, ValueError, TypeError, OSError) as problem:
-        raise DatabaseConfigError(_explain(uri, problem, _secrets(uri, given))) from None
+    except (driver.errors.PyMongoError, ValueError, TypeError, OSError) as error:
+        raise DatabaseConfigError(_explain(uri, error, _secrets(uri, uri_options))) from None
 
 
 def check_uri(uri: str) -> set[str]:
@@ -132,8 +132,8 @@ def _options(uri: str) -> dict[str, str]:
             driver.uri_parser.parse_uri(uri)
         if query:  # on its own, pymongo would only warn about an invalid option, and ignore it
             driver.uri_parser.split_options(query, validate=True, warn=False)
-    except (driver.errors.PyMongoError, ValueError, TypeError, OSError) as problem:
-        raise DatabaseConfigError(_explain(uri, problem)) from None
+    except (driver.errors.PyMongoError, ValueError, TypeError, OSError) as error:
+        raise DatabaseConfigError(_explain(uri, error)) from None
 
     return {name.lower(): value for name, value in parse_qsl(query, keep_blank_values=True)}
 
@@ -143,10 +143,11 @@ class Connection:
 
     `create_client` must call new_client for that URI. Only one thread at a time may use a Connection."""
 
-    def __init__(self, uri: str, make: Callable[[], MongoClient[Document]]) -> None:
-        self._uri, self._make = uri, make
-        self._files: list[Path] | None = None
-        self._seen: list[object] = []
+    def __init__(self, uri: str, create_client: Callable[[], MongoClient[Document]]) -> None:
+        self._uri = uri
+        self._create_client = create_client
+        self._files: list[Path] | None = None  # the certificate files; None until the URI is parsed
+        self._stamps: list[object] = []  # the state of those files at the last attempt to create a client
         self._client: MongoClient[Document] | None = None
 
     def client(self) -> MongoClient[Document]:
@@ -154,22 +155,22 @@ class Connection:
 
         Raises DatabaseConfigError if the first client cannot be created."""
         if self._files is None:
-            given = _options(self._uri)
-            self._files = [Path(given[name]) for name in _FILES if name in given]
+            uri_options = _options(self._uri)
+            self._files = [Path(uri_options[name]) for name in _FILE_OPTIONS if name in uri_options]
 
-        seen: list[object] = [stamp(file) for file in self._files]
-        if (client := self._client) is not None and seen == self._seen:
+        stamps: list[object] = [stamp(file) for file in self._files]
+        if (client := self._client) is not None and stamps == self._stamps:
             return client
 
-        self._seen = seen
+        self._stamps = stamps
         try:
-            made = self._make()
-        except DatabaseConfigError as problem:
+            client = self._create_client()
+        except DatabaseConfigError as error:
             if self._client is None:
                 raise
             logger.error(
                 "the changed certificates for MongoDB are rejected, and the previous ones remain in use: %s",
-                problem,
+                error,
             )
             return self._client
 
@@ -177,33 +178,42 @@ class Connection:
             logger.info("the changed certificates for MongoDB are in use")
             self._client.close()
 
-        self._client = made
-        return made
+        self._client = client
+        return client
 
     def close(self) -> None:
         """Close the connections. A later client() creates a new client."""
-        client, self._client = self._client, None
+        client = self._client
+        self._client = None
         if client is not None:
             client.close()
 
 
-def _secrets(uri: str, given: Mapping[str, str]) -> list[str]:
+def _secrets(uri: str, uri_options: Mapping[str, str]) -> list[str]:
     """Return the parts of a parsable URI that no message may quote: user, password and secret options."""
     login = re.split("[/?]", uri.partition("://")[2])[0].rpartition("@")[0]
-    hidden = [value for name, value in given.items() if _MAY_HOLD_A_SECRET.search(name)]
-    found = [*login.partition(":")[::2], *hidden]
-    return [form for each in found if each for form in (each, unquote_plus(each))]
+    secret_options = [value for name, value in uri_options.items() if _MAY_HOLD_A_SECRET.search(name)]
+    user, _, password = login.partition(":")
+    secrets = []
+    for secret in (user, password, *secret_options):
+        if secret:
+            secrets += [secret, unquote_plus(secret)]
+    return secrets
 
 
-def _explain(uri: str, problem: Exception, secrets: list[str] | None = None) -> str:
+def _explain(uri: str, error: Exception, secrets: list[str] | None = None) -> str:
     """Return one line about an invalid URI. pymongo's message is dropped if it could quote a secret.
 
     `secrets` is None if the URI cannot be parsed. Any part of the URI may then be secret."""
-    reason = " ".join(str(problem).split())
-    if isinstance(problem, SSLError):
-        reason = f"a file of a tls option cannot be used: {why(problem)}"
+    reason = " ".join(str(error).split())
+    if isinstance(error, SSLError):
+        reason = f"a file of a tls option cannot be used: {tls_reason(error)}"
 
-    if _MAY_HOLD_A_SECRET.search(uri) if secrets is None else any(each in reason for each in secrets):
+    if secrets is None:
+        may_leak = _MAY_HOLD_A_SECRET.search(uri) is not None
+    else:
+        may_leak = any(secret in reason for secret in secrets)
+    if may_leak:
         reason = (
             "not a valid MongoDB URI (user name and password must be percent-encoded, as by "
             "urllib.parse.quote_plus; the host is host or host:port)"

@@ -72,7 +72,7 @@ def to_date(at_ms: int) -> datetime: ...
 @overload
 def to_date(at_ms: None) -> None: ...
 def to_date(at_ms: int | None) -> datetime | None:
-    """Convert milliseconds since the epoch to a date, and keep None. The result is exact: no float is used."""
+    """Convert milliseconds since the epoch to a date, and keep None. No float is used, so it is exact."""
     return None if at_ms is None else _EPOCH + _MILLISECOND * at_ms
 
 
@@ -81,9 +81,9 @@ def plain(value: Any) -> Any:
     if isinstance(value, datetime):
         return (value - _EPOCH) // _MILLISECOND
     if isinstance(value, list):
-        return [plain(each) for each in value]
+        return [plain(item) for item in value]
     if isinstance(value, dict):
-        return {name: plain(each) for name, each in value.items()}
+        return {name: plain(item) for name, item in value.items()}
     return int(value) if isinstance(value, Int64) else value
 
 
@@ -110,7 +110,7 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     bytes: msgspec.json.decode,  # the values of an audit entry
     Spans: lambda spans: [{"from": to_date(begin), "until": to_date(end)} for begin, end in spans],
     tuple[int, ...]: list,
-    tuple[FormerOwner, ...]: lambda owners: [_named(FormerOwner, each) for each in owners],
+    tuple[FormerOwner, ...]: lambda owners: [_convert_fields(FormerOwner, owner) for owner in owners],
 }
 
 
@@ -122,16 +122,16 @@ def _conversion(field_type: Any) -> Callable[[Any], Any] | None:
 
 @cache
 def fields_of(row: type[msgspec.Struct]) -> tuple[tuple[str, str, Callable[[Any], Any] | None], ...]:
-    """(field, name in MongoDB, conversion) of a kind of row."""
-    return tuple((each.name, each.stored_name, _conversion(each.kind)) for each in versioned.fields(row))
+    """Return the attribute, the name in MongoDB and the conversion of each field of a type of row."""
+    return tuple((field.name, field.stored_name, _conversion(field.kind)) for field in versioned.fields(row))
 
 
 def _document(key: object, kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:
     """Return a document with the given `_id`, and with those fields of the row that `kind` defines."""
-    return {"_id": key, **_named(kind, row)}
+    return {"_id": key, **_convert_fields(kind, row)}
 
 
-def _named(kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:
+def _convert_fields(kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:
     document: Document = {}
     for field, name, convert in fields_of(kind):
         value = getattr(row, field)
@@ -147,15 +147,15 @@ def totals_of(document: Document) -> Totals | None:
     """Return the uptime totals in a document of `rewards` or `days`, or None if it has no such fields."""
     if "up_s" not in document:
         return None
+
     up, down, maintenance, unmeasured = (round(1000 * document[name]) for name in Totals().seconds())
-    return Totals(
-        up, down, maintenance, unmeasured, document["untimed"] and Untimed(**plain(document["untimed"]))
-    )
+    untimed = document["untimed"] and Untimed(**plain(document["untimed"]))
+    return Totals(up, down, maintenance, unmeasured, untimed)
 
 
 def spans_of(document: Document, field: str = "spans") -> Spans:
     """Return the spans in a document of `windows` or `corrections`."""
-    return tuple((plain(each["from"]), plain(each["until"])) for each in document.get(field, ()))
+    return tuple((plain(span["from"]), plain(span["until"])) for span in document.get(field, ()))
 
 
 def reason_fields(outage: Outage) -> Document:
@@ -194,9 +194,7 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
     if isinstance(row, ExcuseRow):
         return "corrections", _excuse_document(row)
     if isinstance(row, Claim):
-        claim = _document({"node": row.node, "claim": row.id}, ClaimRow, row)
-        claim |= {"owner": row.owner} if isinstance(row, OwnClaim) else {}
-        return "claims", claim | {"payout": row.payout if isinstance(row, PayoutClaim) else ""}
+        return "claims", _claim_document(row)
     if isinstance(row, PaidClaim):
         return "paid_claims", _document({"node": row.node, "claim": row.id}, PaidClaim, row)
     if isinstance(row, PayoutRecord | Period | FiguresRow | PageRow):
@@ -208,21 +206,38 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
     if isinstance(row, Adjustment):
         return "adjustments", _document({"node": row.node, "adjust": row.id}, AdjustmentRow, row)
     if isinstance(row, Terms):
-        check = row.check and _check_document(row.check)
-        away = [
-            msgspec.to_builtins(each.as_reply())
-            | {"from": to_date(each.begins_at), "until": to_date(each.until)}
-            for each in row.away
-        ]
-        return "terms", _document(row.node, Terms, row) | {"check": check, "away": away}
+        return "terms", _terms_document(row)
     if isinstance(row, BanRow):
         return "bans", _document({"node": row.node, "from": to_date(row.begun_at)}, BanRow, row)
     if isinstance(row, OutageRow):
         outage = _document({"node": row.node, "from": to_date(row.begins_at)}, OutageRow, row)
         return "outages", outage | reason_fields(Outage(row.begins_at, row.until, row.reason))
-    day = _document({"node": row.node, "day": to_date(row.day)}, DayRow, row)
-    del day["time"]
-    return "days", day if row.time is None else day | _time_fields(row.time)
+    return "days", _day_document(row)
+
+
+def _claim_document(row: Claim) -> Document:
+    document = _document({"node": row.node, "claim": row.id}, ClaimRow, row)
+    if isinstance(row, OwnClaim):
+        document["owner"] = row.owner
+    document["payout"] = row.payout if isinstance(row, PayoutClaim) else ""
+    return document
+
+
+def _terms_document(row: Terms) -> Document:
+    check = row.check and _check_document(row.check)
+    windows = []
+    for window in row.away:
+        dates = {"from": to_date(window.begins_at), "until": to_date(window.until)}
+        windows.append(msgspec.to_builtins(window.as_reply()) | dates)
+    return _document(row.node, Terms, row) | {"check": check, "away": windows}
+
+
+def _day_document(row: DayRow) -> Document:
+    document = _document({"node": row.node, "day": to_date(row.day)}, DayRow, row)
+    del document["time"]
+    if row.time is not None:
+        document |= _time_fields(row.time)
+    return document
 
 
 def _excuse_document(row: ExcuseRow) -> Document:
@@ -246,19 +261,19 @@ def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[st
     if isinstance(row, PageRow):
         key: Document = {"payout": row.payout, "page": row.page}
         tables = msgspec.structs.asdict(ResultPage.unpack(row.content))
-        page = {name: [_named(type(each), each) for each in rows] for name, rows in tables.items()}
+        page = {name: [_convert_fields(type(item), item) for item in rows] for name, rows in tables.items()}
         for line, document in zip(tables["lines"], page["lines"], strict=True):
             document["large_weight_ms"] = str(line.weight_ms) if line.weight_ms > MAX_LONG else ""
         return "payments", {"_id": key, **key, "sha256": row.sha256, **page, **index}
 
     key = {"node": row.node, "period": row.figures.period}
-    parts = [_named(Part, each) for each in row.figures.parts]
-    totals = {"gained_before": Int64(row.figures.gained_before), "cut": _named(Cut, row.cut)}
+    parts = [_convert_fields(Part, part) for part in row.figures.parts]
+    totals = {"gained_before": Int64(row.figures.gained_before), "cut": _convert_fields(Cut, row.cut)}
     return "shares", {"_id": key, **key, "parts": parts, **totals, **index}
 
 
 def _transaction_document(row: Transaction) -> Document:
-    entries = [msgspec.to_builtins(msgspec.structs.asdict(each)) for each in row.entries()]
+    entries = [msgspec.to_builtins(msgspec.structs.asdict(entry)) for entry in row.entries()]
     times = {"at": to_date(row.at), "date": to_date(row.date)}
     numbers = {"serial": Int64(row.serial), "applied_index": Int64(row.applied_index)}
     return {
@@ -279,8 +294,9 @@ def _check_document(check: Check) -> Document:
     if rules >= Rules.CHECK_OPTIONS:
         del document["secrets_lost"]  # this describes the cluster's state, and a restore derives it again
         document["secrets_index"] = Int64(check.secrets_index)
-        for fresh in filter(None, (each["fresh"] for each in (document, *document.get("also", ())))):
-            fresh["lag"] = Int64(fresh["lag"])
+        for probe in (document, *document.get("also", ())):
+            if probe["fresh"]:
+                probe["fresh"]["lag"] = Int64(probe["fresh"]["lag"])
     return document
 
 
@@ -306,7 +322,9 @@ def checkpoint_document(
         "look_again": look_again,
         "projected_index": Int64(projected_index),
     }
-    return document | {"cluster_id": cluster_id} if cluster_id else document
+    if cluster_id:
+        document["cluster_id"] = cluster_id
+    return document
 
 
 # --- The indexes ---
@@ -387,11 +405,11 @@ def _change_ttl(database: Database[dict[str, Any]], collection: str, name: str, 
     try:
         database.command("collMod", collection, index={"name": name, "expireAfterSeconds": expire_s})
     except driver.errors.OperationFailure:
-        # collMod fails if the user may not run it. Before MongoDB 5.1, it also fails on an index that has no
-        # TTL yet. Rebuild the index instead.
+        # collMod may be unavailable to this user or on this server. Before MongoDB 5.1, it also fails on an
+        # index that has no TTL yet. Rebuild the index instead.
         try:
             database[collection].drop_index(name)
-        except driver.errors.OperationFailure as problem:
-            if problem.code != _INDEX_NOT_FOUND:
+        except driver.errors.OperationFailure as error:
+            if error.code != _INDEX_NOT_FOUND:
                 raise
         database[collection].create_index(TTL_KEY, expireAfterSeconds=expire_s)

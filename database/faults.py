@@ -12,11 +12,16 @@ from super_node.database import driver
 from super_node.database.client import DatabaseConfigError
 
 DUPLICATE_KEY = 11000
-WAITING = "outcomes wait in the replicated ledger until its queue is full"
+_OUTCOMES_WAIT = "outcomes wait in the replicated ledger until its queue is full"
 
-_LABELS = ("RetryableWriteError", "TransientTransactionError", "RetryableError", "SystemOverloadedError")
+_TRANSIENT_LABELS = (
+    "RetryableWriteError",
+    "TransientTransactionError",
+    "RetryableError",
+    "SystemOverloadedError",
+)
 _NO_MAJORITY = 64
-PASSING = frozenset(
+TRANSIENT_CODES = frozenset(
     {
         # Network errors between MongoDB's own servers.
         *(6, 7, 89, 202, 317, 384, 407, 9001),
@@ -55,62 +60,66 @@ _FIXES = {  # by error code
 
 
 class DatabaseFault(NamedTuple):
-    """state: the projector's: away passes by itself or once MongoDB is started, refused needs a person. what:
-    follows MongoDB's name in the log."""
+    """A failure of MongoDB, explained for the operator."""
 
-    state: str
-    what: str
+    state: str  # "away" if MongoDB is down or the error is transient, or "refused" if an operator must act
+    description: str  # continues the sentence "MongoDB at ADDRESS …"
     fix: str
 
 
-def fault_of(problem: Exception, client: driver.MongoClient[dict[str, Any]] | None = None) -> DatabaseFault:
+def fault_of(error: Exception, client: driver.MongoClient[dict[str, Any]] | None = None) -> DatabaseFault:
     """Explain an error of pymongo, or a RefusedDocumentError. `client` is the client that raised it."""
-    if isinstance(problem, driver.errors.ServerSelectionTimeoutError) and client is not None:
+    if isinstance(error, driver.errors.ServerSelectionTimeoutError) and client is not None:
         # After a failed login, pymongo reports only that it found no server. Look up the real error.
         servers = client.topology_description.server_descriptions().values()
         for server in servers:
             if isinstance(server.error, driver.errors.OperationFailure):
-                problem = server.error
+                error = server.error
                 break
 
-    reason = brief(problem)
-    code = getattr(problem, "code", None) or 0
-    if isinstance(problem, driver.errors.ConfigurationError) and _is_failed_lookup(problem):
-        fix = f"check the name server, or correct database.uri; {WAITING}"
+    reason = brief(error)
+    code = getattr(error, "code", None) or 0
+    if isinstance(error, driver.errors.ConfigurationError) and _is_failed_lookup(error):
+        fix = f"check the name server, or correct database.uri; {_OUTCOMES_WAIT}"
         return DatabaseFault("away", f"cannot be found in DNS: {reason}", fix)
-    if isinstance(problem, (driver.errors.ConfigurationError, DatabaseConfigError)):
+    if isinstance(error, (driver.errors.ConfigurationError, DatabaseConfigError)):
         return DatabaseFault(
             "refused", f"cannot be used: {reason}", "correct database.uri, or its name server"
         )
 
-    if isinstance(problem, driver.errors.ConnectionFailure):
+    if isinstance(error, driver.errors.ConnectionFailure):
         if "SSL handshake failed" in reason:
             return DatabaseFault("refused", f"failed the TLS handshake: {reason}", _TLS)
-        return DatabaseFault("away", f"is away: {reason}", f"start it or correct database.uri; {WAITING}")
+        return DatabaseFault(
+            "away", f"is away: {reason}", f"start it or correct database.uri; {_OUTCOMES_WAIT}"
+        )
 
     if code == _NO_MAJORITY:
-        return DatabaseFault("away", f"has no majority: {reason}", f"start its missing members; {WAITING}")
-    if code in PASSING or any(getattr(problem, "has_error_label", _no)(label) for label in _LABELS):
         return DatabaseFault(
-            "away", f"broke off: {reason}", f"there is nothing to do, because it is retried; {WAITING}"
+            "away", f"has no majority: {reason}", f"start its missing members; {_OUTCOMES_WAIT}"
+        )
+    has_label = getattr(error, "has_error_label", _has_no_label)
+    if code in TRANSIENT_CODES or any(has_label(label) for label in _TRANSIENT_LABELS):
+        return DatabaseFault(
+            "away", f"broke off: {reason}", f"there is nothing to do, because it is retried; {_OUTCOMES_WAIT}"
         )
     return DatabaseFault("refused", f"refuses: {reason}", _FIXES.get(code, "see MongoDB's log for details"))
 
 
-def brief(problem: Exception) -> str:
+def brief(error: Exception) -> str:
     """Return pymongo's message, without its dumps of the topology and of the server's reply."""
-    text = " ".join(str(problem).split())
+    text = " ".join(str(error).split())
     for tail in (" (configured timeouts", ", Timeout: ", ", full error: "):
         text = text.partition(tail)[0]
-    return text[:300] or type(problem).__name__
+    return text[:300] or type(error).__name__
 
 
-def _is_failed_lookup(problem: Exception) -> bool:
+def _is_failed_lookup(error: Exception) -> bool:
     """Return whether pymongo could not resolve a mongodb+srv name, which it reports as an invalid URI."""
     from dns.exception import DNSException  # here, because dnspython loads slowly
 
-    return isinstance(problem.__context__, DNSException)
+    return isinstance(error.__context__, DNSException)
 
 
-def _no(_label: str) -> bool:
+def _has_no_label(_label: str) -> bool:
     return False

@@ -9,7 +9,7 @@ Only the leader's projector writes. For each batch, it does the following:
 
 After a failure between these steps, the same rows are written again. LedgerWriter makes that harmless.
 
-The projector compares the checkpoint with the ledger when the node becomes the leader, and after every outage.
+The projector compares the checkpoint with the ledger when the node becomes leader, and after every outage.
 Before every batch, and while it is idle, it checks that nobody else has changed the checkpoint.
 
 - If the checkpoint is behind the ledger, MongoDB was wiped, restored or disabled. The projector then does a
@@ -50,10 +50,12 @@ logger = logging.getLogger(__name__)
 
 THREAD_NAME = "projector"
 FIRST_RETRY_S = 0.1
-LAST_RETRY_S = 5.0
-REMINDER_S = 60.0  # a refusal is repeated in the log, so that it is not lost in yesterday's
-LOOK_AGAIN_S = (1.0, 5.0, 60.0)  # pauses after MongoDB was set back: somebody may still be at it
-IDLE_PAUSE_S = 0.02  # a source that answers None at once must not make the thread spin
+MAX_RETRY_S = 5.0
+REMINDER_S = 60.0  # how often to log a failure that needs an operator, so that it is not overlooked
+# After MongoDB was restored to an older state, the rewrite is repeated after each of these delays, because
+# the operator may still be restoring or deleting data.
+RECHECK_DELAYS_S = (1.0, 5.0, 60.0)
+IDLE_PAUSE_S = 0.02  # keeps the thread from spinning if the source returns None at once
 
 
 class ProjectionSource(Protocol):
@@ -152,17 +154,17 @@ class Projector:
         # Only the projector thread uses the following attributes.
         self._client: driver.MongoClient[Document] | None = None
         self._writer: LedgerWriter | None = None
-        self._in_contact = False
-        self._known_pauses: tuple[Pause, ...] = ()
-        self._checkpoint: Checkpoint | None = None  # as last seen or written in this leadership
-        self._rewriting: int | None = None  # the ordinal of the next follower, while all is written anew
-        self._looks_s: list[float] = []  # the pauses before MongoDB is compared again once that is done
-        self._look_again_s: float | None = None  # when the next one ends
+        self._is_verified = False  # whether MongoDB was compared with the ledger since the last failure
+        self._known_pauses: tuple[Pause, ...] = ()  # the pauses at that comparison
+        self._checkpoint: Checkpoint | None = None  # as last read or written during this leadership
+        self._rewrite_position: int | None = None  # where the rewrite continues; None if there is no rewrite
+        self._recheck_delays_s: list[float] = []  # the RECHECK_DELAYS_S that are left
+        self._recheck_at_s: float | None = None  # when the rewrite is repeated
         self._outage_since_s: float | None = None
         self._watch_at_s = 0.0  # when an idle leader next reads the checkpoint
-        self._reminded_s = 0.0
+        self._reminded_s = 0.0  # when the current failure was last logged
         self._retry_s = FIRST_RETRY_S
-        self._suspected_since_s: float | None = None
+        self._suspected_since_s: float | None = None  # when foreign data was first seen
 
     @property
     def state(self) -> str:
@@ -198,7 +200,7 @@ class Projector:
         """Run the thread. MongoDB's errors are retried. Any other error is a bug, and goes to `on_fatal`."""
         try:
             while not self._stopping.is_set():
-                pause_s = self._round() if self._is_enabled() else self._stay_disconnected()
+                pause_s = self._iterate() if self._is_enabled() else self._stay_disconnected()
                 if pause_s:
                     self._stopping.wait(pause_s)
         except Exception as bug:  # noqa: BLE001  it is passed on, never swallowed
@@ -206,7 +208,7 @@ class Projector:
         finally:
             self._connection.close()
 
-    def _connected(self) -> LedgerWriter:
+    def _current_writer(self) -> LedgerWriter:
         """Return a writer that uses the current client. Raises DatabaseConfigError."""
         client = self._connection.client()
         if self._writer is None or client is not self._client:
@@ -234,12 +236,12 @@ class Projector:
             self._meter.database_state = "disabled"
         return self._poll_s
 
-    def _round(self) -> float:
+    def _iterate(self) -> float:
         """Do the next piece of work, and return for how many seconds to pause."""
         try:
-            driver.load()  # also on a Raft follower, so that a new leader writes at once
-        except (ImportError, OSError) as problem:  # such as during an upgrade, which must not stop the node
-            self._report("refused", f"pymongo cannot be loaded: {problem} – if this lasts, restart the node")
+            driver.load()  # Raft followers load pymongo too, so that a new leader can write at once
+        except (ImportError, OSError) as error:  # for example during an upgrade, which must not stop the node
+            self._report("refused", f"pymongo cannot be loaded: {error} – if this lasts, restart the node")
             return self._back_off()
 
         try:
@@ -250,61 +252,63 @@ class Projector:
             if self.state == "disabled":
                 self._end_outage()
 
-            writer = self._connected()
-            look_again = self._look_again_s is not None and self._monotonic_s() >= self._look_again_s
-            if (look_again or not self._in_contact) and not self._make_contact(writer):
+            writer = self._current_writer()
+            is_recheck_due = self._recheck_at_s is not None and self._monotonic_s() >= self._recheck_at_s
+            if (is_recheck_due or not self._is_verified) and not self._verify(writer):
                 return IDLE_PAUSE_S
-            if look_again:
-                self._rewriting, self._look_again_s = 0, None
+            if is_recheck_due:
+                self._rewrite_position = 0
+                self._recheck_at_s = None
 
-            batch = self._source.pull(self._rewriting, self._poll_s)
+            batch = self._source.pull(self._rewrite_position, self._poll_s)
             if batch is None:
                 self._watch_checkpoint(writer)
             elif not self._write(writer, batch):
                 return IDLE_PAUSE_S
         except InterruptedWriteError:
             return 0.0
-        except ForeignDataError as problem:
-            return self._found_foreign_data(problem)
-        except NewerFormatError as problem:
-            told = f"a newer release has written database {self._database_name}: {problem}"
+        except ForeignDataError as error:
+            return self._found_foreign_data(error)
+        except NewerFormatError as error:
+            cause = f"a newer release has written database {self._database_name}: {error}"
             fix = (
                 "writes to MongoDB are paused, and outcomes are queued in the replicated ledger; upgrade "
                 "this node"
             )
-            self._report("newer", f"MongoDB at {self._address}: {told} – {fix}")
+            self._report("newer", f"MongoDB at {self._address}: {cause} – {fix}")
             return self._back_off()
-        except (driver.errors.PyMongoError, RefusedDocumentError, DatabaseConfigError) as problem:
-            return self._failed(problem)
+        except (driver.errors.PyMongoError, RefusedDocumentError, DatabaseConfigError) as error:
+            return self._failed(error)
 
         self._succeeded()
         return IDLE_PAUSE_S if batch is None else 0.0
 
-    def _make_contact(self, writer: LedgerWriter) -> bool:
+    def _verify(self, writer: LedgerWriter) -> bool:
         """Compare MongoDB with the ledger, and start a rewrite if MongoDB is behind.
 
         Return False if the comparison must be retried soon. Raises ForeignDataError."""
         if (pauses := self._pauses()) != self._known_pauses:
             self._known_pauses = pauses
-            self._rewriting = None
+            self._rewrite_position = None
         if pauses and pauses[-1].until is None:  # the source does not know yet that MongoDB is enabled again
             return False
 
         # Read this index first. The checkpoint only moves forward, so it cannot then falsely seem behind.
         projected = self._source.projected_index()
         checkpoint = writer.read_checkpoint()
-        applied, cluster_id = self._source.applied_index(), self._source.cluster_id()
+        applied = self._source.applied_index()
+        cluster_id = self._source.cluster_id()
         if applied is None or not cluster_id:
             return False
 
         stored = 0 if checkpoint is None else checkpoint.applied_index
-        ours = checkpoint is None or checkpoint.cluster_id in ("", cluster_id)
+        is_ours = checkpoint is None or checkpoint.cluster_id in ("", cluster_id)
         # A restored cluster takes over its predecessor's database, unless the predecessor has written to the
         # database since the restore.
-        inherited = checkpoint is not None and succeeds(cluster_id, checkpoint.cluster_id)
+        is_inherited = checkpoint is not None and succeeds(cluster_id, checkpoint.cluster_id)
         if checkpoint is not None and succeeds(checkpoint.cluster_id, cluster_id):
             self.successor_id = checkpoint.cluster_id
-        if checkpoint is not None and not ours and not (inherited and stored <= projected):
+        if checkpoint is not None and not is_ours and not (is_inherited and stored <= projected):
             raise ForeignDataError(
                 f"its checkpoint belongs to the cluster with the id {checkpoint.cluster_id}, not to "
                 f"{cluster_id}, {_author(checkpoint)}"
@@ -319,29 +323,30 @@ class Projector:
             raise ForeignDataError(f"it has followers changed after this cluster's last log index {applied}")
 
         if self._checkpoint is None and checkpoint is not None and checkpoint.look_again:
-            self._looks_s = list(LOOK_AGAIN_S)
-            self._plan_look()
-        writer.ensure_indexes(self._ttl_days, is_inherited=inherited)
+            self._recheck_delays_s = list(RECHECK_DELAYS_S)
+            self._schedule_recheck()
+        writer.ensure_indexes(self._ttl_days, is_inherited=is_inherited)
 
-        wanted = max(projected, 0 if self._checkpoint is None else self._checkpoint.applied_index)
-        if stored < wanted:
-            if self._rewriting is None:
-                self._log_rewrite(checkpoint, wanted)
-            if self._rewriting is None or _place(checkpoint) != _place(self._checkpoint):
-                self._rewriting = 0  # else an outage broke it off
-            self._looks_s = list(LOOK_AGAIN_S)
+        expected_index = max(projected, 0 if self._checkpoint is None else self._checkpoint.applied_index)
+        if stored < expected_index:
+            if self._rewrite_position is None:
+                self._log_rewrite(checkpoint, expected_index)
+            # If the checkpoint is unchanged, a rewrite that an outage has interrupted continues.
+            if self._rewrite_position is None or _position(checkpoint) != _position(self._checkpoint):
+                self._rewrite_position = 0
+            self._recheck_delays_s = list(RECHECK_DELAYS_S)
 
         self._checkpoint = checkpoint
-        self._in_contact = ours or self._write_checkpoint(writer, stored, checkpoint)
-        return self._in_contact
+        self._is_verified = is_ours or self._write_checkpoint(writer, stored, checkpoint)
+        return self._is_verified
 
     def _watch_checkpoint(self, writer: LedgerWriter) -> None:
-        """Read the checkpoint while idle, to notice a copy of this cluster that could pay the owners again."""
+        """Read the checkpoint while idle, to notice a copy of this cluster that might pay owners again."""
         if self._monotonic_s() < self._watch_at_s or not self._may_write():
             return
         self._watch_at_s = self._monotonic_s() + self._poll_s
-        if _place(writer.read_checkpoint()) != _place(self._checkpoint):
-            self._in_contact = False
+        if _position(writer.read_checkpoint()) != _position(self._checkpoint):
+            self._is_verified = False
 
     def _note_later_history(self, checkpoint: Checkpoint | None, *, differs: bool = False) -> None:
         if checkpoint is not None and checkpoint.cluster_id == self._source.cluster_id():
@@ -350,9 +355,9 @@ class Projector:
     def _lacks_pause(self, checkpoint: Checkpoint | None) -> bool:
         """Return whether the checkpoint is from before a time during which MongoDB was disabled."""
         stored = 0 if checkpoint is None else checkpoint.applied_index
-        return any(stored < each.applied_index for each in self._known_pauses)
+        return any(stored < pause.applied_index for pause in self._known_pauses)
 
-    def _log_rewrite(self, checkpoint: Checkpoint | None, wanted: int) -> None:
+    def _log_rewrite(self, checkpoint: Checkpoint | None, expected_index: int) -> None:
         if self._lacks_pause(checkpoint) and self._lacks_pause(self._checkpoint):
             logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
             return
@@ -366,9 +371,9 @@ class Projector:
             self._database_name,
             self._address,
             stored,
-            wanted,
+            expected_index,
             stored + 1,
-            wanted,
+            expected_index,
         )
 
     def _write(self, writer: LedgerWriter, batch: ProjectionBatch) -> bool:
@@ -377,38 +382,44 @@ class Projector:
         Return False if MongoDB must be compared with the ledger again."""
         was_paused = self._pauses() != self._known_pauses
         checkpoint = writer.read_checkpoint()
-        if was_paused or _place(checkpoint) != _place(self._checkpoint):
+        if was_paused or _position(checkpoint) != _position(self._checkpoint):
             # MongoDB was disabled, wiped or restored meanwhile, or has another writer.
-            self._in_contact = False
+            self._is_verified = False
             return False
 
         upto = batch.upto_index
-        if self._rewriting is None:
+        if self._rewrite_position is None:
             self._write_queued(writer, batch, checkpoint)
         else:
-            if self._rewriting == 0:
-                writer.announce_rewrite(upto)
-            if self._lacks_pause(self._checkpoint):
-                writer.write_pauses(self._known_pauses, batch.rewards)
-            # What is newer still waits in the outbox, and comes by itself.
-            lacked = writer.write_anew(
-                [each for each in batch.rewards if each.applied_index <= upto],
-                [row for row in batch.rows if row.applied_index <= upto],
-            )
-            if lacked:
-                self._looks_s = list(LOOK_AGAIN_S)
-            self._rewriting = batch.next_ordinal
-            if self._rewriting is not None:
+            self._write_rewrite_part(writer, batch)
+            self._rewrite_position = batch.next_ordinal
+            if self._rewrite_position is not None:
                 return True
-            self._plan_look()
+            self._schedule_recheck()
 
         if not self._write_checkpoint(writer, upto, self._checkpoint):
-            self._in_contact = False
+            self._is_verified = False
             return False
 
         self._meter.database_written_s = self._wall_ms() / 1000
         self._source.written(upto)
         return True
+
+    def _write_rewrite_part(self, writer: LedgerWriter, batch: ProjectionBatch) -> None:
+        """Write one part of a rewrite."""
+        upto = batch.upto_index
+        if self._rewrite_position == 0:
+            writer.announce_rewrite(upto)
+        if self._lacks_pause(self._checkpoint):
+            writer.write_pauses(self._known_pauses, batch.rewards)
+
+        # Newer rows are still in the outbox, and are written from there.
+        missing_count = writer.rewrite(
+            [follower for follower in batch.rewards if follower.applied_index <= upto],
+            [row for row in batch.rows if row.applied_index <= upto],
+        )
+        if missing_count:
+            self._recheck_delays_s = list(RECHECK_DELAYS_S)
 
     def _write_queued(
         self, writer: LedgerWriter, batch: ProjectionBatch, checkpoint: Checkpoint | None
@@ -426,11 +437,16 @@ class Projector:
             raise
         writer.write_rewards(batch.rewards)
 
-    def _plan_look(self) -> None:
-        self._look_again_s = self._monotonic_s() + self._looks_s.pop(0) if self._looks_s else None
+    def _schedule_recheck(self) -> None:
+        if self._recheck_delays_s:
+            self._recheck_at_s = self._monotonic_s() + self._recheck_delays_s.pop(0)
+        else:
+            self._recheck_at_s = None
 
     def _write_checkpoint(self, writer: LedgerWriter, upto: int, expected: Checkpoint | None) -> bool:
-        cluster_id, look_again = self._source.cluster_id(), self._look_again_s is not None
+        """Advance the checkpoint. Return False if the stored checkpoint is not the expected one."""
+        cluster_id = self._source.cluster_id()
+        look_again = self._recheck_at_s is not None
         if not writer.write_checkpoint(
             upto,
             self._wall_ms(),
@@ -449,9 +465,11 @@ class Projector:
 
     def _reset(self) -> None:
         """Forget the checkpoint and the rewrite, because this node no longer writes."""
-        self._in_contact = False
+        self._is_verified = False
         self._checkpoint = None
-        self._rewriting, self._looks_s, self._look_again_s = None, [], None
+        self._rewrite_position = None
+        self._recheck_delays_s = []
+        self._recheck_at_s = None
         self._end_outage()
 
     def _end_outage(self) -> None:
@@ -471,33 +489,33 @@ class Projector:
             )
         self._end_outage()
 
-    def _failed(self, problem: Exception) -> float:
+    def _failed(self, error: Exception) -> float:
         """Report that MongoDB is unreachable or rejects a write. Return for how many seconds to pause."""
-        fault = fault_of(problem, self._client)
-        self._report(fault.state, f"MongoDB at {self._address} {fault.what} – {fault.fix}")
+        fault = fault_of(error, self._client)
+        self._report(fault.state, f"MongoDB at {self._address} {fault.description} – {fault.fix}")
         return self._back_off()
 
-    def _found_foreign_data(self, problem: ForeignDataError) -> float:
-        """Report foreign data once it has lasted `foreign_confirm_s`. Return for how many seconds to pause."""
+    def _found_foreign_data(self, error: ForeignDataError) -> float:
+        """Report foreign data once it has lasted `foreign_confirm_s`. Return the seconds to pause."""
         now_s = self._monotonic_s()
-        self._in_contact = False
+        self._is_verified = False
         if self._suspected_since_s is None:
             self._suspected_since_s = now_s
         remaining_s = self._suspected_since_s + self._foreign_confirm_s - now_s
         if remaining_s > 0:
-            return min(remaining_s, LAST_RETRY_S)
+            return min(remaining_s, MAX_RETRY_S)
 
-        whose = "the ledger of another or an earlier cluster"
+        contents = "the ledger of another or an earlier cluster"
         fix = FOREIGN_FIX
         if self.successor_id:
             fix = "That cluster was restored from this one, so do not delete its data: see `status`"
         elif self.later_history is not None:
-            whose = "a later history of this cluster"
+            contents = "a later history of this cluster"
             fix = "It may have the only record of a payout, so keep it: `status` names the fix"
         self._report(
             "foreign",
-            f"MongoDB at {self._address}: database {self._database_name} holds {whose}: {problem}. Writes to "
-            f"MongoDB are paused. {fix}",
+            f"MongoDB at {self._address}: database {self._database_name} holds {contents}: {error}. Writes "
+            f"to MongoDB are paused. {fix}",
         )
         return self._back_off()
 
@@ -514,12 +532,14 @@ class Projector:
         self._meter.database_state = state
 
     def _back_off(self) -> float:
-        self._in_contact = False
-        pause_s, self._retry_s = self._retry_s, min(self._retry_s * 2, LAST_RETRY_S)
+        """Return the pause before the next attempt, which doubles after each failure."""
+        self._is_verified = False
+        pause_s = self._retry_s
+        self._retry_s = min(self._retry_s * 2, MAX_RETRY_S)
         return pause_s
 
 
-def _place(checkpoint: Checkpoint | None) -> tuple[int, str] | None:
+def _position(checkpoint: Checkpoint | None) -> tuple[int, str] | None:
     return None if checkpoint is None else (checkpoint.applied_index, checkpoint.cluster_id)
 
 

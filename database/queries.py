@@ -15,10 +15,11 @@ from super_node.database.driver import ASCENDING, DESCENDING
 if TYPE_CHECKING:
     from pymongo.database import Database
 
-_WHOLE_BATCH = 2**31 - 1  # MongoDB ends a batch at 16 MiB; by default the first has only 101 documents
+# A batch size that never limits. By default the first batch has only 101 documents. Any batch ends at 16 MiB.
+_WHOLE_BATCH = 2**31 - 1
 # A pipeline may have 1,000 stages, but only 200 in a debug build and 50 on Atlas's free clusters. The first
 # query takes a few stages, and each further query takes one.
-_AT_ONCE = 40
+_MAX_QUERIES = 40
 
 
 class Query(NamedTuple):
@@ -32,23 +33,26 @@ class Query(NamedTuple):
 
 
 def run_together(database: Database[Document], queries: Sequence[Query]) -> list[list[Document]]:
-    """Return the documents of each query, with one aggregation for every 40. Raises PyMongoError."""
-    batches = (queries[at : at + _AT_ONCE] for at in range(0, len(queries), _AT_ONCE))
-    return [documents for batch in batches for documents in _aggregate(database, batch)]
+    """Return the documents of each query. One aggregation runs up to _MAX_QUERIES. Raises PyMongoError."""
+    results = []
+    for start in range(0, len(queries), _MAX_QUERIES):
+        results += _aggregate(database, queries[start : start + _MAX_QUERIES])
+    return results
 
 
 def _aggregate(database: Database[Document], queries: Sequence[Query]) -> list[list[Document]]:
-    found: list[list[Document]] = [[] for _ in queries]
     pipeline = _pipeline(queries[0], 0)
     for number, query in enumerate(queries[1:], 1):
         pipeline.append({"$unionWith": {"coll": query.collection, "pipeline": _pipeline(query, number)}})
-    for each in database[queries[0].collection].aggregate(pipeline, batchSize=_WHOLE_BATCH):
-        found[each["query"]].append(each["document"])
 
-    for query, documents in zip(queries, found, strict=True):
+    results: list[list[Document]] = [[] for _ in queries]
+    for labeled in database[queries[0].collection].aggregate(pipeline, batchSize=_WHOLE_BATCH):
+        results[labeled["query"]].append(labeled["document"])
+
+    for query, documents in zip(queries, results, strict=True):
         if query.sort:  # the order of a union is unspecified
             documents.sort(key=itemgetter(query.sort.lstrip("-")), reverse=query.sort.startswith("-"))
-    return found
+    return results
 
 
 def _pipeline(query: Query, number: int) -> list[Document]:

@@ -4,7 +4,8 @@ The collection `days` has each follower's running totals at the end of each day 
 is therefore the difference between two documents. A correction that excuses downtime after a day has ended is
 applied to that day's document when the document is read.
 
-If MongoDB was disabled at a midnight, the totals at that midnight are unknown. No report begins or ends there.
+If MongoDB was disabled at a midnight, the totals at that midnight are unknown, so no report can begin or
+end there.
 """
 
 from __future__ import annotations
@@ -34,8 +35,8 @@ from super_node.settings import DatabaseSettings, redact_uri
 
 DAY = timedelta(days=1)
 DISABLED = "this needs MongoDB, but database.enabled is false"
-AWAY_S = 5.0  # after a failure MongoDB counts as away so long: nobody waits for it
-CHECKPOINT_S = 2.0
+FAIL_FAST_S = 5.0  # for this long after a failure, queries fail at once instead of waiting for MongoDB
+CHECKPOINT_WAIT_S = 2.0  # how long has_all_until waits for the next checkpoint
 _FIRST_DAY = datetime(2000, 1, 1, tzinfo=UTC)  # no cluster is older
 _CHUNK = 1000  # the number of followers in one query
 RECORD_KINDS = ("adjustments", "bans", "claims")
@@ -43,7 +44,9 @@ _SUMS = ("earned", "penalties", "adjusted", "claimed")
 _TURNS = ("answered", "missed", "excused")
 _NOT_SUMMED = ("follower", "uptime_percent", "unmeasured_percent", "uptime_basis")
 # The basis of an uptime: measured time, the counts of turns from before release 0.9.0, or both.
-BY_TIME, BY_TURNS, MIXED = "time", "turns", "mixed"
+BY_TIME = "time"
+BY_TURNS = "turns"
+MIXED = "mixed"
 UNTIMED_NOTE = (
     "for the days before the upgrade to 0.9.0, the uptime is computed from answered and missed turns"
 )
@@ -51,7 +54,7 @@ UNTIMED_NOTE = (
 # follower that has never earned points.
 _COUNTED = {"retired": False, "$or": [{"state": "active"}, {"earned": {"$gt": 0}}]}
 _PAUSES = Query("pauses", {}, "from")
-_NOTHING: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)
+_NO_TOTALS: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)  # the totals before the first day
 _UPTIME_FIELDS = {"_id": 0} | dict.fromkeys(
     ("node", "day", "up_s", "down_s", "maintenance_s", "untimed", "answered", "missed"), 1
 )
@@ -109,9 +112,9 @@ class FollowerReport(NamedTuple):
 
     def checked(self) -> FollowerReport:
         """Return this line. Raises ReportError if its sums do not add up."""
-        due = self.opening + self.points - self.claimed
-        if due != self.closing:
-            raise ReportError(f"{self.follower}: the balance is {self.closing}, but its sums give {due}")
+        expected = self.opening + self.points - self.claimed
+        if expected != self.closing:
+            raise ReportError(f"{self.follower}: the balance is {self.closing}, but its sums give {expected}")
         return self
 
 
@@ -154,15 +157,14 @@ def total(lines: Iterable[FollowerReport]) -> FollowerReport:
     return FollowerReport(follower="all", uptime_percent=None, uptime_basis=basis, **sums).checked()
 
 
-def notes(period: str, together: FollowerReport, warnings: Sequence[str] = ()) -> list[tuple[str, str | int]]:
-    """What a spreadsheet says of its lines: from when they are, and their sums."""
-    sums = [(name, value) for name, value in together._asdict().items() if isinstance(value, int)]
-    return [
-        ("period", period),
-        *sums,
-        *(("warning", each) for each in warnings),
-        *([("uptime", UNTIMED_NOTE)] if together.uptime_basis != BY_TIME else []),
-    ]
+def notes(period: str, summed: FollowerReport, warnings: Sequence[str] = ()) -> list[tuple[str, str | int]]:
+    """Return the labels and values for a spreadsheet's notes: the period, the sums and the warnings."""
+    rows: list[tuple[str, str | int]] = [("period", period)]
+    rows += [(name, value) for name, value in summed._asdict().items() if isinstance(value, int)]
+    rows += [("warning", warning) for warning in warnings]
+    if summed.uptime_basis != BY_TIME:
+        rows.append(("uptime", UNTIMED_NOTE))
+    return rows
 
 
 def midnight(at: datetime) -> datetime:
@@ -187,10 +189,12 @@ class Records:
     ) -> None:
         self._settings = settings
         self.is_enabled = is_enabled
-        self._cluster_name, self._cluster_id = cluster_name, cluster_id
+        self._cluster_name = cluster_name
+        self._cluster_id = cluster_id
         self._connection = Connection(settings.uri, lambda: new_client(settings.uri))
         self._lock = threading.Lock()
-        self._away_until, self._problem = 0.0, DatabaseUnreachableError()
+        self._retry_at_s = 0.0  # until this monotonic time, queries fail with _last_error
+        self._last_error = DatabaseUnreachableError()
 
     def close(self) -> None:
         """Close the connections."""
@@ -201,13 +205,15 @@ class Records:
 
         That is so if the checkpoint covers a later change, and every follower's time is counted up to `end`.
         The checkpoint is written after the changes, so this method waits briefly for it."""
-        deadline = time.monotonic() + CHECKPOINT_S
-        own = {"_id": self._cluster_name} if self._cluster_name else {}
-        (later,) = self._ask(Query("rewards", {"updated_at": {"$gte": end}}, limit=1))
-        while later:
-            (checkpoints,) = self._ask(Query("projection", own, limit=1))
-            if checkpoints and checkpoints[0]["applied_index"] >= later[0]["applied_index"]:
-                (behind,) = self._ask(Query("rewards", {"counted_until": {"$lt": end}, **_COUNTED}, limit=1))
+        deadline = time.monotonic() + CHECKPOINT_WAIT_S
+        of_cluster = {"_id": self._cluster_name} if self._cluster_name else {}
+        (later_changes,) = self._query(Query("rewards", {"updated_at": {"$gte": end}}, limit=1))
+        while later_changes:
+            (checkpoints,) = self._query(Query("projection", of_cluster, limit=1))
+            if checkpoints and checkpoints[0]["applied_index"] >= later_changes[0]["applied_index"]:
+                (behind,) = self._query(
+                    Query("rewards", {"counted_until": {"$lt": end}, **_COUNTED}, limit=1)
+                )
                 return not behind
             if time.monotonic() >= deadline:
                 break
@@ -216,18 +222,19 @@ class Records:
 
     def report(self, begin: datetime, end: datetime, *, members: bool = True) -> Report:
         """Return the report from one midnight to another. `lines` describes the arguments."""
-        newest, followers, pauses, checkpoints = self._ask(
+        newest, followers, pauses, checkpoints = self._query(
             Query("summary", {}, "-closed_at", 1),
             _followers_after("", members),
             _PAUSES,
             Query("projection", {}),
         )
-        written = max((each["applied_index"] for each in checkpoints), default=0)
-        if any(written < each["applied_index"] for each in pauses):
+
+        checkpoint_index = max((checkpoint["applied_index"] for checkpoint in checkpoints), default=0)
+        if any(checkpoint_index < pause["applied_index"] for pause in pauses):
             raise ReportError("MongoDB is still being filled after database.enabled was set: try again later")
-        warnings = [
-            _check_pause(each, begin, end) for each in pauses if each["from"] < end and begin <= each["until"]
-        ]
+
+        overlapping = (pause for pause in pauses if pause["from"] < end and begin <= pause["until"])
+        warnings = [_check_pause(pause, begin, end) for pause in overlapping]
         lines = self._lines(followers, max(begin, _FIRST_DAY), end, members)
         return Report(newest[0]["closed_at"] if newest else None, lines, warnings)
 
@@ -242,22 +249,35 @@ class Records:
     ) -> Iterator[FollowerReport]:
         """Yield the lines, a chunk at a time. `followers` is the first chunk."""
         now = min(end, datetime.now(UTC))
-        while names := [each["_id"] for each in followers]:
-            some = _between(names)
-            bans, first_days, last_days, corrections, followers = self._ask(
-                Query("bans", {"node": some, "from": {"$lt": now}, "until": {"$gt": begin}}),
-                _last_days(some, begin),
-                _last_days(some, end),
-                _corrections(some, begin),
+        while names := [follower["_id"] for follower in followers]:
+            id_range = _between(names)
+            bans, first_days, last_days, corrections, followers = self._query(
+                Query("bans", {"node": id_range, "from": {"$lt": now}, "until": {"$gt": begin}}),
+                _last_days(id_range, begin),
+                _last_days(id_range, end),
+                _corrections(id_range, begin),
                 _followers_after(names[-1], members),
             )
-            banned, corrected = _by_follower(bans), _by_follower(corrections)
-            before, after = ({each["node"]: each for each in days} for days in (first_days, last_days))
-            for name in filter(after.__contains__, names):
-                old = _corrected(before.get(name, _NOTHING), corrected.get(name, ()), begin)
-                new = _corrected(after[name], corrected.get(name, ()), end)
-                line = _line(name, old, new, _banned_s(banned.get(name, ()), begin, now))
-                if line.turns or line.unmeasured_percent is not None or any(line[7:13]):
+            bans_of = _by_follower(bans)
+            corrections_of = _by_follower(corrections)
+            opening_days = {day["node"]: day for day in first_days}
+            closing_days = {day["node"]: day for day in last_days}
+
+            for name in names:
+                if name not in closing_days:
+                    continue
+                old = _corrected(opening_days.get(name, _NO_TOTALS), corrections_of.get(name, ()), begin)
+                new = _corrected(closing_days[name], corrections_of.get(name, ()), end)
+                line = _line(name, old, new, _banned_s(bans_of.get(name, ()), begin, now))
+                amounts = (
+                    line.opening,
+                    line.earned,
+                    line.penalties,
+                    line.adjusted,
+                    line.claimed,
+                    line.closing,
+                )
+                if line.turns or line.unmeasured_percent is not None or any(amounts):
                     yield line
 
     def record(
@@ -269,74 +289,91 @@ class Records:
         documents of each kind. `tenure` limits the result to the time in which one owner had the follower, so
         a length that reaches further back is left out."""
         begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
-        own, shown = {"node": name}, [{"$project": {"node": 0, "applied_index": 0}}]
-        pauses, days, corrections, *found = self._ask(
+        of_follower = {"node": name}
+        projection = [{"$project": {"node": 0, "applied_index": 0}}]
+        pauses, days, corrections, *documents_by_kind = self._query(
             _PAUSES,
             # A follower has at most one document a day, so this many reach back far enough.
-            Query("days", own, "-day", max(lengths) + 1),
+            Query("days", of_follower, "-day", max(lengths) + 1),
             _corrections(name, min(begins)),
-            Query("adjustments", own | _within(tenure, "at"), "-at", count, shown),
-            Query("bans", own | _within(tenure, "from"), "-from", count, shown),
-            Query("claims", own | _claims_within(tenure), "-at", count, shown),
+            Query("adjustments", of_follower | _within(tenure, "at"), "-at", count, projection),
+            Query("bans", of_follower | _within(tenure, "from"), "-from", count, projection),
+            Query("claims", of_follower | _claims_within(tenure), "-at", count, projection),
         )
-        begins = [each for each in begins if plain(each) > tenure.spans[-1][0]]
-        begins = list(takewhile(lambda each: not _is_paused(pauses, each), begins))
-        before = [next((each for each in days if each["day"] < begin), _NOTHING) for begin in begins]
-        before = [_corrected(day, corrections, begin) for day, begin in zip(before, begins, strict=True)]
-        newest = dict(zip(RECORD_KINDS, found, strict=True))
+
+        begins = [begin for begin in begins if plain(begin) > tenure.spans[-1][0]]
+        begins = list(takewhile(lambda begin: not _is_paused(pauses, begin), begins))
+        opening_days = []
+        for begin in begins:
+            opening_day = next((day for day in days if day["day"] < begin), _NO_TOTALS)
+            opening_days.append(_corrected(opening_day, corrections, begin))
+
+        newest = dict(zip(RECORD_KINDS, documents_by_kind, strict=True))
         if newest["claims"]:
             self._add_payments(name, newest["claims"])
         return FollowerRecord(
-            [_line(name, old, days[0]) for old in before] if days else [],
-            {kind: [_with_id(each) for each in documents] for kind, documents in newest.items()},
+            [_line(name, opening_day, days[0]) for opening_day in opening_days] if days else [],
+            {kind: list(map(_with_id, documents)) for kind, documents in newest.items()},
         )
 
     def daily_uptime(
         self, names: Sequence[str], begin: datetime, count: int
     ) -> dict[str, list[tuple[int, int]]]:
-        """Return each follower's milliseconds up and down on each of `count` days from a midnight on."""
-        dates, before = [begin + n * DAY for n in range(count)], begin - DAY
-        stored: dict[str, dict[datetime, Document]] = {name: {} for name in names}
-        some, fields = {"$in": names}, {"$project": _UPTIME_FIELDS}
-        pauses, within, earlier, found = self._ask(
+        """Return each follower's milliseconds up and down on each of `count` days. `begin` is a midnight."""
+        dates = [begin + n * DAY for n in range(count)]
+        day_before = begin - DAY
+        ids = {"$in": names}
+        fields = {"$project": _UPTIME_FIELDS}
+        pauses, days_within, days_before, corrections = self._query(
             _PAUSES,
-            Query("days", {"node": some, "day": {"$gte": begin, "$lte": dates[-1]}}, then=[fields]),
-            _last_days(some, begin),
-            _corrections(some, begin),
+            Query("days", {"node": ids, "day": {"$gte": begin, "$lte": dates[-1]}}, then=[fields]),
+            _last_days(ids, begin),
+            _corrections(ids, begin),
         )
-        for each in (*within, *earlier):
-            stored[each["node"]][max(each["day"], before)] = each
-        corrections = _by_follower(found)
-        unknown = [_is_paused(pauses, each) or _is_paused(pauses, each + DAY) for each in dates]
+
+        # A follower's last earlier document stands for the day before `begin`, however old it is.
+        days_of: dict[str, dict[datetime, Document]] = {name: {} for name in names}
+        for day in (*days_within, *days_before):
+            days_of[day["node"]][max(day["day"], day_before)] = day
+        corrections_of = _by_follower(corrections)
+        is_unknown = [_is_paused(pauses, date) or _is_paused(pauses, date + DAY) for date in dates]
+
         uptimes = {}
-        for name, days in stored.items():
-            times = _daily_uptime(days, [before, *dates], corrections.get(name, []))
-            uptimes[name] = [(0, 0) if unknown[at] else each for at, each in enumerate(times)]
+        for name, days in days_of.items():
+            times = _daily_uptime(days, [day_before, *dates], corrections_of.get(name, []))
+            uptimes[name] = [(0, 0) if is_unknown[n] else up_and_down for n, up_and_down in enumerate(times)]
         return uptimes
 
     def _add_payments(self, name: str, claims: Sequence[Document]) -> None:
-        """Add `paid_at`, `undone_at` and `state` to a follower's claims. Only an OwnClaim has `owner`."""
-        names = [each["payout"] for each in claims if each.get("payout")]
-        own = {"node": name, "id": {"$in": [each["_id"]["claim"] for each in claims if "owner" in each]}}
-        found, paid = self._ask(Query("payouts", {"_id": {"$in": names}}), Query("paid_claims", own))
-        payouts, marks = {each["_id"]: each for each in found}, {each["id"]: each["at"] for each in paid}
-        for each in claims:
-            payout = payouts.get(each.setdefault("payout", ""), {})
-            paid_at = marks.get(each["_id"]["claim"], payout.get("paid_at"))
+        """Add `paid_at`, `undone_at` and `state` to a follower's claims.
+
+        Only a payout's claim and an OwnClaim have a payment. An OwnClaim has the field `owner`."""
+        payout_names = [claim["payout"] for claim in claims if claim.get("payout")]
+        own_claim_ids = [claim["_id"]["claim"] for claim in claims if "owner" in claim]
+        payout_documents, paid_claims = self._query(
+            Query("payouts", {"_id": {"$in": payout_names}}),
+            Query("paid_claims", {"node": name, "id": {"$in": own_claim_ids}}),
+        )
+        payouts = {payout["_id"]: payout for payout in payout_documents}
+        paid_times = {paid["id"]: paid["at"] for paid in paid_claims}
+
+        for claim in claims:
+            payout = payouts.get(claim.setdefault("payout", ""), {})
+            paid_at = paid_times.get(claim["_id"]["claim"], payout.get("paid_at"))
             undone_at = payout.get("undone_at")
-            is_tracked = each.pop("owner", None) is not None or each["payout"]
-            state = claim_state(each["amount"], plain(paid_at), plain(undone_at)) if is_tracked else None
-            each |= {"paid_at": paid_at, "undone_at": undone_at, "state": state}
+            has_payment = claim.pop("owner", None) is not None or claim["payout"]
+            state = claim_state(claim["amount"], plain(paid_at), plain(undone_at)) if has_payment else None
+            claim |= {"paid_at": paid_at, "undone_at": undone_at, "state": state}
 
     def turns(self, name: str, before: int, count: int, tenure: Tenure = ALWAYS) -> list[Document]:
         """Return a follower's last `count` turns before the interval with the number `before`, newest first.
 
         The turns have the same form as the recent turns that ~FOLLOWER returns from the ledger."""
         earlier = {"node": name, "interval": {"$lt": before}} | _within(tenure, "opened_at", "closed_at")
-        (documents,) = self._ask(Query("intervals", earlier, "-interval", count))
+        (documents,) = self._query(Query("intervals", earlier, "-interval", count))
 
         excused = [turn["interval"] for turn in documents if turn["outcome"] == TurnOutcome.EXCUSED]
-        summaries = self._ask(Query("summary", {"_id": {"$in": excused}}))[0] if excused else []
+        summaries = self._query(Query("summary", {"_id": {"$in": excused}}))[0] if excused else []
         excuses = {summary["_id"]: summary["excuse"] for summary in summaries}
 
         return [
@@ -356,9 +393,11 @@ class Records:
     def probes(self, name: str, begin_ms: int, end_ms: int, count: int) -> list[Document]:
         """Return `opened_at` and `seen` of the probed turns among a time span's first and last `count`."""
         within = {"node": name, "opened_at": {"$gte": to_date(begin_ms), "$lt": to_date(end_ms)}}
-        first, last = self._ask(*(Query("intervals", within, by, count) for by in ("interval", "-interval")))
-        probed = (each for each in (*first, *last) if each.get("seen"))
-        return [{field: plain(each[field]) for field in ("opened_at", "seen")} for each in probed]
+        first, last = self._query(
+            Query("intervals", within, "interval", count), Query("intervals", within, "-interval", count)
+        )
+        probed = [turn for turn in (*first, *last) if turn.get("seen")]
+        return [{"opened_at": plain(turn["opened_at"]), "seen": plain(turn["seen"])} for turn in probed]
 
     def outages(
         self, names: Sequence[str], begin_ms: int, end_ms: int
@@ -366,13 +405,13 @@ class Records:
         """Return each follower's ended outages that overlap a time span, as (from, until, reason).
 
         The outages are as they were measured, without corrections."""
-        found: dict[str, list[tuple[int, int, str]]] = {}
+        outages: dict[str, list[tuple[int, int, str]]] = {}
         overlapping = {"from": {"$lt": to_date(end_ms)}, "until": {"$gt": to_date(begin_ms)}}
-        for each in self._of_followers("outages", names, overlapping):
-            found.setdefault(each["node"], []).append(
-                (plain(each["from"]), plain(each["until"]), each["reason"])
+        for outage in self._of_followers("outages", names, overlapping):
+            outages.setdefault(outage["node"], []).append(
+                (plain(outage["from"]), plain(outage["until"]), outage["reason"])
             )
-        return found
+        return outages
 
     def excused(
         self, names: Sequence[str], since_ms: int, last_ms: int | None
@@ -380,20 +419,24 @@ class Records:
         """Return each follower's excused spans, from the corrections made between two moments.
 
         If `last_ms` is None, the latest corrections count too."""
-        found: dict[str, list[tuple[int, int]]] = {}
-        made = {"$gte": to_date(since_ms)} | ({} if last_ms is None else {"$lte": to_date(last_ms)})
-        documents = self._of_followers("corrections", names, {"at": made})
+        spans_by_follower: dict[str, list[tuple[int, int]]] = {}
+        dates = {"$gte": to_date(since_ms)}
+        if last_ms is not None:
+            dates["$lte"] = to_date(last_ms)
+        documents = self._of_followers("corrections", names, {"at": dates})
 
-        for each in sorted(documents, key=lambda each: each["applied_index"]):
-            spans = found.setdefault(each["node"], [])
-            spans += spans_of(each)
-            if withdrawn := spans_of(each, "withdrawn"):
+        for correction in sorted(documents, key=lambda correction: correction["applied_index"]):
+            spans = spans_by_follower.setdefault(correction["node"], [])
+            spans += spans_of(correction)
+            if withdrawn := spans_of(correction, "withdrawn"):
                 spans[:] = list(without(spans, withdrawn))
-        return found
+        return spans_by_follower
 
     def _of_followers(self, collection: str, names: Sequence[str], query: Document) -> Iterator[Document]:
-        for at in range(0, len(names), _CHUNK):
-            yield from self._ask(Query(collection, {"node": {"$in": names[at : at + _CHUNK]}, **query}))[0]
+        for start in range(0, len(names), _CHUNK):
+            yield from self._query(
+                Query(collection, {"node": {"$in": names[start : start + _CHUNK]}, **query})
+            )[0]
 
     def _client(self) -> driver.MongoClient[Document]:
         with self._lock:
@@ -401,40 +444,42 @@ class Records:
 
     def audit(self, before: int, count: int) -> list[Document]:
         """Return the audit entries before a serial number, newest first. Times are in ms."""
-        (found,) = self._ask(Query("audit", {"_id": {"$lt": before}}, "-_id", count))
-        return [plain(each) for each in found]
+        (entries,) = self._query(Query("audit", {"_id": {"$lt": before}}, "-_id", count))
+        return [plain(entry) for entry in entries]
 
-    def _ask(self, *queries: Query) -> list[list[Document]]:
+    def _query(self, *queries: Query) -> list[list[Document]]:
         """Return the documents of each query. The same round trip checks which cluster owns the database."""
         if not self.is_enabled():
             raise DisabledError(DISABLED)
-        if time.monotonic() < self._away_until:
-            raise copy(self._problem)
+        if time.monotonic() < self._retry_at_s:
+            raise copy(self._last_error)
 
         try:
             database = self._client()[self._settings.name]
-            checkpoints, *found = run_together(database, [Query("projection", {}), *queries])
-        except DatabaseConfigError as problem:
-            raise ReportError(str(problem)) from problem
-        except driver.errors.PyMongoError as problem:
-            who = f"MongoDB at {redact_uri(self._settings.uri)}"
-            fault = fault_of(problem, self._client())
+            checkpoints, *results = run_together(database, [Query("projection", {}), *queries])
+        except DatabaseConfigError as error:
+            raise ReportError(str(error)) from error
+        except driver.errors.PyMongoError as error:
+            server = f"MongoDB at {redact_uri(self._settings.uri)}"
+            fault = fault_of(error, self._client())
             if fault.state == "refused":
-                self._problem = RefusalError(f"{who} {fault.what} – {fault.fix}")
+                self._last_error = RefusalError(f"{server} {fault.description} – {fault.fix}")
             else:
-                self._problem = DatabaseUnreachableError(f"{who} does not respond: {brief(problem)}")
-            self._away_until = time.monotonic() + AWAY_S
-            raise copy(self._problem) from problem
+                self._last_error = DatabaseUnreachableError(f"{server} does not respond: {brief(error)}")
+            self._retry_at_s = time.monotonic() + FAIL_FAST_S
+            raise copy(self._last_error) from error
 
         self._check_owner(checkpoints)
-        return found
+        return results
 
     def _check_owner(self, checkpoints: Iterable[Document]) -> None:
         """Raise ReportError if the database belongs to another cluster. Releases before 0.3.0 wrote no id."""
         if not self._cluster_name:
             return
-        name, cluster_id = self._cluster_name, self._cluster_id()
-        owners = {each["_id"]: each.get("cluster_id") for each in checkpoints}
+
+        name = self._cluster_name
+        cluster_id = self._cluster_id()
+        owners = {checkpoint["_id"]: checkpoint.get("cluster_id") for checkpoint in checkpoints}
         if owners and name not in owners:
             owner = f"of the cluster {min(owners)}, not of {name}"
         elif cluster_id and owners.get(name, cluster_id) not in (None, cluster_id):
@@ -447,7 +492,8 @@ class Records:
 
 
 def _is_paused(pauses: Iterable[Document], at: datetime) -> bool:
-    return any(each["from"] < at <= each["until"] for each in pauses)
+    """Return whether MongoDB was disabled at a moment."""
+    return any(pause["from"] < at <= pause["until"] for pause in pauses)
 
 
 def _check_pause(pause: Document, begin: datetime, end: datetime) -> str:
@@ -472,7 +518,7 @@ def _within(tenure: Tenure, *fields: str) -> Document:
     if tenure == ALWAYS:
         return {}
     spans = ({"$gt": to_date(begin), "$lt": to_date(end)} for begin, end in tenure.spans)
-    return {"$or": [dict.fromkeys(fields, each) for each in spans]}
+    return {"$or": [dict.fromkeys(fields, span) for span in spans]}
 
 
 def _claims_within(tenure: Tenure) -> Document:
@@ -481,42 +527,42 @@ def _claims_within(tenure: Tenure) -> Document:
     The time alone is not enough: a former owner's points can be claimed during this owner's tenure."""
     if tenure == ALWAYS:
         return {}
-    own = {"owner": {"$in": [tenure.owner, "", None]}, "payout": {"$nin": tenure.other_payouts}}
-    return own | _within(tenure, "at")
+    of_owner = {"owner": {"$in": [tenure.owner, "", None]}, "payout": {"$nin": tenure.other_payouts}}
+    return of_owner | _within(tenure, "at")
 
 
-def _corrections(some: Document | str, since: datetime) -> Query:
+def _corrections(ids: Document | str, since: datetime) -> Query:
     """Return the query for the followers' corrections that were made at or after a moment."""
-    return Query("corrections", {"node": some, "at": {"$gte": since}})
+    return Query("corrections", {"node": ids, "at": {"$gte": since}})
 
 
-def _last_days(some: Document, until: datetime) -> Query:
+def _last_days(ids: Document, until: datetime) -> Query:
     """Return the query for each follower's last document of `days` before a midnight."""
     newest: list[Document] = [
         {"$sort": {"node": ASCENDING, "day": DESCENDING}},
         {"$group": {"_id": "$node", "day": {"$first": "$$ROOT"}}},
         {"$replaceRoot": {"newRoot": "$day"}},
     ]
-    return Query("days", {"node": some, "day": {"$lt": until}}, then=newest)
+    return Query("days", {"node": ids, "day": {"$lt": until}}, then=newest)
 
 
 def _by_follower(documents: Iterable[Document]) -> dict[str, list[Document]]:
-    found: dict[str, list[Document]] = {}
-    for each in documents:
-        found.setdefault(each["node"], []).append(each)
-    return found
+    grouped: dict[str, list[Document]] = {}
+    for document in documents:
+        grouped.setdefault(document["node"], []).append(document)
+    return grouped
 
 
 def _banned_s(bans: Iterable[Document], begin: datetime, end: datetime) -> int:
     """Return how many seconds of these bans lie between `begin` and `end`."""
-    return sum(int((min(each["until"], end) - max(each["from"], begin)).total_seconds()) for each in bans)
+    return sum(int((min(ban["until"], end) - max(ban["from"], begin)).total_seconds()) for ban in bans)
 
 
 def _with_id(document: Document) -> Document:
     """Convert a claim, adjustment or ban to the ledger's types, and replace its `_id` with its own `id`."""
     key = document.pop("_id")
-    shown = {field: plain(value) for field, value in document.items()}
-    return shown | {"id": key.get("claim") or key.get("adjust")}
+    fields = {field: plain(value) for field, value in document.items()}
+    return fields | {"id": key.get("claim") or key.get("adjust")}
 
 
 def _between(names: Sequence[str]) -> Document:
@@ -530,19 +576,22 @@ def _corrected(day: Document, corrections: Iterable[Document], until: datetime) 
     `day` is the follower's last document before the midnight `until`. Excused time counts as maintenance."""
     if "down_s" not in day:
         return day
-    excused_ms = sum(
-        overlap_ms(spans_of(each), plain(until)) - overlap_ms(spans_of(each, "withdrawn"), plain(until))
-        for each in corrections
-        if each["at"] >= until
-    )
+
+    excused_ms = 0
+    for correction in corrections:
+        if correction["at"] >= until:
+            excused_ms += overlap_ms(spans_of(correction), plain(until))
+            excused_ms -= overlap_ms(spans_of(correction, "withdrawn"), plain(until))
+
     excused_s = max(-day["maintenance_s"], min(excused_ms / 1000, day["down_s"]))
     return day | {"down_s": day["down_s"] - excused_s, "maintenance_s": day["maintenance_s"] + excused_s}
 
 
 def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> FollowerReport:
-    """The line between two documents of `days`."""
-    answered, missed, excused = (new[each] - old[each] for each in _TURNS)
-    before, after = totals_of(old) or Totals(), totals_of(new) or Totals()
+    """Return the difference between two documents of `days` as a line of a report."""
+    answered, missed, excused = (new[field] - old[field] for field in _TURNS)
+    before = totals_of(old) or Totals()
+    after = totals_of(new) or Totals()
     time = Totals(
         after.up_ms - before.up_ms,
         after.down_ms - before.down_ms,
@@ -550,13 +599,18 @@ def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Followe
         after.unmeasured_ms - before.unmeasured_ms,
     )
     fields: Document = time.shown()
-    hits, misses = (late - early for early, late in zip(_untimed(old), _untimed(new), strict=True))
+
+    # Turns from before release 0.9.0 have no measured time, so each counts as the usual time between turns.
+    old_hits, old_misses = _untimed(old)
+    new_hits, new_misses = _untimed(new)
+    hits = new_hits - old_hits
+    misses = new_misses - old_misses
     if hits or misses:
         turn_ms = after.untimed.turn_ms if after.untimed else 1
         fields["uptime_percent"] = percent(time.up_ms + hits * turn_ms, time.down_ms + misses * turn_ms)
         fields["uptime_basis"] = MIXED if time.up_ms or time.down_ms else BY_TURNS
 
-    fields |= {each: new[each] - old[each] for each in _SUMS}
+    fields |= {field: new[field] - old[field] for field in _SUMS}
     fields |= {"opening": int(old["amount"]), "closing": int(new["amount"])}
     return FollowerReport(
         name, answered + missed + excused, answered, missed, excused, banned_s, **fields
@@ -569,23 +623,28 @@ def _daily_uptime(
     """Return the ms up and down on each date except the first. Untimed turns count as they do in _line."""
     untimed = days[max(days)].get("untimed") if days else None
     turn_ms = untimed["turn_ms"] if untimed else 1
-    totals, stored = [], _NOTHING
+
+    totals = []
+    stored = _NO_TOTALS
     for date in dates:
         stored = days.get(date, stored)
-        day = (
-            _corrected(stored, corrections, stored["day"] + DAY)
-            if corrections and "day" in stored
-            else stored
-        )
+        day = stored
+        if corrections and "day" in stored:
+            day = _corrected(stored, corrections, stored["day"] + DAY)
         hits, misses = _untimed(day)
-        up_ms, down_ms = round(1000 * day.get("up_s", 0)), round(1000 * day.get("down_s", 0))
-        totals.append((up_ms + hits * turn_ms, down_ms + misses * turn_ms))
-    return [(max(0, new[0] - old[0]), max(0, new[1] - old[1])) for old, new in pairwise(totals)]
+        up_ms = round(1000 * day.get("up_s", 0)) + hits * turn_ms
+        down_ms = round(1000 * day.get("down_s", 0)) + misses * turn_ms
+        totals.append((up_ms, down_ms))
+
+    return [
+        (max(0, new_up - old_up), max(0, new_down - old_down))
+        for (old_up, old_down), (new_up, new_down) in pairwise(totals)
+    ]
 
 
 def _untimed(day: Document) -> tuple[int, int]:
     """Return the day's totals of answered and missed turns from before release 0.9.0 began to count time."""
-    turns = day.get("untimed", day) or _NOTHING
+    turns = day.get("untimed", day) or _NO_TOTALS
     return turns["answered"], turns["missed"]
 
 

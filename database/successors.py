@@ -9,20 +9,22 @@ from __future__ import annotations
 
 import secrets
 
-_IDS = 2**128
-_STEP = 2**48  # at most, from a cluster to its successor
-_NEAR = 2**64  # room for 65,536 restores; one pair of strangers in 2**64 is as near
+_ID_COUNT = 2**128
+_MAX_STEP = 2**48  # the largest difference between a cluster's id and its successor's id
+# The largest difference between related ids. It allows 65,536 restores. The chance that two unrelated ids are
+# this close is 1 in 2**64.
+_MAX_DISTANCE = 2**64
 
 
 def successor_of(cluster_id: str) -> str:
     """Return a new id for a cluster that is restored from the cluster with this id."""
-    return f"{(int(cluster_id, 16) + 1 + secrets.randbelow(_STEP)) % _IDS:032x}"
+    return f"{(int(cluster_id, 16) + 1 + secrets.randbelow(_MAX_STEP)) % _ID_COUNT:032x}"
 
 
 def succeeds(cluster_id: str, other_id: str) -> bool:
     """Return whether the first cluster descends from the second, through one or more restores."""
     try:
-        return 0 < (int(cluster_id, 16) - int(other_id, 16)) % _IDS <= _NEAR
+        return 0 < (int(cluster_id, 16) - int(other_id, 16)) % _ID_COUNT <= _MAX_DISTANCE
     except ValueError:  # an id that is not a number, because somebody has edited the checkpoint
         return False
 

@@ -20,7 +20,7 @@ from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, percent, unmeasured_percent
 from super_node.ledger.outbox import DayRow, ExplainedRow, IntervalRow
 
-# The names of a document's fields in order, each with its conversion, or None if the value is stored as it is.
+# The names of a document's fields in order, each with its conversion, or None if it needs none.
 _Layout = dict[str, Callable[[Any], Any] | None]
 
 
@@ -54,77 +54,97 @@ class _Converter:
     """Converts the values of similar rows to document fields. It converts only what differs between rows."""
 
     def __init__(self, layout: _Layout) -> None:
-        self._names, self._conversions = list(layout), list(layout.values())
+        self._names = list(layout)
+        self._conversions = list(layout.values())
         self._first_values: tuple[Any, ...] = ()
-        self.first: Document = {}
+        self.first: Document = {}  # all fields of the first row
 
     def add_differences(self, document: Document, values: tuple[Any, ...]) -> Document:
-        """Add those of a row's fields to the document that differ from the first row's. Return the document."""
+        """Add each field that differs from the first row's field to the document. Return the document."""
         if not self._first_values:
             self._first_values = values
-            self.first = {name: self._converted(at, values[at]) for at, name in enumerate(self._names)}
-        for at in range(len(self._names)):
-            value, first = values[at], self._first_values[at]
-            if value is not first and value != first:
-                document[self._names[at]] = self._converted(at, value)
+            self.first = {
+                name: self._converted(position, values[position]) for position, name in enumerate(self._names)
+            }
+
+        for position in range(len(self._names)):
+            value = values[position]
+            first_value = self._first_values[position]
+            if value is not first_value and value != first_value:
+                document[self._names[position]] = self._converted(position, value)
         return document
 
-    def _converted(self, at: int, value: Any) -> Any:
-        convert = self._conversions[at]
+    def _converted(self, position: int, value: Any) -> Any:
+        convert = self._conversions[position]
         return value if convert is None else convert(value)
 
 
 class SimilarDocuments:
-    """One document for each of several followers. Fields that the documents have in common are stored once."""
+    """One document for each of several followers. The values that they have in common are stored once."""
 
     def __init__(self, nodes: list[str], ids: Sequence[Any], shared: Document, own: list[Document]) -> None:
-        self.nodes, self.ids, self.shared, self.own = nodes, ids, shared, own
+        self.nodes = nodes  # the followers' ids
+        self.ids = ids  # each document's _id
+        self.shared = shared  # the fields of the first document
+        self.own = own  # for each document, the fields that differ from `shared`
 
     def whole(self) -> list[Document]:
         """Return the complete documents."""
-        return [{"_id": self.ids[at], **self.shared, **each} for at, each in enumerate(self.own)]
+        return [{"_id": self.ids[n], **self.shared, **fields} for n, fields in enumerate(self.own)]
 
 
 def follower_documents(followers: Sequence[Follower]) -> tuple[SimilarDocuments, SimilarDocuments]:
-    """Return the followers' documents of `rewards`, and those of `days` for the day of their last change.
-    Either all of the followers have a timesheet, or none."""
-    row, sums, time, health = _Converter(_REWARD), _Converter(_DAY), _Converter(_TIME), _Converter(_HEALTH)
-    nodes, rewards, days, day_ids = [each.id for each in followers], [], [], []
-    for each in followers:
-        reward = row.add_differences({}, astuple(each))
-        day = sums.add_differences({}, _sums(each))
-        day_ids.append({"node": each.id, "day": day.get("day") or sums.first["day"]})
-        if each.timesheet:
-            timesheet = Timesheet.decode(each.timesheet)
-            times = time.add_differences({}, _times(timesheet))
+    """Return the followers' documents of `rewards`, and their documents of `days` for their last change.
+
+    Either every follower must have a timesheet, or none. A timesheet adds the fields about uptime."""
+    reward_fields = _Converter(_REWARD)
+    day_fields = _Converter(_DAY)
+    time_fields = _Converter(_TIME)  # for both collections
+    health_fields = _Converter(_HEALTH)  # only for `rewards`
+
+    # Each of these documents has only the fields that differ from the first follower's.
+    rewards = []
+    days = []
+    day_ids = []
+    for follower in followers:
+        reward = reward_fields.add_differences({}, astuple(follower))
+        day = day_fields.add_differences({}, _day_values(follower))
+        day_ids.append({"node": follower.id, "day": day.get("day") or day_fields.first["day"]})
+        if follower.timesheet:
+            timesheet = Timesheet.decode(follower.timesheet)
+            times = time_fields.add_differences({}, _time_values(timesheet))
             day.update(times)
             reward.update(times)
-            health.add_differences(reward, _health(each, timesheet))
+            health_fields.add_differences(reward, _health_values(follower, timesheet))
         rewards.append(reward)
         days.append(day)
+
+    nodes = [follower.id for follower in followers]
+    first_reward = reward_fields.first | time_fields.first | health_fields.first
+    first_day = day_fields.first | time_fields.first
     return (
-        SimilarDocuments(nodes, nodes, row.first | time.first | health.first, rewards),
-        SimilarDocuments(nodes, day_ids, sums.first | time.first, days),
+        SimilarDocuments(nodes, nodes, first_reward, rewards),
+        SimilarDocuments(nodes, day_ids, first_day, days),
     )
 
 
-def _sums(each: Follower) -> tuple[Any, ...]:
+def _day_values(follower: Follower) -> tuple[Any, ...]:
     """Return a follower's values in the order of _DAY."""
     return (
-        each.id, day_of(each.updated_at),
-        each.balance, each.earned, each.penalties, each.claimed, each.adjusted,
-        each.answered, each.missed, each.excused, each.applied_index,
+        follower.id, day_of(follower.updated_at),
+        follower.balance, follower.earned, follower.penalties, follower.claimed, follower.adjusted,
+        follower.answered, follower.missed, follower.excused, follower.applied_index,
     )  # fmt: skip
 
 
-def _times(timesheet: Timesheet) -> tuple[Any, ...]:
+def _time_values(timesheet: Timesheet) -> tuple[Any, ...]:
     """Return a timesheet's values in the order of _TIME."""
     up, down, maintenance, unmeasured = timesheet.times
-    share = unmeasured_percent(up + down + maintenance, unmeasured)
-    return up, down, maintenance, unmeasured, percent(up, down), share, timesheet.untimed
+    unmeasured_share = unmeasured_percent(up + down + maintenance, unmeasured)
+    return up, down, maintenance, unmeasured, percent(up, down), unmeasured_share, timesheet.untimed
 
 
-def _health(follower: Follower, timesheet: Timesheet) -> tuple[Any, ...]:
+def _health_values(follower: Follower, timesheet: Timesheet) -> tuple[Any, ...]:
     """Return a follower's values in the order of _HEALTH."""
     return (
         timesheet.until, timesheet.health, timesheet.since, timesheet.outage,
@@ -133,22 +153,25 @@ def _health(follower: Follower, timesheet: Timesheet) -> tuple[Any, ...]:
 
 
 def interval_documents(rows: Sequence[IntervalRow]) -> list[Document]:
-    """Return the documents of `intervals`: each is one follower's outcome in one interval."""
-    converter, documents = _Converter(_INTERVAL), []
+    """Return the documents of `intervals`. Each document is one follower's outcome in one interval."""
+    converter = _Converter(_INTERVAL)
     if rows:
         converter.add_differences({}, astuple(rows[0]))
     first = {"_id": None} | converter.first
+
+    documents = []
     for row in rows:
         document = converter.add_differences(first.copy(), astuple(row))
         # MongoDB treats an _id with these two fields in the other order as a different _id.
         document["_id"] = {"interval": row.interval, "node": row.node}
         if isinstance(row, ExplainedRow):
             why = row.why
-            seen = why.seen()
-            document["excuse"], document["why"] = why.excuse, why.sentence(seen)
-            document["seen"] = seen
-            for each in seen:
-                if (at_ms := each["at"]) is not None:
-                    each["at"] = DatetimeMS(at_ms)  # a date in BSON, at half the cost of a datetime
+            probes = why.seen()
+            document["excuse"] = why.excuse
+            document["why"] = why.sentence(probes)
+            document["seen"] = probes
+            for probe in probes:
+                if (at_ms := probe["at"]) is not None:
+                    probe["at"] = DatetimeMS(at_ms)  # also a BSON date, but cheaper than a datetime
         documents.append(document)
     return documents

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 from functools import cached_property
-from itertools import groupby, islice
+from itertools import chain, groupby, islice
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -62,7 +62,7 @@ if TYPE_CHECKING:
 
 _Row = TypeVar("_Row")
 _IGNORED_TTL = "ignored_ttl_days"  # a field of the checkpoint
-# The maximum number of documents in one update statement. MongoDB scans the statement's list for each of them.
+# The maximum number of documents in one update statement. MongoDB scans the statement's list for each.
 STATEMENT_ROWS = 125
 # These collections are written after all others, in this order. A restore then finds all shares of a closed
 # period, all pages of a payout, and the payout of each transaction.
@@ -78,7 +78,7 @@ class RefusedDocumentError(Exception):
 
 
 class ForeignDataError(Exception):
-    """The database holds the ledger of another cluster, or a history that this cluster's log does not have."""
+    """The database holds the ledger of another cluster, or a history that this cluster's log lacks."""
 
 
 class NewerFormatError(Exception):
@@ -183,17 +183,17 @@ class LedgerWriter:
         Raises RefusedDocumentError if the document is not a checkpoint, NewerFormatError if its format is
         unknown, and ForeignDataError if only a cluster with another name has a checkpoint.
         """
-        found = self._projection.find_one({"_id": self._cluster_name})
-        if found is None:
+        document = self._projection.find_one({"_id": self._cluster_name})
+        if document is None:
             other = self._projection.find_one({"_id": {"$ne": self._cluster_name}})
             if other is not None:
                 raise ForeignDataError(f"it belongs to the cluster {other['_id']!r}")
             return None
 
-        checkpoint = Checkpoint.of(found)
-        written_in = found.get("format", 1)
-        if written_in not in range(1, FORMAT + 1):
-            raise NewerFormatError(f"its documents have format {written_in}, this release writes {FORMAT}")
+        checkpoint = Checkpoint.of(document)
+        version = document.get("format", 1)
+        if version not in range(1, FORMAT + 1):
+            raise NewerFormatError(f"its documents have format {version}, this release writes {FORMAT}")
         return checkpoint
 
     def has_reward_beyond(self, applied_index: int) -> bool:
@@ -222,21 +222,21 @@ class LedgerWriter:
 
         Raises RefusedDocumentError. Raises ForeignDataError if an existing outcome differs.
         """
-        new = 0
-        for some_intervals in self._chunks(intervals):
-            with _encoding(self._intervals.name):
-                documents = interval_documents(some_intervals)
-                known = self._insert(self._intervals, documents)
-            new += len(documents) - len(known)
-            for document in _sample(known):
+        new_count = 0
+        for chunk in self._chunks(intervals):
+            with _refusals(self._intervals.name):
+                documents = interval_documents(chunk)
+                existing = self._insert(self._intervals, documents)
+            new_count += len(documents) - len(existing)
+            for document in _sample(existing):
                 # Use the index on (node, interval). Not every server can quickly find an _id of two fields.
                 query = {"node": document["node"], "interval": document["interval"]}
                 self._compare(self._intervals, query, document, ("opened_at", "outcome", "applied_index"))
 
-        for some_summaries in self._chunks(summaries):
-            with _encoding(self._summary.name):
-                self._insert(self._summary, [summary_document(closed) for closed in some_summaries])
-        return new
+        for summary_chunk in self._chunks(summaries):
+            with _refusals(self._summary.name):
+                self._insert(self._summary, [summary_document(closed) for closed in summary_chunk])
+        return new_count
 
     def write_rows(self, rows: Sequence[Row | Terms]) -> int:
         """Write claims and all other rows, subject to the fence. Return how many documents changed.
@@ -244,17 +244,22 @@ class LedgerWriter:
         Raises ForeignDataError if an accepted claim is already stored with different content. Only the id of
         a refused claim can be used again.
         """
-        changed = 0
-        # One entry of the log may bring several versions of a document, which the fence cannot tell apart.
+        # One log entry can produce several versions of a document. The fence cannot tell them apart, so only
+        # the last version is written.
         newest = {(name, repr(document["_id"])): document for name, document in map(row_document, rows)}
-        named_documents = sorted(((name, each) for (name, _), each in newest.items()), key=_write_order)
-        for some in self._chunks(named_documents):
-            for name, named in groupby(some, itemgetter(0)):
-                collection, documents = self._database[name], [document for _, document in named]
-                count, refused = self._replace(collection, documents)
+        named_documents = [(name, document) for (name, _), document in newest.items()]
+        named_documents.sort(key=_write_order)
+
+        changed = 0
+        for chunk in self._chunks(named_documents):
+            for name, group in groupby(chunk, itemgetter(0)):
+                collection = self._database[name]
+                count, existing = self._replace(collection, [document for _, document in group])
                 changed += count
-                for document in _sample([each for each in refused if each.get("accepted")]):
-                    self._compare(collection, {"_id": document["_id"]}, document, ("at", "applied_index"))
+                accepted_claims = [document for document in existing if document.get("accepted")]
+                for claim in _sample(accepted_claims):
+                    self._compare(collection, {"_id": claim["_id"]}, claim, ("at", "applied_index"))
+
         self._erase_audit(rows)
         return changed
 
@@ -263,66 +268,80 @@ class LedgerWriter:
 
         This includes audit entries that the ledger no longer has. An entry keeps its applied_index, so the
         fence prevents a repeated batch from restoring the data."""
-        erased = {
-            each.id: each.erased_index for each in rows if isinstance(each, Owner) and each.erased_index
-        }
-        if not erased:
+        erased_indexes = {}  # the log index at which each owner was erased
+        for row in rows:
+            if isinstance(row, Owner) and row.erased_index:
+                erased_indexes[row.id] = row.erased_index
+        if not erased_indexes:
             return
-        audit, of_owners = self._database["audit"], {"owner": {"$in": [*erased]}}
-        services = {each["_id"]: each["owner"] for each in self._database["terms"].find(of_owners)}
+
+        audit = self._database["audit"]
+        of_owners = {"owner": {"$in": [*erased_indexes]}}
+        service_owners = {terms["_id"]: terms["owner"] for terms in self._database["terms"].find(of_owners)}
+        of_services = {"owner": None, "follower": {"$in": [*service_owners]}}
+
         updates = []
-        for entry in audit.find({"$or": [of_owners, {"owner": None, "follower": {"$in": [*services]}}]}):
+        for entry in audit.find({"$or": [of_owners, of_services]}):
             values = {
-                it: erased_value(entry["action"], entry["follower"], entry[it]) for it in ("old", "new")
+                field: erased_value(entry["action"], entry["follower"], entry[field])
+                for field in ("old", "new")
             }
-            is_earlier = entry["applied_index"] <= erased[entry["owner"] or services[entry["follower"]]]
-            if is_earlier and entry | values != entry:
+            owner = entry["owner"] or service_owners[entry["follower"]]
+            is_before_erasure = entry["applied_index"] <= erased_indexes[owner]
+            if is_before_erasure and entry | values != entry:
                 updates.append(driver.UpdateOne({"_id": entry["_id"]}, {"$set": values}))
-        for some in self._chunks(updates):
-            audit.bulk_write(list(some), ordered=False)
+
+        for chunk in self._chunks(updates):
+            audit.bulk_write(list(chunk), ordered=False)
 
     def write_rewards(self, followers: Sequence[Follower]) -> int:
         """Write the followers to `rewards` and `days`, subject to the fence. Return how many changed."""
         changed = 0
-        for some in self._similar_chunks(followers):
-            with _encoding(self._rewards.name):
-                rewards, days = follower_documents(some)
-                oldest = min([each.applied_index for each in some])
-                changed += self._replace_together(self._rewards, rewards, oldest)
-                self._replace_together(self._database["days"], days, oldest)
+        for chunk in self._similar_chunks(followers):
+            with _refusals(self._rewards.name):
+                rewards, days = follower_documents(chunk)
+                oldest_index = min([follower.applied_index for follower in chunk])
+                changed += self._replace_together(self._rewards, rewards, oldest_index)
+                self._replace_together(self._database["days"], days, oldest_index)
         return changed
 
-    def write_anew(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
+    def rewrite(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
         """Write those followers and rows that MongoDB lacks or has in an older version. Return how many."""
-        lacked = 0
-        for some in self._similar_chunks(followers):
-            with _encoding(self._rewards.name):
-                rewards, days = follower_documents(some)
-                lacked += self._complete(self._rewards, rewards.whole())
-            lacked += self._complete(self._database["days"], days.whole())
-        return lacked + self._complete_rows(followers, rows)
+        missing_count = 0
+        for chunk in self._similar_chunks(followers):
+            with _refusals(self._rewards.name):
+                rewards, days = follower_documents(chunk)
+                missing_count += self._write_missing(self._rewards, rewards.whole())
+            missing_count += self._write_missing(self._database["days"], days.whole())
+        return missing_count + self._write_missing_rows(followers, rows)
 
     def write_pauses(self, pauses: Sequence[Pause], followers: Sequence[Follower]) -> None:
-        """Write the pauses, and these followers' history from them, which no queued row will bring."""
-        self._complete(self._database["pauses"], [pause_document(each) for each in pauses])
-        self._complete_rows(followers, ())
-        days = (document for each in followers if each.daily for document in _paused_days(each, pauses))
+        """Write the times during which MongoDB was disabled, and the followers' history from those times.
+
+        That history was never queued in the outbox."""
+        self._write_missing(self._database["pauses"], [pause_document(pause) for pause in pauses])
+        self._write_missing_rows(followers, ())
+
+        days = chain.from_iterable(_paused_days(follower, pauses) for follower in followers if follower.daily)
         while documents := list(islice(days, self._chunk_rows)):
             if not self._keep_going():
                 raise InterruptedWriteError
-            self._complete(self._database["paused_days"], documents)
+            self._write_missing(self._database["paused_days"], documents)
 
-    def _complete_rows(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
-        """Write what MongoDB lacks of these rows, and of the followers' outages and shares."""
-        lacked = 0
-        outages = [row for each in followers for row in OutageRow.kept(each)]
-        shares = [row for each in followers for row in FiguresRow.kept(each)]
-        for some_rows in self._chunks([*rows, *outages, *shares]):
-            for name, named in groupby(map(row_document, some_rows), itemgetter(0)):
-                lacked += self._complete(self._database[name], [document for _, document in named])
+    def _write_missing_rows(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
+        """Write what MongoDB lacks of the rows and of the followers' outages and shares. Return how many."""
+        outages = [row for follower in followers for row in OutageRow.kept(follower)]
+        shares = [row for follower in followers for row in FiguresRow.kept(follower)]
+
+        missing_count = 0
+        for chunk in self._chunks([*rows, *outages, *shares]):
+            for name, group in groupby(map(row_document, chunk), itemgetter(0)):
+                missing_count += self._write_missing(
+                    self._database[name], [document for _, document in group]
+                )
 
         self._erase_audit(rows)
-        return lacked
+        return missing_count
 
     def write_checkpoint(
         self,
@@ -343,20 +362,25 @@ class LedgerWriter:
         if expected is not None:  # a new leader may repeat a batch that MongoDB already has
             applied_index = max(applied_index, expected.applied_index)
         document = checkpoint_document(
-            *(self._cluster_name, applied_index, self._node_id, at_ms, cluster_id),
+            self._cluster_name,
+            applied_index,
+            self._node_id,
+            at_ms,
+            cluster_id,
             look_again=look_again,
             projected_index=projected_index,
         )
-        # The new one may be there already: written by an attempt whose answer got lost.
+
+        # The new checkpoint matches too, because an attempt whose reply was lost may have written it.
         indexes = {applied_index, applied_index if expected is None else expected.applied_index}
-        owners = {cluster_id or None, None if expected is None else expected.cluster_id or None}
+        cluster_ids = {cluster_id or None, None if expected is None else expected.cluster_id or None}
         query = {
             "_id": self._cluster_name,
             "applied_index": {"$in": sorted(indexes)},
-            "cluster_id": {"$in": list(owners)},  # None: or there is no such field
+            "cluster_id": {"$in": list(cluster_ids)},  # None also matches a missing field
         }
 
-        with _encoding(self._projection.name):
+        with _refusals(self._projection.name):
             try:
                 result = self._journaled_projection().update_one(
                     query, {"$set": _fields(document)}, upsert=expected is None
@@ -366,7 +390,7 @@ class LedgerWriter:
         return bool(result.matched_count) or result.upserted_id is not None
 
     def announce_rewrite(self, applied_index: int) -> None:
-        """Mark the database as incomplete until the checkpoint reaches this index. A restore reads the mark."""
+        """Mark the database as incomplete until the checkpoint reaches this index. `restore` checks this."""
         behind = {"_id": self._cluster_name, "applied_index": {"$lt": applied_index}}
         self._journaled_projection().update_one(behind, {"$set": {"rewrite_index": Int64(applied_index)}})
 
@@ -382,7 +406,7 @@ class LedgerWriter:
 
     @cached_property
     def _is_mongod(self) -> bool:
-        """Whether the server is a real, unsharded mongod. Only there does one statement update many documents.
+        """Whether the server is a real, unsharded mongod, on which one statement may update many documents.
 
         A sharded cluster may skip some of the documents (SERVER-20361). A compatible server, such as the
         demo's, may take quadratic time."""
@@ -391,7 +415,7 @@ class LedgerWriter:
 
     def _has_server(self, kind: str) -> bool:
         servers = self._client.topology_description.server_descriptions().values()
-        return any(each.server_type_name == kind for each in servers)
+        return any(server.server_type_name == kind for server in servers)
 
     # --- One chunk ---
 
@@ -402,11 +426,12 @@ class LedgerWriter:
             yield rows[start : start + self._chunk_rows]
 
     def _similar_chunks(self, followers: Sequence[Follower]) -> Iterator[Sequence[Follower]]:
-        yield from self._chunks([each for each in followers if each.timesheet])
-        yield from self._chunks([each for each in followers if not each.timesheet])
+        """Yield chunks whose documents have the same fields. A follower with a timesheet has more fields."""
+        yield from self._chunks([follower for follower in followers if follower.timesheet])
+        yield from self._chunks([follower for follower in followers if not follower.timesheet])
 
     def _replace_together(
-        self, collection: Collection[Document], documents: SimilarDocuments, oldest: int
+        self, collection: Collection[Document], documents: SimilarDocuments, oldest_index: int
     ) -> int:
         """Write the documents like _replace, but with few statements. Return how many documents changed.
 
@@ -414,48 +439,53 @@ class LedgerWriter:
         a document. `oldest_index` is the lowest applied_index of the documents."""
         if not self._is_mongod:
             return self._replace(collection, documents.whole())[0]
-        ids, node = documents.ids, "$_id" if collection is self._rewards else "$_id.node"
+
+        node_path = "$_id" if collection is self._rewards else "$_id.node"
         updates = [
-            _update_many(documents, slice(first, first + STATEMENT_ROWS), node, oldest)
-            for first in range(0, len(ids), STATEMENT_ROWS)
+            _update_many(documents, slice(start, start + STATEMENT_ROWS), node_path, oldest_index)
+            for start in range(0, len(documents.ids), STATEMENT_ROWS)
         ]
         try:
             changed = collection.bulk_write(updates, ordered=False).matched_count
-        except driver.errors.PyMongoError as problem:
-            if problem.timeout:
+        except driver.errors.PyMongoError as error:
+            if error.timeout:
                 raise
             # Fall back to one update for each document. pymongo retries only those updates, and only their
             # errors name the document.
             return self._replace(collection, documents.whole())[0]
-        return changed if changed == len(ids) else changed + self._complete(collection, documents.whole())
 
-    def _complete(self, collection: Collection[Document], documents: list[Document]) -> int:
+        if changed != len(documents.ids):
+            changed += self._write_missing(collection, documents.whole())
+        return changed
+
+    def _write_missing(self, collection: Collection[Document], documents: list[Document]) -> int:
         """Write the documents that are missing or are stored in an older version. Return how many.
 
         Reading first is much faster than _replace, because usually either most documents exist or none do."""
-        wanted = {_key(each): each for each in documents}
-        found = collection.find({"_id": {"$in": [each["_id"] for each in documents]}}, {"applied_index": 1})
-        stored = {_key(each): each.get("applied_index") for each in found}
-        missing = [each for key, each in wanted.items() if key not in stored]
-        older = [
-            wanted[key]
-            for key, index in stored.items()
-            if not isinstance(index, int) or index < wanted[key]["applied_index"]
-        ]
-        count = len(missing) + len(older)
+        by_key = {_key(document): document for document in documents}
+        ids = [document["_id"] for document in documents]
+        cursor = collection.find({"_id": {"$in": ids}}, {"applied_index": 1})
+        stored_indexes = {_key(stored): stored.get("applied_index") for stored in cursor}
+
+        missing = [document for key, document in by_key.items() if key not in stored_indexes]
+        outdated = []
+        for key, index in stored_indexes.items():
+            if not isinstance(index, int) or index < by_key[key]["applied_index"]:
+                outdated.append(by_key[key])
+        count = len(missing) + len(outdated)
 
         if missing:
-            older += self._insert(collection, missing)  # those that somebody else has made just now
-        if older:
-            self._replace(collection, older)
+            outdated += self._insert(collection, missing)  # another writer may have just inserted some
+        if outdated:
+            self._replace(collection, outdated)
         return count
 
     def _insert(self, collection: Collection[Document], documents: list[Document]) -> list[Document]:
         """Insert the documents, and return those whose _id already existed."""
         try:
             collection.insert_many(documents, ordered=False)
-        except driver.errors.BulkWriteError as problem:
-            return _already_there(collection.name, documents, problem)
+        except driver.errors.BulkWriteError as error:
+            return _duplicates(collection.name, documents, error)
         return []
 
     def _replace(
@@ -465,12 +495,12 @@ class LedgerWriter:
 
         Return how many were written, and the documents whose upsert failed with a duplicate _id. For those,
         MongoDB had the same version or a newer one, or another writer inserted a version at the same time."""
-        with _encoding(collection.name):
-            refused = self._update(collection, documents, upsert=True)[1]
+        with _refusals(collection.name):
+            duplicates = self._update(collection, documents, upsert=True)[1]
             # A deposed leader may have just inserted an older version of a duplicate. So try again without
             # upsert: the fence then decides, and no duplicate key error is possible.
-            newer = self._update(collection, refused, upsert=False)[0] if refused else 0
-        return len(documents) - len(refused) + newer, refused
+            replaced = self._update(collection, duplicates, upsert=False)[0] if duplicates else 0
+        return len(documents) - len(duplicates) + replaced, duplicates
 
     def _update(
         self, collection: Collection[Document], documents: list[Document], upsert: bool
@@ -485,30 +515,33 @@ class LedgerWriter:
         ]
         try:
             return collection.bulk_write(updates, ordered=False).matched_count, []
-        except driver.errors.BulkWriteError as problem:
-            refused = _already_there(collection.name, documents, problem)
+        except driver.errors.BulkWriteError as error:
+            duplicates = _duplicates(collection.name, documents, error)
             if not upsert:
                 raise
-            return 0, refused
+            return 0, duplicates
 
     def _compare(
-        self, collection: Collection[Document], query: Document, ours: Document, fields: tuple[str, ...]
+        self, collection: Collection[Document], query: Document, document: Document, fields: tuple[str, ...]
     ) -> None:
+        """Raise ForeignDataError if the stored document that the query finds differs in one of `fields`."""
         stored = collection.find_one(query)
-        # None: the TTL (or a person) took it away since the insert was refused.
-        differing = [] if stored is None else [name for name in fields if stored.get(name) != ours[name]]
-        if stored is not None and differing:
+        if stored is None:  # the TTL index or an operator may have just deleted it
+            return
+
+        differing = [name for name in fields if stored.get(name) != document[name]]
+        if differing:
             name = differing[-1]
             raise ForeignDataError(
-                f"{collection.name} {ours['_id']!r} is stored with {name} {stored.get(name)!r}, "
-                f"this cluster's ledger has {ours[name]!r}"
+                f"{collection.name} {document['_id']!r} is stored with {name} {stored.get(name)!r}, "
+                f"this cluster's ledger has {document[name]!r}"
             )
 
 
 def _paused_days(follower: Follower, pauses: Sequence[Pause]) -> Iterator[Document]:
     """Yield a document for each of the follower's past days that overlaps a pause."""
     for start, day in DailyTotals.decode(follower.daily).closed_by_day().items():
-        if any(each.begins_at < start + DAY_MS and start <= (each.until or start) for each in pauses):
+        if any(pause.begins_at < start + DAY_MS and start <= (pause.until or start) for pause in pauses):
             yield paused_day_document(follower.id, start, day, follower.applied_index)
 
 
@@ -526,11 +559,17 @@ def _fence(document: Document) -> Document:
     return {**keys, "applied_index": {"$not": {"$gte": document["applied_index"]}}}
 
 
-def _update_many(documents: SimilarDocuments, part: slice, node_path: str, oldest: int) -> driver.UpdateMany:
-    place = {"$indexOfArray": [{"$literal": documents.nodes[part]}, node_path]}
-    own = {"$arrayElemAt": [{"$literal": documents.own[part]}, place]}
+def _update_many(
+    documents: SimilarDocuments, part: slice, node_path: str, oldest_index: int
+) -> driver.UpdateMany:
+    """Return one statement that updates a slice of the documents.
+
+    MongoDB looks up each stored document's follower (at `node_path`) in the statement's list of followers. It
+    then merges the shared fields and that follower's own fields into the document."""
+    position = {"$indexOfArray": [{"$literal": documents.nodes[part]}, node_path]}
+    own = {"$arrayElemAt": [{"$literal": documents.own[part]}, position]}
     return driver.UpdateMany(
-        _fence({"_id": {"$in": documents.ids[part]}, "applied_index": oldest}),
+        _fence({"_id": {"$in": documents.ids[part]}, "applied_index": oldest_index}),
         [{"$replaceWith": {"$mergeObjects": ["$$ROOT", {"$literal": documents.shared}, own]}}],
     )
 
@@ -546,32 +585,33 @@ def _sample(rows: Sequence[_Row]) -> Sequence[_Row]:
     return [rows[0], rows[len(rows) // 2], rows[-1]]
 
 
-def _already_there(
-    collection: str, documents: list[Document], problem: driver.errors.BulkWriteError
+def _duplicates(
+    collection: str, documents: list[Document], error: driver.errors.BulkWriteError
 ) -> list[Document]:
     """Return the documents that failed with a duplicate _id. Raises RefusedDocumentError for other errors."""
-    details: dict[str, Any] = dict(problem.details or {})
+    details: dict[str, Any] = dict(error.details or {})
     for failure in details.get("writeErrors", ()):
         # A unique index that an operator has added causes the same code, but then the document is not stored.
         by_id = failure.get("keyPattern", {"_id": 1}) == {"_id": 1}
         if failure.get("code") != DUPLICATE_KEY or not by_id:
             message = f"{collection} {documents[failure['index']]['_id']!r}: {failure.get('errmsg')}"
-            raise RefusedDocumentError(message, failure.get("code")) from problem
+            raise RefusedDocumentError(message, failure.get("code")) from error
     for failure in details.get("writeConcernErrors", ()):
-        raise RefusedDocumentError(f"{collection}: {failure.get('errmsg')}", failure.get("code")) from problem
+        raise RefusedDocumentError(f"{collection}: {failure.get('errmsg')}", failure.get("code")) from error
     return [documents[failure["index"]] for failure in details.get("writeErrors", ())]
 
 
 @contextmanager
-def _encoding(collection: str) -> Iterator[None]:
+def _refusals(collection: str) -> Iterator[None]:
     """Raise RefusedDocumentError if a document cannot be encoded, or if the server rejects a single write."""
     try:
         yield
-    except (BSONError, OverflowError, UnicodeError) as problem:
-        raise RefusedDocumentError(f"a document of {collection} cannot be encoded: {problem}") from problem
-    except driver.errors.WriteError as problem:
-        raise RefusedDocumentError(f"{collection}: {problem}", problem.code) from problem
+    except (BSONError, OverflowError, UnicodeError) as error:
+        raise RefusedDocumentError(f"a document of {collection} cannot be encoded: {error}") from error
+    except driver.errors.WriteError as error:
+        raise RefusedDocumentError(f"{collection}: {error}", error.code) from error
 
 
-def _write_order(named: tuple[str, Document]) -> tuple[int, str]:
-    return _WRITTEN_LAST.get(named[0], 0), named[0]
+def _write_order(named_document: tuple[str, Document]) -> tuple[int, str]:
+    collection, _ = named_document
+    return _WRITTEN_LAST.get(collection, 0), collection

@@ -22,11 +22,12 @@ from typing import IO
 Cell = str | int | float | Decimal | None  # a Decimal is money, and is shown with all of its decimals
 
 XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
-MOST_ROWS = 1_048_575  # below the head: Excel opens no more
-_MARK = b"super node: "  # and the title: the comment of the ZIP file, which spreadsheets drop when they save
-_SAMPLE = 1000  # rows that decide the columns' widths
-_MOST_DIGITS = 15  # significant digits that a spreadsheet keeps of a number
-_MOST_DECIMALS = 30  # that Excel's number formats can show
+MAX_ROWS = 1_048_575  # Excel's limit, without the header row
+# The ZIP file's comment is this prefix and the title. A spreadsheet drops the comment when it saves the file.
+_COMMENT_PREFIX = b"super node: "
+_SAMPLE_ROWS = 1000  # the number of rows from which the columns' widths are computed
+_MAX_DIGITS = 15  # a spreadsheet keeps this many significant digits of a number
+_MAX_DECIMALS = 30  # Excel's number formats can show this many decimals
 _NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 # Positions in the list of cell styles. _MONEY + n is the style with n decimals.
@@ -62,20 +63,20 @@ def to_xlsx(
     and programs can read it to its end. Raises TooManyRowsError or OSError.
     """
     rows = iter(rows)
-    first = list(islice(rows, _SAMPLE))
-    widths = [max(14, max(map(_width, column)) + 2) for column in zip(head, *first, strict=True)]
+    sample = list(islice(rows, _SAMPLE_ROWS))
+    widths = [max(14, max(map(_width, column)) + 2) for column in zip(head, *sample, strict=True)]
 
     head_row = f"<row>{''.join(_text(name, _BOLD) for name in head)}</row>"
     name = re.sub(r"[\\/?*\[\]:']", "-", title)[:31]  # Excel's limits for the name of a sheet
-    sheets = {name: _sheet(widths, chain([head_row], _rows(chain(first, rows))), _FROZEN_HEAD)}
-    if noted := [f"<row>{_text(label, _BOLD)}{_cell(value)}</row>" for label, value in notes]:
-        sheets["notes"] = _sheet((24, 24), noted)
+    sheets = {name: _sheet(widths, chain([head_row], _rows(chain(sample, rows))), _FROZEN_HEAD)}
+    if note_rows := [f"<row>{_text(label, _BOLD)}{_cell(value)}</row>" for label, value in notes]:
+        sheets["notes"] = _sheet((24, 24), note_rows)
 
     parts: dict[str, Iterable[str]] = {path: [xml] for path, xml in _package(list(sheets)).items()}
     parts |= {f"xl/worksheets/sheet{n}.xml": sheet for n, sheet in enumerate(sheets.values(), 1)}
 
     with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED) as archive:
-        archive.comment = _MARK + title.encode(errors="replace")
+        archive.comment = _COMMENT_PREFIX + title.encode(errors="replace")
         for path, pieces in parts.items():
             with archive.open(path, "w") as part, io.BufferedWriter(part, 2**16) as buffer:
                 buffer.write(_DECLARATION)
@@ -89,7 +90,11 @@ def own_title(path: Path) -> str | None:
             comment = archive.comment
     except (OSError, zipfile.BadZipFile):
         return None
-    return comment.removeprefix(_MARK).decode(errors="replace") if comment.startswith(_MARK) else None
+    return (
+        comment.removeprefix(_COMMENT_PREFIX).decode(errors="replace")
+        if comment.startswith(_COMMENT_PREFIX)
+        else None
+    )
 
 
 def _package(names: Sequence[str]) -> dict[str, str]:
@@ -123,15 +128,15 @@ def _package(names: Sequence[str]) -> dict[str, str]:
 
 
 def _relationships(parts: Iterable[tuple[str, str]]) -> str:
-    listed = "".join(
+    elements = "".join(
         f'<Relationship Id="rId{n}" Type="{_RELATIONS}/{kind}" Target="{path}"/>'
         for n, (kind, path) in enumerate(parts, 1)
     )
-    return f'<Relationships xmlns="{_SCHEMAS}/package/2006/relationships">{listed}</Relationships>'
+    return f'<Relationships xmlns="{_SCHEMAS}/package/2006/relationships">{elements}</Relationships>'
 
 
 def _styles() -> str:
-    money = {_FIRST_OWN_FORMAT + n: f"#,##{0:.{n}f}" for n in range(_MOST_DECIMALS + 1)}
+    money = {_FIRST_OWN_FORMAT + n: f"#,##{0:.{n}f}" for n in range(_MAX_DECIMALS + 1)}
     formats = "".join(f'<numFmt numFmtId="{number}" formatCode="{code}"/>' for number, code in money.items())
     styles = [
         f'<xf numFmtId="{number}" fontId="{int(position == _BOLD)}" fillId="0" borderId="0" xfId="0" '
@@ -170,8 +175,8 @@ def _width(value: Cell) -> int:
 
 def _rows(rows: Iterable[Sequence[Cell]]) -> Iterator[str]:
     for count, row in enumerate(rows, 1):
-        if count > MOST_ROWS:
-            raise TooManyRowsError(f"a spreadsheet holds at most {MOST_ROWS:,} rows: use --csv")
+        if count > MAX_ROWS:
+            raise TooManyRowsError(f"a spreadsheet holds at most {MAX_ROWS:,} rows: use --csv")
         yield f"<row>{''.join(map(_cell, row))}</row>"
 
 
@@ -182,7 +187,7 @@ def _cell(value: Cell) -> str:
         return "<c/>"
     if isinstance(value, Decimal):
         return _money(value)
-    if isinstance(value, int) and abs(value) >= 10**_MOST_DIGITS:  # a spreadsheet would round the number
+    if isinstance(value, int) and abs(value) >= 10**_MAX_DIGITS:  # a spreadsheet would round the number
         return _text(str(value), _TEXT)
     return f'<c s="{_WHOLE if isinstance(value, int) else _FRACTION}"><v>{value}</v></c>'
 
@@ -191,7 +196,7 @@ def _money(value: Decimal) -> str:
     """Return a cell with a number, or with text if a spreadsheet would round the number."""
     exact = f"{value:f}"
     whole, _, decimals = exact.partition(".")
-    if len((whole + decimals).strip("-0")) > _MOST_DIGITS or len(decimals) > _MOST_DECIMALS:
+    if len((whole + decimals).strip("-0")) > _MAX_DIGITS or len(decimals) > _MAX_DECIMALS:
         return _text(exact, _TEXT)
     return f'<c s="{_MONEY + len(decimals)}"><v>{exact}</v></c>'
 
@@ -199,10 +204,10 @@ def _money(value: Decimal) -> str:
 def _text(value: str, style: int) -> str:
     """Return a text cell.
 
-    Excel reads _x0041_ as an escape for the letter A. Splitting the text into runs after "_" prevents that."""
+    Excel reads _x0041_ as an escape for the letter A. Splitting the text into runs prevents that."""
     pieces = escape(_NOT_IN_XML.sub("\ufffd", value), quote=False).replace("_x", "_\0x").split("\0")
     if len(pieces) == 1:
         text = f'<t xml:space="preserve">{pieces[0]}</t>'
     else:
-        text = "".join(f'<r><t xml:space="preserve">{each}</t></r>' for each in pieces)
+        text = "".join(f'<r><t xml:space="preserve">{piece}</t></r>' for piece in pieces)
     return f'<c s="{style}" t="inlineStr"><is>{text}</is></c>'

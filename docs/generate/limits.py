@@ -298,7 +298,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Payments in a PayPal file", paypal.MAX_ROWS, "`payout` writes further files"),
         ("One SEPA payment", f"{sepa._MAX_AMOUNT:,} EUR", "The payment is left out, and `payout` lists it"),
         ("Name in a SEPA file", f"{sepa._NAME_LENGTH} characters", "The name is cut"),
-        ("Rows that `--xlsx` writes", workbook.MOST_ROWS, "The command fails. Use `--csv`"),
+        ("Rows that `--xlsx` writes", workbook.MAX_ROWS, "The command fails. Use `--csv`"),
     ],
     "Files": [
         ("Size of a CSV or xlsx file", _tables("file_bytes", _size), _REJECTED),

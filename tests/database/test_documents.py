@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime
 
 import pytest
@@ -9,9 +10,11 @@ from bson import Binary, Int64
 from hypothesis import given
 from hypothesis import strategies as st
 
+from super_node.database import client
 from super_node.database.documents import (
     COLLECTIONS,
     checkpoint_document,
+    plain,
     row_document,
     summary_document,
     to_data,
@@ -187,3 +190,23 @@ def test_dates_are_exact_to_the_millisecond(at_ms: int) -> None:
     back = through_bson({"at": date})["at"]
     assert back == date
     assert (back - datetime(1970, 1, 1, tzinfo=UTC)).total_seconds() * 1000 == pytest.approx(at_ms, abs=0.5)
+
+
+def test_the_documents_in_the_docstring_of_client_py_are_real() -> None:
+    examples = re.findall(r"^    (\{.*?\}) *(?:#[^\n]*)?\n\n", client.__doc__ or "", re.MULTILINE | re.DOTALL)
+    shown_reward, shown_interval = (eval(text, {"ISODate": datetime.fromisoformat}) for text in examples)
+    opened_ms = plain(shown_interval["opened_at"])
+    closed_ms = plain(shown_interval["closed_at"])
+
+    follower = reward(
+        id="node-1",
+        state="active",
+        balance=25,
+        earned=30,
+        penalties=5,
+        updated_at=closed_ms,
+        applied_index=812,
+    )
+    row = IntervalRow(4, "node-1", opened_ms, closed_ms, closed_ms, "hit", 10, 25, None, 2, 3, 812)
+    assert shown_reward.items() <= through_bson(reward_document(follower)).items()
+    assert shown_interval.items() <= through_bson(interval_document(row)).items()

@@ -33,7 +33,7 @@ from super_node.database.writer import RefusedDocumentError
 def test_a_code_is_told_as_what_it_is(code: int, state: str, cure: str, kind: type[Exception]) -> None:
     fault = fault_of(kind("told so", code))
     assert fault.state == state
-    assert "told so" in fault.what
+    assert "told so" in fault.description
     assert cure in fault.fix
     assert ("role" in fault.fix) is (code == 13)
 

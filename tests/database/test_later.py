@@ -402,7 +402,7 @@ def test_a_wiped_database_gets_all_terms_again(server: EmbeddedServer, client: A
     stored.delete_many({})
     stored.insert_one(older)
     batch = rewrite_batch(lost.ledger, 1000, 0)
-    assert batch is not None and lost.writer.write_anew(batch.rewards, batch.rows) == 2
+    assert batch is not None and lost.writer.rewrite(batch.rewards, batch.rows) == 2
     assert list(stored.find().sort("_id")) == whole
 
 
@@ -492,7 +492,7 @@ def test_what_a_correction_left_of_an_outage_is_restored_once(server: EmbeddedSe
     book.do("FLEET EXCUSE", "x", "-1h", "-8s", "storm")
     lost.project()
     everything = rewrite_batch(lost.ledger, 10**6, 0)
-    lost.writer.write_anew(everything.rewards, everything.rows)
+    lost.writer.rewrite(everything.rewards, everything.rows)
     assert lost.restore(backup).known("a").timesheet == lost.ledger.known("a").timesheet
 
 
@@ -529,7 +529,7 @@ def test_a_payout_is_not_restored_before_all_of_its_claims_are_rewritten(
     book.do("REWARD PAYOUT", "january", 0)
     # MongoDB is as at the backup, and the leader begins to rewrite it.
     part = rewrite_batch(lost.ledger, rewritten, 0)
-    lost.writer.write_anew(part.rewards, part.rows)
+    lost.writer.rewrite(part.rewards, part.rows)
     if rewritten == 4:
         assert sums(lost.restore(backup)) == sums(lost.ledger)
     else:

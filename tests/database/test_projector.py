@@ -331,7 +331,7 @@ def test_an_older_dump_that_is_restored_under_a_running_cluster_is_noticed(
     client: Any, server: Any, name: str, projectors: Projectors, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The checkpoint comes first, the other collections while all is written anew, or later."""
-    monkeypatch.setattr("super_node.database.projector.LOOK_AGAIN_S", (0.2,))
+    monkeypatch.setattr("super_node.database.projector.RECHECK_DELAYS_S", (0.2,))
     model = Model()
     model.close_interval()
     model.claim("w1", 2)
@@ -378,7 +378,7 @@ def test_the_next_leader_looks_again_at_what_was_set_back(
     first.stop()
     client[name]["rewards"].delete_many({})  # whoever set it back was still at it
 
-    monkeypatch.setattr("super_node.database.projector.LOOK_AGAIN_S", (0.1,))
+    monkeypatch.setattr("super_node.database.projector.RECHECK_DELAYS_S", (0.1,))
     source = NodeSource(model)
     projectors(source, server.uri, name, node_id=2).start()
     rewards = model.documents()["rewards"]

@@ -179,7 +179,7 @@ def test_a_rebuilt_database_has_the_same_uptime_and_outages(
     outages = list(client[name]["outages"].find({}, {"applied_index": 0}))
     client.drop_database(name)
     batch = rewrite_batch(story.book.ledger, 100, 0)
-    LedgerWriter(client, name, "test", 1).write_anew(batch.rewards, batch.rows)
+    LedgerWriter(client, name, "test", 1).rewrite(batch.rewards, batch.rows)
     assert [each["code"] for each in outages] == ["no_report"]
     assert list(client[name]["outages"].find({}, {"applied_index": 0})) == outages
     assert next(records.lines(TODAY - DAY, TODAY)).uptime_percent == 75

@@ -275,15 +275,15 @@ def test_what_is_missing_or_older_is_written_anew_and_nothing_else(client: Any, 
     writer = writer_of(client, name)
     write(writer, old)
     claims = (*old.claims, *new.claims)
-    assert writer.write_anew(new.rewards, claims) == 20 + 20 + 1  # followers, their days, the second claim
+    assert writer.rewrite(new.rewards, claims) == 20 + 20 + 1  # followers, their days, the second claim
     expected = model.documents()
     assert {kind: stored(client[name])[kind] for kind in ("rewards", "days", "claims")} == {
         kind: expected[kind] for kind in ("rewards", "days", "claims")
     }
-    assert writer.write_anew(new.rewards, claims) == 0
-    assert writer.write_anew(old.rewards, old.claims) == 0, "nothing goes back"
+    assert writer.rewrite(new.rewards, claims) == 0
+    assert writer.rewrite(old.rewards, old.claims) == 0, "nothing goes back"
     client[name]["claims"].delete_one({"_id": {"node": "w1", "claim": claims[0].id}})
-    assert writer.write_anew((), claims) == 1
+    assert writer.rewrite((), claims) == 1
 
 
 def test_a_document_that_somebody_has_spoilt_is_written_anew(client: Any, name: str) -> None:
@@ -292,8 +292,8 @@ def test_a_document_that_somebody_has_spoilt_is_written_anew(client: Any, name: 
     write(writer, batch)
     client[name]["rewards"].update_one({"_id": "w0"}, {"$unset": {"applied_index": 1}})
     client[name]["rewards"].update_one({"_id": "w1"}, {"$set": {"applied_index": "2"}})
-    assert writer.write_anew(batch.rewards, batch.rows) == 2
-    assert writer.write_anew(batch.rewards, batch.rows) == 0
+    assert writer.rewrite(batch.rewards, batch.rows) == 2
+    assert writer.rewrite(batch.rewards, batch.rows) == 0
 
 
 def test_a_checkpoint_waits_for_the_journal_of_a_server_that_stands_alone(server: Any, name: str) -> None:

@@ -38,7 +38,7 @@ def test_names_are_text_and_points_are_numbers() -> None:
 
 
 def test_a_long_table_takes_little_memory_and_has_an_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(xlsx, "MOST_ROWS", 10_000)
+    monkeypatch.setattr(xlsx, "MAX_ROWS", 10_000)
     tracemalloc.start()
     try:
         file = io.BytesIO()

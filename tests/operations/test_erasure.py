@@ -124,7 +124,7 @@ def test_only_the_books_keep_the_details(net: Network, mongodb: str) -> None:
     net.project()
     if mongodb == "disabled":
         batch = rewrite_batch(ledger, 1000, 0)
-        LedgerWriter(net.database.client, "books_model", "test", 1).write_anew(batch.rewards, batch.rows)
+        LedgerWriter(net.database.client, "books_model", "test", 1).rewrite(batch.rewards, batch.rows)
     assert net.in_mongodb() == []
     payout = pay_period(net, SETTINGS, "last", net.period)
     assert recompute.differences(Settlement(net, payout.period), payout.recorded) == []

@@ -112,7 +112,7 @@ def _explain(uri: str, error: PyMongoError, fault: DatabaseFault) -> str:
     if fault.state == "away":  # its fix is for a running cluster
         fix = "Check the address in the URI, that MongoDB runs, its bindIp and the firewall"
         return f"is unreachable: {brief(error)}. {fix}"
-    return f"{fault.what} – {fault.fix}"
+    return f"{fault.description} – {fault.fix}"
 
 
 def check_mail(mail: str, url: str | None, email: str | None) -> None:

@@ -135,7 +135,7 @@ def read_later(
         except PyMongoError as problem:
             address = redact_uri(settings.uri)
             fault = fault_of(problem, client)
-            raise HistoryUnreachableError(f"MongoDB at {address} {fault.what}") from problem
+            raise HistoryUnreachableError(f"MongoDB at {address} {fault.description}") from problem
         except (KeyError, TypeError, msgspec.ValidationError) as problem:
             reason = f"has a document that this program did not write: {problem}"
             raise OtherLedgerError(f"MongoDB's database {settings.name} {reason}") from problem

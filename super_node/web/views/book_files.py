@@ -7,7 +7,7 @@ import io
 from flask import abort, request
 from werkzeug import Response
 
-from super_node.database.xlsx import MOST_ROWS, XLSX, to_xlsx
+from super_node.database.xlsx import MAX_ROWS, XLSX, to_xlsx
 from super_node.operations import book_tables, books
 from super_node.web.forms import download
 from super_node.web.money_pages import READ
@@ -39,8 +39,8 @@ def _download(table: book_tables.BookTable) -> Response:
     name = table.title.replace(" ", "-")
     if request.args.get("format") != "xlsx":
         return download(f"{name}.csv", "".join(table.csv_lines()).encode(), "text/csv")
-    if len(table.rows) > MOST_ROWS:
-        abort(400, f"a spreadsheet holds at most {MOST_ROWS:,} rows: download the CSV file")
+    if len(table.rows) > MAX_ROWS:
+        abort(400, f"a spreadsheet holds at most {MAX_ROWS:,} rows: download the CSV file")
     content = io.BytesIO()
     to_xlsx(content, *table)
     return download(f"{name}.xlsx", content.getvalue(), XLSX)

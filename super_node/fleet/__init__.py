@@ -1,1 +1,1 @@
-"""The application on each node: intervals, health checks, the MongoDB feed and what the pages show."""
+"""A node's work for the fleet of services: intervals, health checks, the MongoDB feed and the pages' data."""

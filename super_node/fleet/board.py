@@ -1,4 +1,7 @@
-"""~BOARD makes a Board from this node's copy of the ledger. It works without a leader."""
+"""The command ~BOARD, which builds the Board: a table of all followers' health for the web pages.
+
+The command reads this node's copy of the ledger, so it works without a leader.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,9 @@ SCANNED = 1000  # followers per iteration
 
 
 class BoardScan:
-    """Scans the followers in batches, one per iteration, so that no command waits for a whole scan. Owned by
-    the worker. Any thread may read `latest`."""
+    """Builds a Board from one batch of followers per iteration, so that no command waits for a whole scan.
+
+    Only the worker thread calls its methods. Any thread may read `latest`."""
 
     def __init__(self, machine: Machine) -> None:
         self.latest: Board | None = None

@@ -15,7 +15,7 @@ from super_node.ledger.money.periods import Periods
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
-PLANNED = 36  # periods, the running one included
+PLANNED = 36  # how many periods the ledger has in advance, including the running period
 
 
 def due_plan(
@@ -36,10 +36,11 @@ def due_plan(
 
 
 def _continued(running: PlannedPeriod, now_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
-    """Return the running period under settings that may have changed.
+    """Return the running period, adjusted to settings that may have changed.
 
-    It ends at its own end or at the calendar's next boundary, whichever comes first. If the calendar has the
-    same month, week or day there, at most the time zone has changed, and the calendar decides the end."""
+    The period ends at its stored end or at the calendar's next boundary, whichever comes first. But if the
+    calendar has the same month, week or day at that time, only the time zone can have changed. The period
+    then ends when the calendar says."""
     end = min(running.until, period_at(now_ms, unit, zone).until)
     for each in (period_at(end, unit, zone), period_at(end - 1, unit, zone)):
         if each.name == running.name.partition(".")[0]:
@@ -58,7 +59,8 @@ def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
     while True:
         name, first, following = _days(day, unit)
         until = _midnight(following, zone)
-        if at_ms < until:  # not so while clocks that were set back show the previous day again
+        # This is false only if the clocks were set back across midnight, and show the previous day again.
+        if at_ms < until:
             return PlannedPeriod(name, until, zone.key, until - _midnight(first, zone))
         day = following
 

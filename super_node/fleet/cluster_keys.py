@@ -1,6 +1,8 @@
-"""The log's copy of each member's CLUSTER_KEYS (settings/scopes.py), and the problem of copies that differ.
+"""Records each member's cluster keys in the ledger, and reports a problem if the members differ.
 
-A node never takes a value from this copy. Otherwise another machine could widen its checks.networks.
+The *cluster keys* are the keys of config.yaml that should be equal on all nodes, but that each node reads
+from its own file (CLUSTER_KEYS in settings/scopes.py). A node never takes a value from the ledger's copy.
+Otherwise another machine could widen checks.networks, which limits the addresses that this node probes.
 """
 
 from __future__ import annotations
@@ -28,15 +30,17 @@ from super_node.settings.scopes import (
 from super_node.settings.shared import to_json
 from super_node.status.problems import Code, Problem
 
-MAX_CA_BYTES = 256 << 10  # more than a system's bundle of CAs
-DIGEST = "sha256:"  # begins the value of a larger checks.ca
-NOT_SHOWN = (CA, "checks.reference")  # one is long, and the other may hold a secret
+MAX_CA_BYTES = 256 << 10  # more than an operating system's bundle of CAs
+DIGEST = "sha256:"  # the prefix of the hash that is recorded in place of a larger checks.ca
+NOT_SHOWN = (CA, "checks.reference")  # checks.ca is long, and checks.reference may hold a secret
 _SHOWN_CHARACTERS = 200
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n")
 
 
 def cluster_values(settings: Settings) -> Values:
-    """Return all CLUSTER_KEYS. For checks.ca, that is the file's certificates. Raises UnfitFileError."""
+    """Return the values of all CLUSTER_KEYS. Raises UnfitFileError.
+
+    The value of checks.ca is not the file's path, but the certificates in the file."""
     values = {key: to_json(value_of(settings, key)) for key in CLUSTER_KEYS}
     if settings.checks.ca:
         certificates = "".join(sorted(set(_CERTIFICATE.findall(read_ca(settings.checks.ca)))))
@@ -47,31 +51,34 @@ def cluster_values(settings: Settings) -> Values:
 
 
 def with_cluster_keys(file: SettingsFile, settings: Settings) -> SettingsFile:
-    """Return a member's file as it is reported from Rules.CLUSTER_KEYS on. Raises UnfitFileError."""
+    """Add the cluster keys to a member's report, as Rules.CLUSTER_KEYS requires. Raises UnfitFileError."""
     tuned = tuple(key for key in TUNED_KEYS if not is_default(settings, key))
     return msgspec.structs.replace(file, cluster_values=cluster_values(settings), tuned_keys=tuned)
 
 
 def comparable(value: str) -> str:
-    """Return a value in a form in which the order of a list does not count."""
+    """Normalize a JSON value, so that lists with the same items in any order are equal."""
     decoded = msgspec.json.decode(value)
     items = decoded if isinstance(decoded, list) else [decoded]
     return to_json(sorted({to_json(item) for item in items}))
 
 
 def recorded_values(ledger: Ledger) -> dict[str, Values]:
-    """Return the values of each member that has reported them. Any thread."""
+    """Return the cluster keys of each member that has reported them. Any thread may call this."""
     files = ledger.settings.files
     return {member: files[member].cluster_values for member in sorted(files) if files[member].cluster_values}
 
 
 def disagreements(ledger: Ledger, keys: Iterable[str]) -> dict[str, list[list[str]]]:
-    """Return the keys on which the members differ, each with the groups of members that agree. Any thread."""
+    """Return the keys on which the members differ. For each key, the members are grouped by their value.
+
+    Any thread may call this."""
     recorded = recorded_values(ledger)
     differing = {}
     for key in keys:
         if len({values.get(key) for values in recorded.values()}) < 2:
             continue
+
         groups: dict[str, list[str]] = {}
         for member, values in recorded.items():
             if key in values:
@@ -88,6 +95,7 @@ def config_problems(ledger: Ledger, settings: Settings) -> list[Problem]:
     details = []
     for key, groups in disagreements(ledger, keys).items():
         details.append(f"{key} ({' / '.join(_describe(ledger, key, group) for group in groups)})")
+
     if not details:
         return []
     problem = Problem(

@@ -1,7 +1,8 @@
 """Sends each member's config.yaml to the leader, which proposes the shared settings and the pay periods.
 
-fleet/shared_settings.py decides what the files change. While a member still runs release 0.10.0, the members
-send only their pay plans, and the calendar is the leader's, as that release expects.
+fleet/shared_settings.py decides which settings the files change. While any member still runs release 0.10.0
+(rules version 10), the cluster behaves as that release does: the members send only their pay plans, and the
+leader's file decides the calendar.
 """
 
 from __future__ import annotations
@@ -39,11 +40,11 @@ from super_node.settings import ConfigError, Settings
 
 log = logging.getLogger(__name__)
 
-COMPARE_MS = 250
+COMPARE_MS = 250  # how often a node compares its file with the ledger's copy
 
 
 class ConfigFiles:
-    """Owned by the worker."""
+    """Keeps the ledger's copy of each member's config.yaml up to date. Only the worker thread uses it."""
 
     def __init__(self, settings: Settings, parts: Parts, machine: Machine) -> None:
         self._state, self._machine, self._network = parts.core.state, machine, parts.network
@@ -53,10 +54,12 @@ class ConfigFiles:
         self._file_of_rules_11 = settings_file(settings, parts.storage.identity.identity)
         self._file = with_cluster_keys(self._file_of_rules_11, settings)
         self._rng = parts.rng
+
         self._own_plan: PlanFile | None = None
-        if not self._is_restored:  # older rules would let a new file remove the restored plan
-            with suppress(ConfigError):  # cli/node.py logs it
+        if not self._is_restored:  # under rules version 10, a new file would remove the restored plan
+            with suppress(ConfigError):  # cli/node.py logs the error
                 self._own_plan = file_of(settings.payouts)
+
         self._due_ms = 0.0
         self._differing: dict[str, list[str]] = {}
         self._logged: dict[str, list[str]] = {}
@@ -70,11 +73,12 @@ class ConfigFiles:
         return self._file if self._machine.rules >= Rules.CLUSTER_KEYS else self._file_of_rules_11
 
     def compare(self, now: float) -> None:
-        """Send this node's file to the leader while the ledger has another one for it."""
+        """Send this node's file to the leader if the ledger's copy of the file is missing or outdated."""
         leader = self._state.leader_id
         if now < self._due_ms or self._machine.rules < Rules.BOOKS or leader is None:
             return
         self._due_ms = now + COMPARE_MS
+
         missing = self._missing_file()
         if missing is None:
             self._warn(certain_differences(self._machine.ledger, self._machine.rules))
@@ -82,17 +86,20 @@ class ConfigFiles:
             self._network.send(leader, Configured(msgspec.json.encode(missing)))
 
     def _missing_file(self) -> SettingsFile | PlanFile | None:
+        """Return this node's file, or None if the ledger already has it."""
         ledger = self._machine.ledger
         if self._machine.rules < Rules.SHARED_SETTINGS:
             return self._own_plan if self._own_plan and is_news(ledger, self._name, self._own_plan) else None
         known = ledger.settings.files.get(self._name)
+
         if known and replace(known, values=present(known.values)) == self._own:
             return None
         return self._own
 
     def _warn(self, differing: dict[str, list[str]]) -> None:
-        """A difference must last for two comparisons, because the files of a new cluster arrive one by
-        one."""
+        """Log each new difference between a member's file and the shared settings.
+
+        A difference must last for two comparisons, because the files of a new cluster arrive one by one."""
         if differing == self._differing and differing != self._logged:
             self._logged = differing
             for member, keys in differing.items():
@@ -100,13 +107,13 @@ class ConfigFiles:
         self._differing = differing
 
     def receive(self, sender: int, message: Configured) -> None:
-        """Note a peer's file. The peer repeats it until the ledger has it. Raises ProtocolViolation."""
+        """Store a peer's file, which the peer resends until the ledger has it. Raises ProtocolViolation."""
         try:
             file = msgspec.json.decode(message.file, type=dict)
             if "identity" in file:
                 received = msgspec.convert(file, SettingsFile)
                 for value in (*received.values.values(), *received.cluster_values.values()):
-                    msgspec.json.decode(value)
+                    msgspec.json.decode(value)  # only to validate it
                 self._files[member_name(sender)] = received
             else:
                 self._plans[member_name(sender)] = msgspec.convert(file, PlanFile)
@@ -115,7 +122,7 @@ class ConfigFiles:
         self._checked = None
 
     def begin_leadership(self) -> None:
-        """Forget the files of an earlier leadership: their members may have restarted since."""
+        """Forget the files received in an earlier term, because their members may have restarted since."""
         self._files = {}
         self._plans = {}
         self._checked = None
@@ -126,12 +133,14 @@ class ConfigFiles:
         state = rules, version_of(ledger), ledger.periods.number_at(at_ms), self._state.configuration
         if rules < Rules.PERIODS or state == self._checked:
             return []
+
         if rules < Rules.SHARED_SETTINGS:
             commands = self._commands_of_rules_10(at_ms)
         elif self._awaits_founders():
             return []
         else:
             commands = self._commands(at_ms)
+
         self._checked = None if commands else state
         return commands
 
@@ -140,36 +149,46 @@ class ConfigFiles:
         identities = {member_name(each.id): each.identity for each in self._state.configuration.servers}
         files = self._files | {self._name: self._own}
         self._files = {}
+
         update = due_update(ledger, files, identities, at_ms, is_restored=self._is_restored)
         calendar = calendar_of(ledger, update.values if update else {})
         periods = due_plan(ledger.periods, calendar, at_ms, afresh=ledger.is_unused)
+
         commands = [periods] if periods else []
         if update:
             commands.append([b"~SETTINGS", msgspec.json.encode(update)])
         if self._machine.rules >= Rules.SUCCESSORS and not ledger.lineage.secret:
-            # It goes first, because the ledger recognizes a new cluster by its lack of periods.
+            # ~LINEAGE must precede ~PERIODS, because the ledger recognizes a new cluster by its lack of periods.
             commands.insert(0, [b"~LINEAGE", self._new_secret()])
         return commands
 
     def _new_secret(self) -> bytes:
-        """The identity is mixed in, because other values from this generator are public."""
+        """Return the secret by which this cluster recognizes a restored copy of itself (ledger/lineage.py).
+
+        The data directory's identity is mixed in, because other values from this generator are public."""
         random = self._rng.randbytes(32) + self._file.identity.encode()
         return hashlib.sha256(random).hexdigest().encode()
 
     def _awaits_founders(self) -> bool:
-        """The first period keeps its name, so it waits for a majority's calendar, or for all files."""
+        """Return whether a new cluster must wait for more members' files before it plans its first period.
+
+        The first period can never be renamed. So the leader waits until a majority agrees on the calendar, or
+        until it has the files of all connected members."""
         if self._machine.ledger.periods.in_order:
             return False
+
         peers = self._state.configuration.peers(self._state.node_id)
         files = [self._own, *self._files.values()]
         calendars = [(each.values.get(PERIOD), each.values.get(TIMEZONE)) for each in files]
         if 2 * max(map(calendars.count, calendars)) > len(peers) + 1:
             return False
+
         return any(
             self._network.newest_rules(each) and member_name(each) not in self._files for each in peers
         )
 
     def _commands_of_rules_10(self, at_ms: int) -> list[Arguments]:
+        """Return the commands to propose while the ledger has no shared settings."""
         ledger = self._machine.ledger
         keeps_calendar = self._is_restored and ledger.periods.in_order
         periods = due_plan(

@@ -1,8 +1,12 @@
-"""Runs this node's health checks and pings in each interval, and sends the findings to the leader.
+"""Runs this node's health checks in each interval, and sends the findings to the leader.
 
-Findings bypass the log: the leader puts those of all voting nodes into ~CLOSE. A node keeps its findings
-until the next interval opens, and sends them again to a new leader or over a new connection. A finding that
-does not arrive in time counts as not probed.
+A *finding* is one node's result for one follower (ledger/measurement/findings.py). Services are probed. The
+cluster's own members are followers too, and are pinged.
+
+A node sends its findings directly to the leader, which puts the findings of all voters into the log entry
+that closes the interval (~CLOSE). The node keeps its findings until the next interval opens, and sends them
+again to a new leader or over a new connection. If a finding arrives too late, the node counts as not having
+probed that follower.
 """
 
 from __future__ import annotations
@@ -26,9 +30,9 @@ from super_node.raft.worker.clock import TOLERANCE_MS
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 
-MAX_FINDINGS = 3 * MAX_CHECKS  # per node and interval; a node may send its findings twice
-MANY_CHECKS = 2000  # more are collected in two iterations
-PING_TIMEOUT = 0.25  # share of an interval after which a member is reported as silent, until it replies
+MAX_FINDINGS = 3 * MAX_CHECKS  # the limit for one node in one interval, which allows for resent findings
+MANY_CHECKS = 2000  # with more checks, collecting them and starting the probes take one iteration each
+PING_TIMEOUT = 0.25  # the share of an interval after which a member that has sent no pong is reported as down
 
 
 @dataclass(slots=True)
@@ -47,7 +51,10 @@ class _Interval:
 
 
 class HealthChecks:
-    """Owned by the worker. tester: runs the probes; None runs none. ping(member): sends a ping at once."""
+    """Collects this node's findings, and on the leader also the other nodes' findings.
+
+    `tester` runs the probes, and without it nothing is probed. `ping` sends a ping to a member at once. Only
+    the worker thread uses this class."""
 
     def __init__(
         self, parts: Parts, machine: Machine, tester: Tester | None, ping: Callable[[int], None]
@@ -58,18 +65,21 @@ class HealthChecks:
         self._pings = parts.pings
         self._tester = tester
         self._ping = ping
+
         self._own = _Interval()
-        self._seen_interval = 0  # the latest whose turns were all assigned
-        self._awaited_index = 0  # the commit index at that time
-        self._sent_to: tuple[int | None, int] = (None, 0)  # the leader and its term
-        self._received: dict[int, tuple[int, dict[str, bytes]]] = {}  # by node: an interval, and its findings
-        self._awaits = False  # the last result of awaits_findings()
-        self._awaits_for = (0, 0)  # the interval and the count of findings that it was computed from
+        self._seen_interval = 0  # the number of the latest interval whose turns were all assigned
+        self._awaited_index = 0  # the commit index when this node first saw that interval
+        self._sent_to: tuple[int | None, int] = (None, 0)  # the leader that got the findings, and its term
+
+        # These are used only while this node is the leader.
+        self._received: dict[int, tuple[int, dict[str, bytes]]] = {}  # by node: an interval and its findings
+        self._awaits = False  # the cached result of awaits_findings()
+        self._awaits_for = (0, 0)  # the cache's key: the interval's number and the count of findings
 
     def advance(self, now: float, at_ms: int) -> None:
         """Start work on a newly opened interval, collect new findings, and send them to the leader.
 
-        at_ms: log time according to this node's clock."""
+        `at_ms` is the current log time, according to this node's clock."""
         if self._machine.rules < Rules.HEALTH_CHECKS:
             return
         state, interval = self._state, self._new_interval()
@@ -88,7 +98,7 @@ class HealthChecks:
             own.unsent = {}
 
     def next_deadline(self) -> float:
-        """Return the monotonic time at which advance() has work, if nothing arrives before."""
+        """Return the monotonic time at which advance() has work, unless a message arrives earlier."""
         if self._own.to_probe or (self._tester is not None and self._tester.found):
             return 0.0
         return self._own.ping_deadline_ms
@@ -102,6 +112,7 @@ class HealthChecks:
         machine, intervals = self._machine, self._machine.ledger.intervals
         if intervals.last == self._own.number or intervals.unfinished:
             return None
+
         if intervals.last != self._seen_interval:
             self._seen_interval = intervals.last
             self._awaited_index = self._state.commit_index
@@ -116,11 +127,13 @@ class HealthChecks:
         self._own = own = _Interval(interval.number, now - passed_ms, now)
         if state.node_id not in state.configuration.voters:
             return
+
         own.to_probe = to_test(self._machine.ledger, interval)
         own.services = list(own.to_probe)
         if len(own.services) <= MANY_CHECKS:
             self._start_probes(now)
-        if state.leader_id != state.node_id:  # the leader has pinged all as it opened the interval
+
+        if state.leader_id != state.node_id:  # the leader pinged all members when it opened the interval
             peers = state.configuration.peers(state.node_id)
             own.silent = [peer for peer in peers if member_name(peer) in interval.turns]
             own.ping_deadline_ms = now + length_ms * PING_TIMEOUT
@@ -134,23 +147,27 @@ class HealthChecks:
         voters = sorted(state.configuration.voters)
         if interval is None or interval.number != own.number or state.node_id not in voters:
             return
+
         following = upcoming(ledger, interval) if interval.seed else {}
         if (checks or following) and self._tester is not None:
             length_ms, every = interval.policy.interval_ms, interval.policy.turn_every
             passed_ms = min(round(now - own.opened_ms), length_ms)
             phase = voters.index(state.node_id) / len(voters)
+
             seed, rules = interval.seed, self._machine.rules
             self._tester.begin(
                 Round(own.number, length_ms, passed_ms, checks, seed, following, every, phase, rules)
             )
 
     def _take_found(self) -> None:
+        """Take the tester's findings, and discard those that belong to an earlier interval."""
         while self._tester is not None and self._tester.found:
             number, found = self._tester.found.popleft()
             if number == self._own.number:
                 self._note(found)
 
     def _take_pongs(self, now: float) -> None:
+        """Add a finding for each silent member that has replied, or whose deadline has passed."""
         own = self._own
         for peer in list(own.silent):
             finding = self._pong(peer, own.pinged_ms)
@@ -175,11 +192,11 @@ class HealthChecks:
         self._own.unsent |= found
 
     def disconnected(self, peer: int) -> None:
-        """Send the findings again if they were in flight to this peer."""
+        """Arrange to resend the findings if they were sent to this peer, because they may be lost."""
         if peer == self._sent_to[0]:
             self._sent_to = None, 0
 
-    # --- on the leader ---
+    # --- On the leader ---
 
     def on_found(self, sender: int, message: Found) -> None:
         """Store another node's findings. Raises ProtocolViolation, and then stores none of them."""
@@ -199,7 +216,7 @@ class HealthChecks:
         self._received[sender] = message.interval, found
 
     def awaits_findings(self, interval: OpenInterval) -> bool:
-        """Whether a service's turn is undecided, and findings that have not arrived could decide it.
+        """Return whether findings that have not arrived yet could decide a service's undecided turn.
 
         Findings from a majority are not enough, because a node that has just restarted abstains."""
         self._take_found()
@@ -226,13 +243,15 @@ class HealthChecks:
         return {node: found for node, (number, found) in latest.items() if number == interval.number}
 
     def findings(self, interval: OpenInterval, pinged_ms: float) -> Findings:
-        """Return all nodes' findings for ~CLOSE. This leader's pings count from `pinged_ms` on."""
+        """Return all voters' findings for ~CLOSE. The leader's own pings count if sent since `pinged_ms`."""
         state = self._state
         self._take_found()
-        # A member that was removed meanwhile has had its turn all the same.
+
+        # Include every peer that was ever pinged: a member that was removed during the interval had its turn.
         nodes = sorted({*self._pings.peers, *state.configuration.peers(state.node_id), state.node_id})
         members = {member_name(node): node for node in nodes if member_name(node) in interval.turns}
         pongs = {name: self._pong(node, pinged_ms) for name, node in members.items() if node != state.node_id}
+
         found = self._found_in(interval)
         found[state.node_id] = found.get(state.node_id, {}) | pongs
         names = [*members, *self._services(interval)]

@@ -1,12 +1,17 @@
 """Proposes the leader's own commands: intervals, pay periods, the expiry of keys, and the rules version.
 
-A leadership begins with ~TERM, which records the reward policy and the members. The leader knows the whole
-ledger only once that entry is applied. From then on one such entry is in flight at a time, so clients'
-commands run between the batches of a large interval. An interval that a former leader opened stays open until
-it is due, and then for a bounded time until the nodes' findings decide its turns.
+These are *system commands*, whose names begin with "~". The rules version says which release's rules the
+state machine applies (runtime/rules.py).
 
-ledger/turns/interval_commands.py decides from the applied state what to propose. The monotonic clock
-decides when, so an interval keeps its length even if log time jumps.
+A new leader first proposes ~TERM, which records the reward policy and the members. Its ledger is up to date
+only once that entry is applied. From then on, only one entry with system commands is in flight at a time.
+Clients' commands can thus run between the entries that score a large interval.
+
+If a former leader opened the current interval, the new leader keeps the interval open until it is due. The
+new leader then waits a bounded time for the findings (fleet/health_checks.py) that decide the turns.
+
+ledger/turns/interval_commands.py decides from the applied state what to propose. The monotonic clock decides
+when, so an interval keeps its length even if the time in the log jumps.
 """
 
 from __future__ import annotations
@@ -37,8 +42,9 @@ from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
 
-MAX_REPEATS = 10  # of weekly windows, before one interval
-MAX_HOLD_MS = 5000  # several round trips between continents, with a lost packet
+MAX_REPEATS = 10  # how many occurrences of weekly maintenance windows are proposed before one interval
+# How long a new leader waits for findings. It allows several intercontinental round trips and a lost packet.
+MAX_HOLD_MS = 5000
 
 
 def policy(settings: Settings) -> Policy:
@@ -48,7 +54,9 @@ def policy(settings: Settings) -> Policy:
 
 
 class IntervalKeeper:
-    """Owned by the worker. ping(member): sends a ping at once."""
+    """Opens and closes the intervals, and proposes the other system commands, while this node is the leader.
+
+    `ping` sends a ping to a member at once. Only the worker thread uses this class."""
 
     def __init__(
         self,
@@ -70,13 +78,14 @@ class IntervalKeeper:
         self._rng = parts.rng
         self._policy = policy(settings)
         self._away_rules = msgspec.convert(settings.rewards, AwayRules, from_attributes=True)
-        self._pending_index: int | None = None  # of the system command that is not applied yet
-        self._opened_ms = 0.0
-        self._due_ms: float | None = None  # when to open or close the next interval; None: not known yet
-        self._hold_until_ms = 0.0  # how long a new leader may wait for findings
-        self._excused = False
-        self._members = b""  # of the committed configuration
-        self._proposed_members = b""  # what this leadership has put into the log
+
+        self._pending_index: int | None = None  # the index of the entry that is proposed, but not yet applied
+        self._opened_ms = 0.0  # when the current interval or this leadership began
+        self._due_ms: float | None = None  # when to open or close the next interval; None if not known yet
+        self._hold_until_ms = 0.0  # until when a new leader may wait for findings
+        self._excused = False  # whether the missed turns of the open interval are excused
+        self._members = b""  # the members of the committed configuration, as JSON
+        self._proposed_members = b""  # the members that this leader has last proposed
 
     def begin_leadership(self, now: float, at_ms: int, more: Iterable[Arguments] = ()) -> None:
         """Propose ~TERM and `more`: the first commands of this leadership, before any client's."""
@@ -90,12 +99,13 @@ class IntervalKeeper:
         self._config_files.begin_leadership()
 
     def members_changed(self, members: Iterable[Server]) -> None:
-        """Note the members, learners included, of a committed configuration. The next advance() proposes the
-        latest list as ~MEMBERS."""
+        """Record the members of a committed configuration, including learners.
+
+        The next advance() proposes the latest list as ~MEMBERS."""
         self._members = _members_json(members)
 
     def excuse(self) -> None:
-        """Excuse the misses of the open interval, because the cluster was unavailable for a part of it."""
+        """Excuse the open interval's missed turns, because the cluster was unavailable for a part of it."""
         self._excused = True
 
     @property
@@ -104,47 +114,57 @@ class IntervalKeeper:
         return self._pending_index is None or self._machine.applied_index >= self._pending_index
 
     def advance(self, now: float, at_ms: int) -> None:
-        """Propose what is due. Call while leading, before the iteration's proposals are flushed."""
+        """Propose the system commands that are due.
+
+        Call this on the leader, before the iteration's proposals are appended to the log."""
         if not self.established:
             return
         self._pending_index = None
+
         rules = self._versions.of_all_members()
         if rules > self._machine.rules:
             log.info("all members know version %d of the rules: putting it in force", rules)
             self._proposals.add_system([b"~RULES", b"%d" % rules])
             self._propose_budget(rules)
             self._flush(now, at_ms)
-            return  # all else is decided by the rules in force
+            return  # all other commands depend on the rules version, so they wait until it is applied
+
         expiry = self._machine.next_expiry_ms()
         proposed = expiry is not None and expiry <= at_ms
         if proposed:
             self._proposals.add_system([b"~EXPIRE"])
+
         proposed |= self._propose_budget(self._machine.rules)
         if self._members != self._proposed_members:
             self._proposals.add_system([b"~MEMBERS", self._members])
             self._proposed_members = self._members
             proposed = True
+
         for command in self._config_files.take_commands(at_ms):
             self._proposals.add_system(command)
             proposed = True
         if self._machine.ledger.books.queue:
             self._proposals.add_system([b"MONEY", b"BOOK"])
             proposed = True
+
         if self._due_ms is None:
             self._due_ms = now + self._left_ms(at_ms)
             self._hold_until_ms = self._due_ms + min(MAX_HOLD_MS, self._policy.interval_ms)
-        # Even if an interval is due: one is always due while scoring takes longer than an interval.
+
+        # Finish a pay period even if an interval is due. While scoring takes longer than an interval, an
+        # interval is always due.
         if closing := due_closing(self._machine.ledger, at_ms):
             self._proposals.add_system([b"~FINISH", b"%d" % closing.number])
             proposed = True
         if self._machine.ledger.intervals.unfinished or (now >= self._due_ms and not self._holds_close(now)):
             self._propose_interval(now, at_ms)
             proposed = True
+
         if proposed:
             self._flush(now, at_ms)
 
     def _holds_close(self, now: float) -> bool:
-        """Whether a former leader's interval waits for findings, which the nodes are sending again."""
+        """Return whether a former leader's interval must stay open for the findings that the nodes resend."""
         interval = self._machine.ledger.intervals.open
         if interval is None or interval.term == self._state.term or now >= self._hold_until_ms:
             return False
@@ -215,7 +235,9 @@ class IntervalKeeper:
             )
 
     def next_due_ms(self, now: float, at_ms: int) -> float:
-        """Return the monotonic time at which advance() may have work. now, at_ms: of the last iteration."""
+        """Return the monotonic time at which advance() may have work.
+
+        `now` and `at_ms` are the monotonic time and the log time of the last iteration."""
         if (
             self._due_ms is None
             or self._members != self._proposed_members

@@ -1,4 +1,4 @@
-"""The fleet's messages between nodes. The rules of raft/peers/messages.py apply."""
+"""The fleet's messages between nodes. They follow the compatibility rules in raft/peers/messages.py."""
 
 from __future__ import annotations
 
@@ -6,35 +6,32 @@ from super_node.raft.peers.messages import ApplicationMessage
 
 
 class Found(ApplicationMessage, frozen=True, tag="fo"):
-    """Sends the leader more of a node's findings in an interval, by follower: see fleet/health_checks.py.
+    """New findings of a node's health checks, for the leader (fleet/health_checks.py).
 
-    It is sent only once rules version 8 is in force."""
+    It is sent only under rules version 8 or later."""
 
-    interval: int
-    findings: dict[str, bytes]
+    interval: int  # the interval's number
+    findings: dict[str, bytes]  # by follower
 
 
 class Configured(ApplicationMessage, frozen=True, tag="cf", gc=False):
-    """For the leader: the sender's config.yaml as the JSON of a SettingsFile, or of a PlanFile under rules 10
-    (fleet/config_files.py)."""
+    """The settings in the sender's config.yaml, for the leader (fleet/config_files.py)."""
 
-    file: bytes
+    file: bytes  # the JSON of a SettingsFile, or of a PlanFile under rules version 10
 
 
 class TrialRequest(ApplicationMessage, frozen=True, tag="tr"):
-    """Asks a node for one probe now: see fleet/trials.py. The receiver must support rules version 10.
+    """Asks a node to run one probe now (fleet/trials.py). The receiver must support rules version 10."""
 
-    `words` is the FLEET TESTALL command."""
-
-    number: int
-    words: list[bytes]
+    number: int  # identifies the request, and is repeated in the reply
+    words: list[bytes]  # the arguments of FLEET TESTALL, including its name
 
 
 class TrialReply(ApplicationMessage, frozen=True, tag="trr", gc=False):
-    """The response to TrialRequest, with the fields of FLEET TEST's reply."""
+    """The reply to a TrialRequest. Except for `number`, the fields are those of FLEET TEST's reply."""
 
     number: int
-    code: str
-    saw: str
-    ms: int | None = None
-    note: str | None = None
+    code: str  # the probe's result, such as "timeout"
+    saw: str  # the result as readable text
+    ms: int | None = None  # the response time
+    note: str | None = None  # further details for the operator

@@ -16,10 +16,10 @@ IMPORT_GAP_MS, MAX_IMPORT_WAIT_MS = 500, 20_000
 
 
 class ProjectorFeed:
-    """Hands batches of the leader's ledger to the projector thread.
+    """Hands batches of the leader's ledger from the worker thread to the projector thread.
 
-    The projector calls pull(), written(), applied_index() and projected_index(); the worker calls serve() and
-    reset(). wake(): wakes the worker.
+    It implements ProjectionSource (database/projector.py). The worker calls serve() and reset(). The argument
+    `wake` wakes the worker.
     """
 
     def __init__(self, wake: Callable[[], None]) -> None:
@@ -38,11 +38,10 @@ class ProjectorFeed:
         self._lease: Lease | None = None  # of `fleet apply`, as last seen
         self._import_began = self._import_until = -math.inf
 
-    # --- the projector --------------------------------------------------------------------------------
+    # --- Called by the projector ---
 
     def pull(self, begin: int | None, timeout_s: float) -> ProjectionBatch | None:
-        """The next batch, or followers from the ordinal `begin` on, waiting up to timeout_s. None: nothing to
-        write, not the leader, or stopping."""
+        """Return the next batch, and wait up to `timeout_s` for it. See ProjectionSource.pull."""
         with self._changed:
             if self._closed:
                 return None
@@ -55,24 +54,24 @@ class ProjectorFeed:
             return batch
 
     def written(self, upto_index: int) -> None:
-        """MongoDB has everything up to here: the worker may propose ~PROJECTED."""
+        """Report that MongoDB has everything up to this index, so that the worker proposes ~PROJECTED."""
         with self._changed:
             self._to_acknowledge = upto_index
         self._wake()
 
     def applied_index(self) -> int | None:
-        """The last entry applied when the worker last looked; None unless this node leads with a quorum."""
+        """Return the applied index at the last serve(), or None unless this node is a leader with a quorum."""
         return self._applied
 
     def projected_index(self) -> int:
-        """What the replicated ledger says MongoDB has."""
+        """Return the index up to which MongoDB is complete, according to the ledger."""
         return self._projected
 
     def cluster_id(self) -> str:
-        """The cluster's random name, "" while it has none."""
+        """Return the cluster's random id, or "" if it has none yet."""
         return self._cluster_id
 
-    # --- the worker -----------------------------------------------------------------------------------
+    # --- Called by the worker ---
 
     def serve(
         self, ledger: Ledger, applied_index: int | None, cluster_id: str, now: float = 0.0
@@ -86,10 +85,13 @@ class ProjectorFeed:
         self._applied, self._projected = applied_index, ledger.outbox.projected_index
         self._cluster_id = cluster_id
         self.pauses = ledger.outbox.pauses
-        if ledger.lineage.is_behind:  # its rows would replace those that a restore must recover
+
+        # The cluster was restored to an older state. Its rows would overwrite newer ones that a restore needs.
+        if ledger.lineage.is_behind:
             return None
         if self._is_importing(ledger, now) or (not self._wanted and self._to_acknowledge is None):
             return None
+
         with self._changed:
             report, self._to_acknowledge = self._to_acknowledge, None
             if report is not None:
@@ -104,8 +106,9 @@ class ProjectorFeed:
             return report
 
     def _is_importing(self, ledger: Ledger, now: float) -> bool:
-        """Whether `fleet apply` is sending changes, each of which renews its lease. The projector would take
-        processor time from them, so it waits for a bounded time."""
+        """Return whether `fleet apply` is sending changes, each of which renews its lease.
+
+        The projector would compete with those changes for the CPU, so it waits, up to MAX_IMPORT_WAIT_MS."""
         if ledger.fleet_lease is not self._lease:
             if now >= self._import_until:
                 self._import_began = now
@@ -113,7 +116,7 @@ class ProjectorFeed:
         return now < min(self._import_until, self._import_began + MAX_IMPORT_WAIT_MS)
 
     def reset(self) -> None:
-        """Discard what the projector reported during the leadership that has ended."""
+        """Discard the projector's batch and report, because this node is no longer the leader."""
         with self._changed:
             self._to_acknowledge = None
             self._acknowledged = 0
@@ -121,7 +124,7 @@ class ProjectorFeed:
             self._applied = None
 
     def close(self) -> None:
-        """Release a waiting projector. Any thread."""
+        """Make pull() return at once from now on. Any thread may call this."""
         with self._changed:
             self._closed = True
             self._changed.notify_all()

@@ -1,9 +1,11 @@
-"""Decides which shared settings the members' config.yaml files change.
+"""Decides how the members' config.yaml files change the shared settings, which the whole cluster uses.
 
-For each key, a file has a value, has REMOVED it, or has nothing. A setting changes when a majority of the
-files newly has the same value, or has removed the key. So neither a restart nor a new leader changes
-anything. The first file of a data directory has removed nothing, so the defaults in the file of a new,
-replaced or restored node change nothing either.
+For each key, a member's file is in one of three states: it has a value, it had a value that was REMOVED, or it
+never had the key. A setting changes when a majority of the files changes to the same value, or removes the
+key. A restart or a new leader therefore changes nothing.
+
+The first file of a new data directory counts as having removed nothing. So the keys that a new, replaced or
+restored node leaves at their defaults change nothing either.
 """
 
 from __future__ import annotations
@@ -31,9 +33,9 @@ log = logging.getLogger(__name__)
 
 
 def settings_file(settings: Settings, identity: str) -> SettingsFile:
-    """Return what a member reports of its config.yaml."""
+    """Return the shared settings in a member's config.yaml, in the form that it sends to the leader."""
     values = shared_values(settings)
-    with suppress(ConfigError):  # such keys may still fit the plan that is in force
+    with suppress(ConfigError):  # keys that make no valid plan alone may still fit the current plan
         values = with_plan(values, file_of(settings.payouts).plan)
     return SettingsFile(identity, values)
 
@@ -44,12 +46,14 @@ def present(values: Values) -> Values:
 
 
 def certain_differences(ledger: Ledger, rules: int) -> dict[str, list[str]]:
-    """Return the keys in which each member's file differs, once the files have arrived.
+    """Return, by member, the keys in which its file differs. Return nothing until most files have arrived.
 
-    After an upgrade from 0.10.0, the ledger has only the pay plan of a file that has yet to arrive."""
+    After an upgrade from 0.10.0, the ledger has only the pay plan of a file that has not arrived yet. Such a
+    file would seem to differ."""
     members = ledger.followers.members
     if rules < Rules.CLUSTER_KEYS:
         return ledger.settings.differing(members)
+
     arrived = [member for member, file in ledger.settings.files.items() if file.cluster_values]
     if 2 * len(arrived) <= len(members):
         return {}
@@ -57,18 +61,18 @@ def certain_differences(ledger: Ledger, rules: int) -> dict[str, list[str]]:
 
 
 def calendar_of(ledger: Ledger, changes: Values) -> PayoutSettings:
-    """Return the period and the time zone after these changes."""
+    """Return the settings for the period and the time zone as they are after these changes."""
     values = values_of(ledger) | changes
     return with_values(Settings(), {key: values[key] for key in (PERIOD, TIMEZONE) if key in values}).payouts
 
 
 def values_of(ledger: Ledger) -> Values:
-    """Return the values that have been set."""
+    """Return the shared settings that have a value, including the calendar."""
     return _planned_calendar(ledger) | {key: each.value for key, each in ledger.settings.values.items()}
 
 
 def _planned_calendar(ledger: Ledger) -> Values:
-    """Under older rules, only the planned periods hold the calendar."""
+    """Derive the calendar's settings from the planned periods. Older rules versions store nothing else."""
     if not ledger.periods.in_order:
         return {}
     last = ledger.periods.in_order[-1]
@@ -101,8 +105,11 @@ def due_update(
             file = _with_removals(received[member], file, before)
         if file is not None and identity in ("", file.identity):
             files[member] = file
+
+    # A removed key returns to its default.
     agreed = _agreed(before, files, len(identities))
     changes |= {key: value or DEFAULTS[key] for key, value in agreed.items() if value != before.get(key)}
+
     configured = ledger.configured_plan
     with suppress(ConfigError):
         configured = plan_file(present(agreed))
@@ -113,6 +120,7 @@ def due_update(
         plan = None
         changes = without_plan(changes)
         agreed = without_plan(agreed) | {key: before[key] for key in PLAN_KEYS if key in before}
+
     if files == settings.files and agreed == settings.agreed:
         return None
     return Update(
@@ -126,7 +134,9 @@ def due_update(
 
 
 def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Values) -> SettingsFile:
-    """Removing a value that never counted is no change."""
+    """Return the file with REMOVED for each key that only the member's previous file had.
+
+    A key that a majority never agreed on is left out, because removing it changes nothing."""
     if previous is None or previous.identity != file.identity:
         return file
     removed = {key: REMOVED for key in previous.values if key in agreed}
@@ -151,6 +161,7 @@ def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period
     has_new_period = follows_period and unit != calendar_of(ledger, {}).period
     if not has_new_period and changes.keys().isdisjoint(PLAN_KEYS):
         return None
+
     begins_at = first_period(ledger, at_ms, unit).begins_at if ledger.periods.running(at_ms) else at_ms
     change = ledger.plans.at(begins_at)
     before = PlanFile(change.unit, change.plan) if change else PlanFile(unit)

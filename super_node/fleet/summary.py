@@ -1,4 +1,7 @@
-"""~LEDGER summarizes this node's copy of the ledger for the dashboard. It works without a leader."""
+"""The command ~LEDGER, which summarizes the ledger for the dashboard.
+
+The command reads this node's copy of the ledger, so it works without a leader.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +21,16 @@ from super_node.machine.machine import Machine
 from super_node.raft.request import Request
 from super_node.status.ledger_overview import LedgerOverview
 
-MIN_SCANNED = 1000  # followers per iteration
-MAX_ITERATIONS = 100  # for a scan of all followers
-SHOWN = 20  # followers in each list
-INTERVALS = 60
+MIN_SCANNED = 1000  # the smallest number of followers that one iteration scans
+MAX_ITERATIONS = 100  # in a large fleet, the batches grow so that a scan takes about this many iterations
+SHOWN = 20  # the number of followers in each of the summary's lists
+INTERVALS = 60  # the number of recent intervals in the summary
 
 
 class LedgerSummary:
-    """Scans the followers in batches, one per iteration, so that no command waits for a whole scan. Owned by
-    the worker."""
+    """Builds the summary from one batch of followers per iteration, so that no command waits for a whole scan.
+
+    Only the worker thread uses it."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
@@ -41,19 +45,22 @@ class LedgerSummary:
         self._asked.append(request)
 
     def advance(self) -> bool:
-        """Scan the next batch if a request is waiting. Returns whether more followers are left."""
+        """Scan the next batch if a request is waiting. Return whether more followers are left."""
         if not self._asked:
             return False
+
         ledger = self._machine.ledger
         followers = ledger.followers.in_order
         piece = followers[self._next : self._next + max(MIN_SCANNED, len(followers) // MAX_ITERATIONS)]
         self._next += len(piece)
+
         self._richest = _most("balance", chain(self._richest, piece))
         missing = [each for each in piece if each.misses_in_row and each.state == ACTIVE]
         self._missing = _most("misses_in_row", chain(self._missing, missing))
         self._unreported.update(_without_report(ledger, piece))
         if self._next < len(followers):
             return True
+
         reply = summary(ledger, self._richest, self._missing, self._unreported)
         asked, self._asked = self._asked, []
         self._next, self._richest, self._missing, self._unreported = 0, [], [], Counter()

@@ -1,7 +1,7 @@
-"""FLEET TEST: this node probes a service now and replies with what it saw. FLEET TESTALL: every node does.
+"""FLEET TEST probes a service from this node at once. FLEET TESTALL does the same from every node.
 
-Such a *trial* runs in the same process as the scheduled probes, under the same `checks.networks`. Its result
-goes only to the client, so it changes no state and needs no leader.
+Such a probe is called a *trial*. It runs in the same process as the scheduled probes, and `checks.networks`
+limits it too. Its result goes only to the client, so a trial changes no state and needs no leader.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ from super_node.raft.request import NEVER, Request
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 
-LIMIT_S = 15.0  # besides WITHIN: for the probe's timeout, and for the probing process to start
-_TRANSIT_MS = 2000  # for a request to another node and its reply
+LIMIT_S = 15.0  # allows for the probe's timeout and the start of the probing process; WITHIN is added to it
+_TRANSIT_MS = 2000  # allows for the round trip to another node
 
 _FULL = Error(f"BUSY this node is running {MOST_TRIALS} FLEET TEST commands: try again when one has ended")
 _SILENT = TrialReply(0, UNREACHABLE, "this node did not reply")
@@ -44,29 +44,32 @@ _NO_RESULT = Tried(
 
 
 class _Waiting(NamedTuple):
-    """A probe of this node. number: for its TrialReply."""
+    """A trial that is running on this node."""
 
-    number: int
+    number: int  # the number for its TrialReply
     check: Check
-    deliver: Callable[[TrialReply], object]
+    deliver: Callable[[TrialReply], object]  # passes the result to the client or to the requesting peer
     result: Future[Tried]
     deadline_ms: float
 
 
 class _Survey(NamedTuple):
-    """A FLEET TESTALL. replies: by node; None while the node's reply is awaited."""
+    """A FLEET TESTALL that is waiting for the nodes' results."""
 
     request: Request
-    replies: dict[int, TrialReply | None]
+    replies: dict[int, TrialReply | None]  # by node; None until the node has replied
     deadline_ms: float
 
     @property
     def due_ms(self) -> float:
+        """When to reply to the client: at once if all nodes have replied, and otherwise at the deadline."""
         return 0.0 if all(self.replies.values()) else self.deadline_ms
 
 
 class Trials:
-    """Owned by the worker. interval_ms: applies until the ledger has a policy."""
+    """Runs trials for clients and for peers. Only the worker thread uses it.
+
+    `interval_ms` is the length of an interval until the ledger has a reward policy."""
 
     def __init__(self, parts: Parts, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
         self._machine, self._network, self._state = machine, parts.network, parts.core.state
@@ -91,11 +94,13 @@ class Trials:
             raise RefusedError("ERR this node runs no probes")
         if len(self._waiting) >= MOST_TRIALS:
             raise RefusedError(_FULL)
+
         policy = self._machine.ledger.policy
         length_ms = self._interval_ms if policy is None else policy.interval_ms
         within_s = max(each.within_ms or 0 for each in check.endpoints) / 1000
         longest_s = max(wait_s(each, length_ms / 1000) for each in check.endpoints)
         limit_s = LIMIT_S + max(within_s, longest_s - WAIT_S)
+
         ends = time.monotonic() + limit_s
         trial = Trial(next(self._numbers), name, check, length_ms, ends, self._machine.rules)
         self._waiting.append(
@@ -114,7 +119,7 @@ class Trials:
         self._surveys[number] = _Survey(request, replies, deadline_ms + _TRANSIT_MS)
 
     def _ask(self, peer: int, message: TrialRequest) -> TrialReply | None:
-        """Send a request to a peer, or return why it will not reply."""
+        """Send a request to a peer, and return None. If that fails, return a reply that has the reason."""
         if not self._network.connected(peer):
             return _SILENT
         if self._network.newest_rules(peer) < Rules.SHARED_TRIALS:
@@ -122,12 +127,13 @@ class Trials:
         return None if self._network.send(peer, message) else _SILENT
 
     def receive(self, sender: int, message: TrialRequest | TrialReply, now: float) -> None:
-        """Probe for a peer, or note a peer's result. Raises ProtocolViolation."""
+        """Start a probe that a peer requests, or store a peer's result. Raises ProtocolViolation."""
         if isinstance(message, TrialReply):
             self._collect(sender, message)
             return
         if len(message.words) < 3:
             raise ProtocolViolation("its request for a probe names no service")
+
         deliver = partial(self._network.send, sender)
         try:
             self._probe(message.number, *self._draft_of(message.words), deliver, now)
@@ -151,6 +157,7 @@ class Trials:
             raise RefusedError("ERR invalid option: use KEEPSECRETS or CHECK")
         if not settings.check:
             return self._check_of(words[:3])
+
         check, keeping = settings.parse_check()
         return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check, keeping)
 
@@ -165,6 +172,7 @@ class Trials:
             raise RefusedError("ERR give a follower's id, or a URL such as https://host/path") from None
         if len(words) > 3:
             raise RefusedError("ERR options need a URL: a follower is probed with its stored check")
+
         ledger = self._machine.ledger
         check = ledger.terms.of(ledger.known(name).id).check
         if check is None:
@@ -172,7 +180,7 @@ class Trials:
         return name, check
 
     def advance(self, now: float) -> None:
-        """Reply for the probes that have ended or are overdue."""
+        """Deliver the results of the trials that have ended or are overdue."""
         if not self._waiting and not self._surveys:
             return
         for each in [each for each in self._waiting if each.result.done() or each.deadline_ms <= now]:

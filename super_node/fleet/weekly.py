@@ -15,12 +15,12 @@ from super_node.runtime.zones import zone_named
 
 log = logging.getLogger(__name__)
 
-AHEAD_MS = 15 * DAY_MS
+AHEAD_MS = 15 * DAY_MS  # an occurrence is written into the log this long before it begins
 _WEEK_MS = 7 * DAY_MS
 
 
 def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
-    """Yield a ~REPEAT for each occurrence that is not in the ledger, not over, and begins soon."""
+    """Yield a ~REPEAT command for each occurrence that the ledger lacks, and that is running or begins soon."""
     for window in windows:
         if not window.zone or window.begins_at + window.next_week * _WEEK_MS > now_ms + AHEAD_MS:
             continue
@@ -29,6 +29,7 @@ def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
         except ValueError:
             log.error("window %s: the time zone %s is unknown here: upgrade tzdata", window.id, window.zone)
             continue
+
         for week in count(max(window.next_week, (now_ms - window.begins_at) // _WEEK_MS - 1)):
             begin_ms = occurrence(window.begins_at, zone, week)
             if begin_ms > now_ms + AHEAD_MS:
@@ -38,9 +39,9 @@ def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
 
 
 def occurrence(first_ms: int, zone: ZoneInfo, week: int) -> int:
-    """Return when the clocks of a zone show the same time as at first_ms, so many weeks later.
+    """Return the moment `week` weeks after `first_ms` that has the same local time in the zone.
 
-    A time that the clocks skip is taken as if they had not changed yet. Of a time that they show twice, the
-    first counts."""
+    If a change of the clocks skips that local time, the offset from before the change applies. If the local
+    time occurs twice, the earlier moment is returned."""
     local = datetime.fromtimestamp(first_ms // 1000, UTC).astimezone(zone) + timedelta(weeks=week)
     return int(local.timestamp()) * 1000 + first_ms % 1000

@@ -13,7 +13,7 @@ from super_node.ledger.views.board import Board, BoardRow, Summary, rows_of
 from super_node.machine.machine import Machine
 from super_node.raft.request import Request
 
-SCANNED = 1000  # followers per iteration
+FOLLOWERS_PER_ITERATION = 1000
 
 
 class BoardScan:
@@ -24,35 +24,44 @@ class BoardScan:
     def __init__(self, machine: Machine) -> None:
         self.latest: Board | None = None
         self._machine = machine
-        self._asked: list[Request] = []
-        self._begin()
+        self._requests: list[Request] = []
+        self._reset()
 
-    def _begin(self) -> None:
+    def _reset(self) -> None:
         self._next = 0  # the first follower, in join order, that has not been scanned
         self._rows: list[BoardRow] = []
         self._summary = Summary()
-        self._names: dict[str, str] = {}
-        self._cpu_s = 0.0
+        self._owner_names: dict[str, str] = {}  # by the owner's id
+        self._cpu_s = 0.0  # the CPU time that this scan has used
 
     def take(self, request: Request, _now: float) -> None:
         """Queue a request. All requests that arrive during a scan share it."""
-        self._asked.append(request)
+        self._requests.append(request)
 
     def advance(self) -> bool:
         """Scan the next batch if a request is waiting. Return whether more followers are left."""
-        if not self._asked:
+        if not self._requests:
             return False
-        began_s, ledger, at_ms = time.thread_time(), self._machine.ledger, self._machine.at_ms
-        followers, period = ledger.followers.in_order, ledger.periods.running(at_ms)
-        rows = list(rows_of(ledger, followers[self._next : self._next + SCANNED], period, at_ms))
+
+        began_s = time.thread_time()
+        ledger = self._machine.ledger
+        at_ms = self._machine.at_ms
+        followers = ledger.followers.in_order
+        period = ledger.periods.running(at_ms)
+
+        batch = followers[self._next : self._next + FOLLOWERS_PER_ITERATION]
+        rows = list(rows_of(ledger, batch, period, at_ms))
         self._rows += rows
         self._summary.add(rows)
-        owners = map(ledger.owners.get, {row.owner for row in rows})
-        self._names |= {each.id: each.name for each in owners if each and each.name}
-        self._next += SCANNED
+        for owner in map(ledger.owners.get, {row.owner for row in rows}):
+            if owner and owner.name:
+                self._owner_names[owner.id] = owner.name
+
+        self._next += FOLLOWERS_PER_ITERATION
         self._cpu_s += time.thread_time() - began_s
         if self._next < len(followers):
             return True
+
         change = ledger.plans.at(at_ms)
         plan = read_plan(change.plan) if change else None
         self.latest = Board(
@@ -63,13 +72,15 @@ class BoardScan:
             time.monotonic(),
             self._cpu_s,
             plan,
-            owner_names=self._names,
+            owner_names=self._owner_names,
             announcements=ledger.announcements.newest_first(),
             windows=tuple(ledger.terms.windows.values()),
         )
-        self._begin()
-        asked, self._asked = self._asked, []
-        for request in asked:
+        self._reset()
+
+        requests = self._requests
+        self._requests = []
+        for request in requests:
             request.answer([OK])
         return False
 

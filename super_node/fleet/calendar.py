@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from datetime import UTC, date, datetime, time, timedelta
-from itertools import count
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -21,18 +20,24 @@ PLANNED = 36  # how many periods the ledger has in advance, including the runnin
 def due_plan(
     periods: Periods, settings: PayoutSettings, now_ms: int, *, afresh: bool = False
 ) -> Arguments | None:
-    """Return ~PERIODS if the ledger's running and coming periods are not those of the settings.
+    """Return the command ~PERIODS if the ledger's running and future periods do not match the settings.
 
-    afresh: replace the running period instead of continuing it."""
-    number, unit, zone = periods.number_at(now_ms), settings.period, zone_named(settings.timezone)
-    known = [PlannedPeriod.of(each) for each in periods.in_order[number:]]
-    planned = [_continued(known[0], now_ms, unit, zone)] if known and not afresh else []
-    taken = {each.name for each in periods.in_order[: number + len(planned)]}
-    while len(planned) < max(PLANNED, len(known)):
+    With `afresh`, the running period is replaced instead of continued."""
+    number = periods.number_at(now_ms)
+    unit = settings.period
+    zone = zone_named(settings.timezone)
+    stored = [PlannedPeriod.of(period) for period in periods.in_order[number:]]
+
+    planned = [_continued(stored[0], now_ms, unit, zone)] if stored and not afresh else []
+    used_names = {period.name for period in periods.in_order[: number + len(planned)]}
+    while len(planned) < max(PLANNED, len(stored)):
         following = period_at(planned[-1].until if planned else now_ms, unit, zone)
-        planned.append(msgspec.structs.replace(following, name=_unused(following.name, taken)))
-        taken.add(planned[-1].name)
-    return None if planned == known else [b"~PERIODS", b"%d" % number, msgspec.json.encode(planned)]
+        planned.append(msgspec.structs.replace(following, name=_unique_name(following.name, used_names)))
+        used_names.add(planned[-1].name)
+
+    if planned == stored:
+        return None
+    return [b"~PERIODS", b"%d" % number, msgspec.json.encode(planned)]
 
 
 def _continued(running: PlannedPeriod, now_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
@@ -42,15 +47,20 @@ def _continued(running: PlannedPeriod, now_ms: int, unit: str, zone: ZoneInfo) -
     calendar has the same month, week or day at that time, only the time zone can have changed. The period
     then ends when the calendar says."""
     end = min(running.until, period_at(now_ms, unit, zone).until)
-    for each in (period_at(end, unit, zone), period_at(end - 1, unit, zone)):
-        if each.name == running.name.partition(".")[0]:
-            return msgspec.structs.replace(each, name=running.name)
+    for period in (period_at(end, unit, zone), period_at(end - 1, unit, zone)):
+        if period.name == running.name.partition(".")[0]:
+            return msgspec.structs.replace(period, name=running.name)
     return msgspec.structs.replace(running, until=end)
 
 
-def _unused(name: str, taken: Collection[str]) -> str:
-    """Return the name, or NAME.2 if a change of the settings brings a name back."""
-    return name if name not in taken else next(each for n in count(2) if (each := f"{name}.{n}") not in taken)
+def _unique_name(name: str, used_names: Collection[str]) -> str:
+    """Return the name, or else NAME.2, NAME.3 and so on. A change of the settings can make a name recur."""
+    unique_name = name
+    suffix = 1
+    while unique_name in used_names:
+        suffix += 1
+        unique_name = f"{name}.{suffix}"
+    return unique_name
 
 
 def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
@@ -68,7 +78,9 @@ def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
 def _days(day: date, unit: str) -> tuple[str, date, date]:
     """Return the name of the period that contains a day, its first day, and the day after its last."""
     if unit == "month":
-        return f"{day:%Y-%m}", day.replace(day=1), (day.replace(day=28) + timedelta(days=4)).replace(day=1)
+        first = day.replace(day=1)
+        in_next_month = day.replace(day=28) + timedelta(days=4)
+        return f"{day:%Y-%m}", first, in_next_month.replace(day=1)
     if unit == "week":
         year, week, weekday = day.isocalendar()
         monday = day - timedelta(days=weekday - 1)

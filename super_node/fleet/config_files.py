@@ -47,7 +47,9 @@ class ConfigFiles:
     """Keeps the ledger's copy of each member's config.yaml up to date. Only the worker thread uses it."""
 
     def __init__(self, settings: Settings, parts: Parts, machine: Machine) -> None:
-        self._state, self._machine, self._network = parts.core.state, machine, parts.network
+        self._state = parts.core.state
+        self._machine = machine
+        self._network = parts.network
         self._name = member_name(self._state.node_id)
         self._payouts = settings.payouts
         self._is_restored = bool(parts.storage.identity.cluster_id)
@@ -60,24 +62,26 @@ class ConfigFiles:
             with suppress(ConfigError):  # cli/node.py logs the error
                 self._own_plan = file_of(settings.payouts)
 
-        self._due_ms = 0.0
-        self._differing: dict[str, list[str]] = {}
-        self._logged: dict[str, list[str]] = {}
-        # Used only while this node is the leader.
-        self._files: dict[str, SettingsFile] = {}
-        self._plans: dict[str, PlanFile] = {}
-        self._checked: object = None  # the state in which nothing was due
+        self._compare_at_ms = 0.0
+        # By member, the keys in which its file differs from the shared settings.
+        self._differing: dict[str, list[str]] = {}  # at the last comparison
+        self._logged: dict[str, list[str]] = {}  # at the last warning
+
+        # These are used only while this node is the leader.
+        self._files: dict[str, SettingsFile] = {}  # by member: received, but not yet proposed
+        self._plans: dict[str, PlanFile] = {}  # the same under rules version 10
+        self._idle_state: object = None  # the last state in which there was nothing to propose
 
     @property
-    def _own(self) -> SettingsFile:
+    def _own_file(self) -> SettingsFile:
         return self._file if self._machine.rules >= Rules.CLUSTER_KEYS else self._file_of_rules_11
 
     def compare(self, now: float) -> None:
         """Send this node's file to the leader if the ledger's copy of the file is missing or outdated."""
         leader = self._state.leader_id
-        if now < self._due_ms or self._machine.rules < Rules.BOOKS or leader is None:
+        if now < self._compare_at_ms or self._machine.rules < Rules.BOOKS or leader is None:
             return
-        self._due_ms = now + COMPARE_MS
+        self._compare_at_ms = now + COMPARE_MS
 
         missing = self._missing_file()
         if missing is None:
@@ -89,12 +93,15 @@ class ConfigFiles:
         """Return this node's file, or None if the ledger already has it."""
         ledger = self._machine.ledger
         if self._machine.rules < Rules.SHARED_SETTINGS:
-            return self._own_plan if self._own_plan and is_news(ledger, self._name, self._own_plan) else None
-        known = ledger.settings.files.get(self._name)
-
-        if known and replace(known, values=present(known.values)) == self._own:
+            if self._own_plan and is_news(ledger, self._name, self._own_plan):
+                return self._own_plan
             return None
-        return self._own
+
+        stored = ledger.settings.files.get(self._name)
+
+        if stored and replace(stored, values=present(stored.values)) == self._own_file:
+            return None
+        return self._own_file
 
     def _warn(self, differing: dict[str, list[str]]) -> None:
         """Log each new difference between a member's file and the shared settings.
@@ -119,19 +126,22 @@ class ConfigFiles:
                 self._plans[member_name(sender)] = msgspec.convert(file, PlanFile)
         except msgspec.MsgspecError as error:
             raise ProtocolViolation(f"its settings cannot be read: {error}") from None
-        self._checked = None
+        self._idle_state = None
 
     def begin_leadership(self) -> None:
         """Forget the files received in an earlier term, because their members may have restarted since."""
         self._files = {}
         self._plans = {}
-        self._checked = None
+        self._idle_state = None
 
     def take_commands(self, at_ms: int) -> list[Arguments]:
-        """Return what the leader must propose. The ledger may refuse it, so it is checked again later."""
-        ledger, rules = self._machine.ledger, self._machine.rules
+        """Return the commands that the leader must propose.
+
+        The ledger may reject a command, so a later call checks again whether the command is still needed."""
+        ledger = self._machine.ledger
+        rules = self._machine.rules
         state = rules, version_of(ledger), ledger.periods.number_at(at_ms), self._state.configuration
-        if rules < Rules.PERIODS or state == self._checked:
+        if rules < Rules.PERIODS or state == self._idle_state:
             return []
 
         if rules < Rules.SHARED_SETTINGS:
@@ -141,13 +151,13 @@ class ConfigFiles:
         else:
             commands = self._commands(at_ms)
 
-        self._checked = None if commands else state
+        self._idle_state = None if commands else state
         return commands
 
     def _commands(self, at_ms: int) -> list[Arguments]:
         ledger = self._machine.ledger
-        identities = {member_name(each.id): each.identity for each in self._state.configuration.servers}
-        files = self._files | {self._name: self._own}
+        identities = {member_name(server.id): server.identity for server in self._state.configuration.servers}
+        files = self._files | {self._name: self._own_file}
         self._files = {}
 
         update = due_update(ledger, files, identities, at_ms, is_restored=self._is_restored)
@@ -158,7 +168,7 @@ class ConfigFiles:
         if update:
             commands.append([b"~SETTINGS", msgspec.json.encode(update)])
         if self._machine.rules >= Rules.SUCCESSORS and not ledger.lineage.secret:
-            # ~LINEAGE must precede ~PERIODS, because the ledger recognizes a new cluster by its lack of periods.
+            # This must precede ~PERIODS, because the ledger recognizes a new cluster by its lack of periods.
             commands.insert(0, [b"~LINEAGE", self._new_secret()])
         return commands
 
@@ -178,22 +188,21 @@ class ConfigFiles:
             return False
 
         peers = self._state.configuration.peers(self._state.node_id)
-        files = [self._own, *self._files.values()]
-        calendars = [(each.values.get(PERIOD), each.values.get(TIMEZONE)) for each in files]
+        files = [self._own_file, *self._files.values()]
+        calendars = [(file.values.get(PERIOD), file.values.get(TIMEZONE)) for file in files]
         if 2 * max(map(calendars.count, calendars)) > len(peers) + 1:
             return False
 
         return any(
-            self._network.newest_rules(each) and member_name(each) not in self._files for each in peers
+            self._network.newest_rules(peer) and member_name(peer) not in self._files for peer in peers
         )
 
     def _commands_of_rules_10(self, at_ms: int) -> list[Arguments]:
         """Return the commands to propose while the ledger has no shared settings."""
         ledger = self._machine.ledger
         keeps_calendar = self._is_restored and ledger.periods.in_order
-        periods = due_plan(
-            ledger.periods, calendar_of(ledger, {}) if keeps_calendar else self._payouts, at_ms
-        )
+        calendar = calendar_of(ledger, {}) if keeps_calendar else self._payouts
+        periods = due_plan(ledger.periods, calendar, at_ms)
         commands = [periods] if periods else []
         for member, file in (self._plans | {self._name: self._own_plan}).items():
             if self._machine.rules >= Rules.BOOKS and file and is_news(ledger, member, file):

@@ -37,17 +37,17 @@ PING_TIMEOUT = 0.25  # the share of an interval after which a member that has se
 
 @dataclass(slots=True)
 class _Interval:
-    """This node's work in one interval. Times are monotonic ms. silent: members that have not answered."""
+    """This node's work in one interval. Times are monotonic milliseconds."""
 
     number: int = 0
     opened_ms: float = 0.0
-    pinged_ms: float = 0.0
+    pinged_ms: float = 0.0  # only pings that were sent at or after this time count
     ping_deadline_ms: float = NEVER
-    silent: list[int] = field(default_factory=list)
-    services: list[str] | None = None  # those to probe, if this node votes
-    to_probe: dict[str, Check] = field(default_factory=dict)  # their checks, until the tester has them
-    found: dict[str, bytes] = field(default_factory=dict)
-    unsent: dict[str, bytes] = field(default_factory=dict)
+    silent: list[int] = field(default_factory=list)  # the members that have not replied to a ping yet
+    services: list[str] | None = None  # the services to probe; None unless this node is a voter
+    to_probe: dict[str, Check] = field(default_factory=dict)  # their checks, until the probes have started
+    findings: dict[str, bytes] = field(default_factory=dict)  # by follower
+    unsent: dict[str, bytes] = field(default_factory=dict)  # the findings that the leader still needs
 
 
 class HealthChecks:
@@ -82,16 +82,21 @@ class HealthChecks:
         `at_ms` is the current log time, according to this node's clock."""
         if self._machine.rules < Rules.HEALTH_CHECKS:
             return
-        state, interval = self._state, self._new_interval()
+
+        interval = self._new_interval()
         if interval is not None:
             self._begin(interval, now, at_ms)
         elif self._own.to_probe:
             self._start_probes(now)
-        self._take_found()
-        self._take_pongs(now)
-        own, leader = self._own, state.leader_id
+        self._collect_probes()
+        self._collect_pongs(now)
+
+        state = self._state
+        own = self._own
+        leader = state.leader_id
         if self._sent_to != (leader, state.term):
-            self._sent_to, own.unsent = (leader, state.term), dict(own.found)
+            self._sent_to = (leader, state.term)
+            own.unsent = dict(own.findings)
         if not own.unsent or leader is None:
             return
         if leader == state.node_id or self._network.send(leader, Found(own.number, own.unsent)):
@@ -104,12 +109,13 @@ class HealthChecks:
         return self._own.ping_deadline_ms
 
     def _new_interval(self) -> OpenInterval | None:
-        """Return the open interval if it is new and all its turns are assigned. A node that is still applying
-        old entries does not probe for past intervals.
+        """Return the open interval if it is new and all its turns are assigned, and otherwise None.
 
-        The node waits only for the entries that were committed when it first saw the interval, because under
-        a steady load it may never reach the latest entry."""
-        machine, intervals = self._machine, self._machine.ledger.intervals
+        A node that is still applying old entries must not probe for past intervals. So the node first applies
+        the entries that were committed when it saw the interval. It does not wait for later entries, because
+        under a steady load it might never catch up with them."""
+        machine = self._machine
+        intervals = machine.ledger.intervals
         if intervals.last == self._own.number or intervals.unfinished:
             return None
 
@@ -119,12 +125,17 @@ class HealthChecks:
         return intervals.open if machine.applied_index >= self._awaited_index else None
 
     def _begin(self, interval: OpenInterval, now: float, at_ms: int) -> None:
-        state, length_ms = self._state, interval.policy.interval_ms
-        # Prefer the last entry's time, because clocks differ slightly. After a restart it may be too old.
+        """Start the probes and the pings of a new interval."""
+        state = self._state
+        length_ms = interval.policy.interval_ms
+
+        # Prefer the last entry's time to this node's clock, because clocks differ slightly. But after a
+        # restart, the last entry may be too old.
         if at_ms - self._machine.at_ms <= TOLERANCE_MS:
             at_ms = self._machine.at_ms
         passed_ms = min(max(at_ms - interval.opened_at, 0), length_ms)
-        self._own = own = _Interval(interval.number, now - passed_ms, now)
+        own = _Interval(interval.number, opened_ms=now - passed_ms, pinged_ms=now)
+        self._own = own
         if state.node_id not in state.configuration.voters:
             return
 
@@ -142,54 +153,69 @@ class HealthChecks:
                     self._ping(peer)
 
     def _start_probes(self, now: float) -> None:
-        ledger, state, own = self._machine.ledger, self._state, self._own
-        interval, checks, own.to_probe = ledger.intervals.open, own.to_probe, {}
+        ledger = self._machine.ledger
+        state = self._state
+        own = self._own
+        interval = ledger.intervals.open
+        checks = own.to_probe
+        own.to_probe = {}
+
         voters = sorted(state.configuration.voters)
         if interval is None or interval.number != own.number or state.node_id not in voters:
             return
 
-        following = upcoming(ledger, interval) if interval.seed else {}
-        if (checks or following) and self._tester is not None:
-            length_ms, every = interval.policy.interval_ms, interval.policy.turn_every
+        upcoming_checks = upcoming(ledger, interval) if interval.seed else {}
+        if (checks or upcoming_checks) and self._tester is not None:
+            length_ms = interval.policy.interval_ms
             passed_ms = min(round(now - own.opened_ms), length_ms)
             phase = voters.index(state.node_id) / len(voters)
 
-            seed, rules = interval.seed, self._machine.rules
             self._tester.begin(
-                Round(own.number, length_ms, passed_ms, checks, seed, following, every, phase, rules)
+                Round(
+                    interval=own.number,
+                    length_ms=length_ms,
+                    passed_ms=passed_ms,
+                    checks=checks,
+                    seed=interval.seed,
+                    upcoming=upcoming_checks,
+                    turn_every=interval.policy.turn_every,
+                    phase=phase,
+                    rules=self._machine.rules,
+                )
             )
 
-    def _take_found(self) -> None:
+    def _collect_probes(self) -> None:
         """Take the tester's findings, and discard those that belong to an earlier interval."""
         while self._tester is not None and self._tester.found:
-            number, found = self._tester.found.popleft()
+            number, findings = self._tester.found.popleft()
             if number == self._own.number:
-                self._note(found)
+                self._add_findings(findings)
 
-    def _take_pongs(self, now: float) -> None:
+    def _collect_pongs(self, now: float) -> None:
         """Add a finding for each silent member that has replied, or whose deadline has passed."""
         own = self._own
         for peer in list(own.silent):
-            finding = self._pong(peer, own.pinged_ms)
-            if finding[0] == FindingCode.PONG:
+            finding = self._ping_finding(peer, own.pinged_ms)
+            has_replied = finding[0] == FindingCode.PONG
+            is_overdue = now >= own.ping_deadline_ms and peer != self._state.leader_id
+            if has_replied:
                 own.silent.remove(peer)
-            if finding[0] == FindingCode.PONG or (
-                now >= own.ping_deadline_ms and peer != self._state.leader_id
-            ):
-                self._note({member_name(peer): finding})
+            if has_replied or is_overdue:
+                self._add_findings({member_name(peer): finding})
+
         if now >= own.ping_deadline_ms or not own.silent:
             own.ping_deadline_ms = NEVER
 
-    def _pong(self, peer: int, since_ms: float) -> bytes:
+    def _ping_finding(self, peer: int, since_ms: float) -> bytes:
         """Return the finding for the pings that were sent to a member since `since_ms`."""
         sent_ms, round_trip_ms = self._pings.last_answered(peer)
         if sent_ms < since_ms:
             return pack(FindingCode.NO_PONG, 0, since_ms - self._own.opened_ms, 0)
         return pack(FindingCode.PONG, 0, sent_ms - self._own.opened_ms, round_trip_ms)
 
-    def _note(self, found: dict[str, bytes]) -> None:
-        self._own.found |= found
-        self._own.unsent |= found
+    def _add_findings(self, findings: dict[str, bytes]) -> None:
+        self._own.findings |= findings
+        self._own.unsent |= findings
 
     def disconnected(self, peer: int) -> None:
         """Arrange to resend the findings if they were sent to this peer, because they may be lost."""
@@ -199,66 +225,74 @@ class HealthChecks:
     # --- On the leader ---
 
     def on_found(self, sender: int, message: Found) -> None:
-        """Store another node's findings. Raises ProtocolViolation, and then stores none of them."""
-        number, found = self._received.get(sender, (0, {}))
+        """Store another node's findings. If any is invalid, store none and raise ProtocolViolation."""
+        number, stored = self._received.get(sender, (0, {}))
         if number != message.interval:
-            found = {}
-        if len(found) + len(message.findings) > MAX_FINDINGS or not (
-            set(map(len, message.findings.values())) <= {FINDING.size}
-        ):
+            stored = {}
+
+        sizes = set(map(len, message.findings.values()))
+        if len(stored) + len(message.findings) > MAX_FINDINGS or not sizes <= {FINDING.size}:
             raise ProtocolViolation("its findings are too many, or are none")
-        # A node that has restarted abstains from what it has already probed. Its first result stays.
-        found |= {
-            name: it
-            for name, it in message.findings.items()
-            if it[0] >= FindingCode.STATUS or name not in found
-        }
-        self._received[sender] = message.interval, found
+
+        # A restarted node abstains on the services that it probed before the restart. An abstention is a code
+        # below STATUS, and must not replace the node's earlier finding.
+        for name, finding in message.findings.items():
+            if finding[0] >= FindingCode.STATUS or name not in stored:
+                stored[name] = finding
+        self._received[sender] = message.interval, stored
 
     def awaits_findings(self, interval: OpenInterval) -> bool:
         """Return whether findings that have not arrived yet could decide a service's undecided turn.
 
         Findings from a majority are not enough, because a node that has just restarted abstains."""
-        self._take_found()
-        found, voters = self._found_in(interval), self._state.configuration.voters
-        progress = interval.number, sum(map(len, found.values()))
-        if progress != self._awaits_for:
-            names = self._services(interval)
-            findings = Findings.of(names, {node: found.get(node, {}) for node in voters})
-            undecided = [name for name, it in findings.outcomes(findings.cut_off()).items() if it == EXCUSED]
-            self._awaits = any(
-                _may_be_decided([found.get(node, {}).get(name) for node in voters]) for name in undecided
-            )
-            self._awaits_for = progress
+        self._collect_probes()
+        by_node = self._findings_by_node(interval)
+        voters = self._state.configuration.voters
+        progress = interval.number, sum(map(len, by_node.values()))
+        if progress == self._awaits_for:
+            return self._awaits
+
+        findings = Findings.of(self._services(interval), {node: by_node.get(node, {}) for node in voters})
+        outcomes = findings.outcomes(findings.cut_off())
+        undecided = [name for name, outcome in outcomes.items() if outcome == EXCUSED]
+        self._awaits = any(
+            _may_be_decided([by_node.get(node, {}).get(name) for node in voters]) for name in undecided
+        )
+        self._awaits_for = progress
         return self._awaits
 
     def _services(self, interval: OpenInterval) -> list[str]:
         """Return the services to probe. They do not change once the interval's turns are assigned."""
-        known = self._own.services if self._own.number == interval.number else None
-        return list(to_test(self._machine.ledger, interval)) if known is None else known
+        if self._own.number == interval.number and self._own.services is not None:
+            return self._own.services
+        return list(to_test(self._machine.ledger, interval))
 
-    def _found_in(self, interval: OpenInterval) -> dict[int, dict[str, bytes]]:
+    def _findings_by_node(self, interval: OpenInterval) -> dict[int, dict[str, bytes]]:
         """Return the findings for an interval by node, including this node's own."""
-        latest = self._received | {self._state.node_id: (self._own.number, self._own.found)}
-        return {node: found for node, (number, found) in latest.items() if number == interval.number}
+        latest = self._received | {self._state.node_id: (self._own.number, self._own.findings)}
+        return {node: findings for node, (number, findings) in latest.items() if number == interval.number}
 
     def findings(self, interval: OpenInterval, pinged_ms: float) -> Findings:
         """Return all voters' findings for ~CLOSE. The leader's own pings count if sent since `pinged_ms`."""
         state = self._state
-        self._take_found()
+        self._collect_probes()
 
         # Include every peer that was ever pinged: a member that was removed during the interval had its turn.
         nodes = sorted({*self._pings.peers, *state.configuration.peers(state.node_id), state.node_id})
         members = {member_name(node): node for node in nodes if member_name(node) in interval.turns}
-        pongs = {name: self._pong(node, pinged_ms) for name, node in members.items() if node != state.node_id}
+        pongs = {
+            name: self._ping_finding(node, pinged_ms)
+            for name, node in members.items()
+            if node != state.node_id
+        }
 
-        found = self._found_in(interval)
-        found[state.node_id] = found.get(state.node_id, {}) | pongs
+        by_node = self._findings_by_node(interval)
+        by_node[state.node_id] = by_node.get(state.node_id, {}) | pongs
         names = [*members, *self._services(interval)]
-        return Findings.of(names, {node: found.get(node, {}) for node in state.configuration.voters})
+        return Findings.of(names, {node: by_node.get(node, {}) for node in state.configuration.voters})
 
 
 def _may_be_decided(findings: list[bytes | None]) -> bool:
-    """Whether a voter's finding is missing (None), and fewer than half of the voters have abstained."""
-    abstained = sum(each is not None and each[0] < FindingCode.STATUS for each in findings)
-    return None in findings and 2 * abstained < len(findings)
+    """Return whether a voter's finding is missing (None), and fewer than half the voters have abstained."""
+    abstentions = [finding for finding in findings if finding is not None and finding[0] < FindingCode.STATUS]
+    return None in findings and 2 * len(abstentions) < len(findings)

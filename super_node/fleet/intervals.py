@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import json
 import logging
+import math
 from collections.abc import Callable, Iterable
 from itertools import islice
 
@@ -88,14 +89,18 @@ class IntervalKeeper:
         self._proposed_members = b""  # the members that this leader has last proposed
 
     def begin_leadership(self, now: float, at_ms: int, more: Iterable[Arguments] = ()) -> None:
-        """Propose ~TERM and `more`: the first commands of this leadership, before any client's."""
-        leader, members = b"%d" % self._state.node_id, _members_json(self._state.configuration.servers)
+        """Propose ~TERM and the commands in `more`. They precede every client's command in this term."""
+        leader = b"%d" % self._state.node_id
+        members = _members_json(self._state.configuration.servers)
         self._proposals.add_system([b"~TERM", leader, self._policy.encode(), members])
         for command in more:
             self._proposals.add_system(command)
         self._flush(now, at_ms)
-        self._opened_ms, self._due_ms = now, None
-        self._members = self._proposed_members = members
+
+        self._opened_ms = now
+        self._due_ms = None
+        self._members = members
+        self._proposed_members = members
         self._config_files.begin_leadership()
 
     def members_changed(self, members: Iterable[Server]) -> None:
@@ -183,27 +188,32 @@ class IntervalKeeper:
 
     def _left_ms(self, at_ms: int) -> int:
         """Return the time left in an interval that a former leader opened, according to log time."""
-        interval, length_ms = self._machine.ledger.intervals.open, self._policy.interval_ms
-        return 0 if interval is None else min(max(interval.ends_at(length_ms) - at_ms, 0), length_ms)
+        interval = self._machine.ledger.intervals.open
+        if interval is None:
+            return 0
+        length_ms = self._policy.interval_ms
+        return min(max(interval.ends_at(length_ms) - at_ms, 0), length_ms)
 
     def _propose_interval(self, now: float, at_ms: int) -> None:
-        interval, by_majority = (
-            self._machine.ledger.intervals.open,
-            self._machine.rules >= Rules.HEALTH_CHECKS,
-        )
-        answered = {member_name(self._state.node_id)}  # a majority answers it, or it commits nothing
+        """Propose the next step of an interval: ~OPEN, ~PIECE or ~CLOSE."""
+        interval = self._machine.ledger.intervals.open
+        # Under older rules, the leader's pings alone decide whether a member is up.
+        by_majority = self._machine.rules >= Rules.HEALTH_CHECKS
+
+        # The leader counts as up, because it can commit this command only if it reaches a majority.
+        members_up = {member_name(self._state.node_id)}
         if not by_majority:
-            answered |= {member_name(peer) for peer in self._pings.answered_since(self._opened_ms)}
+            members_up |= {member_name(peer) for peer in self._pings.answered_since(self._opened_ms)}
+
         command = next_system_command(
-            self._machine.ledger, at_ms, self._state.node_id, answered, self._excused, self._policy
+            self._machine.ledger, at_ms, self._state.node_id, members_up, self._excused, self._policy
         )
         if command[0] != b"~PIECE":
             self._log_warnings(interval)
         if command[0] == b"~CLOSE" and by_majority and interval is not None:
-            command += [
-                FOUND,
-                msgspec.msgpack.encode(self._health_checks.findings(interval, self._opened_ms)),
-            ]
+            findings = self._health_checks.findings(interval, self._opened_ms)
+            command += [FOUND, msgspec.msgpack.encode(findings)]
+
         if command[0] == b"~OPEN":
             self._propose_open(command, now, at_ms)
         else:
@@ -211,11 +221,14 @@ class IntervalKeeper:
 
     def _propose_open(self, command: list[bytes], now: float, at_ms: int) -> None:
         if self._machine.rules >= Rules.CURL_PROBES:
-            command.append(b"%032x" % self._rng.getrandbits(128))
+            seed = b"%032x" % self._rng.getrandbits(128)  # all nodes derive the moments of the probes from it
+            command.append(seed)
         for repeat in islice(due_repeats(self._machine.ledger.terms.windows.values(), at_ms), MAX_REPEATS):
             self._proposals.add_system(repeat)
         self._proposals.add_system(command)
-        self._opened_ms, self._due_ms = now, now + self._policy.interval_ms
+
+        self._opened_ms = now
+        self._due_ms = now + self._policy.interval_ms
         self._excused = False
         for peer in self._state.configuration.peers(self._state.node_id):
             self._ping(peer)
@@ -231,7 +244,10 @@ class IntervalKeeper:
             active = self._machine.ledger.followers.counts[ACTIVE]
             log.warning(
                 "interval %d has %d turns, more than %d: set rewards.turn_every to %d or more",
-                *(interval.number, len(interval.turns), MAX_TURNS, -(-active // MAX_TURNS)),
+                interval.number,
+                len(interval.turns),
+                MAX_TURNS,
+                math.ceil(active / MAX_TURNS),
             )
 
     def next_due_ms(self, now: float, at_ms: int) -> float:
@@ -246,11 +262,16 @@ class IntervalKeeper:
             or due_closing(self._machine.ledger, at_ms)
         ):
             return now
+
+        due_ms = self._due_ms
+        if due_ms <= now and self._holds_close(now):
+            due_ms = self._hold_until_ms
         expiry = self._machine.next_expiry_ms()
-        due_ms = self._hold_until_ms if self._due_ms <= now and self._holds_close(now) else self._due_ms
         return due_ms if expiry is None else min(due_ms, now + expiry - at_ms)
 
 
 def _members_json(members: Iterable[Server]) -> bytes:
-    rows = [{"id": member_name(m.id), "address": f"{m.host}:{m.client_port}"} for m in members]
+    rows = [
+        {"id": member_name(member.id), "address": f"{member.host}:{member.client_port}"} for member in members
+    ]
     return json.dumps(rows).encode()

@@ -11,8 +11,9 @@ from super_node.ledger.outbox import Pause, ProjectionBatch
 from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.ledger.state import Ledger
 
-ROWS_PER_BATCH = 2400  # what the worker copies per iteration: the rows of about 1,000 turns
-IMPORT_GAP_MS, MAX_IMPORT_WAIT_MS = 500, 20_000
+ROWS_PER_BATCH = 2400  # limits what the worker copies in one iteration to the rows of about 1,000 turns
+IMPORT_GAP_MS = 500  # `fleet apply` counts as finished once it has sent no change for this long
+MAX_IMPORT_WAIT_MS = 20_000  # the longest time for which the projector waits for `fleet apply`
 
 
 class ProjectorFeed:
@@ -24,19 +25,26 @@ class ProjectorFeed:
 
     def __init__(self, wake: Callable[[], None]) -> None:
         self._wake = wake
+        self.pauses: tuple[Pause, ...] = ()  # the times during which MongoDB was disabled; for any thread
+
+        # Both threads change these attributes while they hold `_changed`.
         self._changed = threading.Condition()
-        self._wanted = False  # whether the projector waits
-        self._begin: int | None = None  # for a part of the whole register, from this ordinal on
-        self._batch: ProjectionBatch | None = None
-        self._to_acknowledge: int | None = None
-        self._acknowledged = 0
+        self._is_waiting = False  # whether the projector is waiting in pull()
+        self._begin: int | None = None  # the argument of that pull()
+        self._batch: ProjectionBatch | None = None  # the batch that pull() returns next
+        self._written_index: int | None = None  # reported by written(), but not yet proposed as ~PROJECTED
+        self._proposed_index = 0  # the index in the last proposed ~PROJECTED
+        self._closed = False
+
+        # The worker sets these attributes, and the projector reads them.
         self._applied: int | None = None
         self._projected = 0
         self._cluster_id = ""
-        self.pauses: tuple[Pause, ...] = ()  # the outbox's; any thread may read it
-        self._closed = False
-        self._lease: Lease | None = None  # of `fleet apply`, as last seen
-        self._import_began = self._import_until = -math.inf
+
+        # Only the worker uses these attributes.
+        self._lease: Lease | None = None  # the lease of `fleet apply`, as last seen
+        self._import_began = -math.inf
+        self._import_until = -math.inf
 
     # --- Called by the projector ---
 
@@ -45,22 +53,27 @@ class ProjectorFeed:
         with self._changed:
             if self._closed:
                 return None
-            self._wanted, self._begin, self._batch = True, begin, None
+
+            self._is_waiting = True
+            self._begin = begin
+            self._batch = None
             if self._applied is not None:  # otherwise the worker has nothing to serve
                 self._wake()
             self._changed.wait_for(lambda: self._batch is not None or self._closed, timeout_s)
-            self._wanted = False
-            batch, self._batch = self._batch, None
+            self._is_waiting = False
+
+            batch = self._batch
+            self._batch = None
             return batch
 
     def written(self, upto_index: int) -> None:
         """Report that MongoDB has everything up to this index, so that the worker proposes ~PROJECTED."""
         with self._changed:
-            self._to_acknowledge = upto_index
+            self._written_index = upto_index
         self._wake()
 
     def applied_index(self) -> int | None:
-        """Return the applied index at the last serve(), or None unless this node is a leader with a quorum."""
+        """Return the applied index at the last serve(), or None unless this node leads with a quorum."""
         return self._applied
 
     def projected_index(self) -> int:
@@ -76,34 +89,37 @@ class ProjectorFeed:
     def serve(
         self, ledger: Ledger, applied_index: int | None, cluster_id: str, now: float = 0.0
     ) -> int | None:
-        """Give the waiting projector a batch if there is one. Call while leading and established.
+        """Give the waiting projector a batch. Return a new index to propose as ~PROJECTED, or None.
 
-        applied_index: None while the quorum does not answer. Returns an index for ~PROJECTED if the
-        projector reported one. A new batch waits until the former one's ~PROJECTED is applied: else the
-        same rows would be written twice for nothing.
+        Call this only on a leader that has applied an entry of its own term. Pass None as `applied_index`
+        while the leader cannot reach a quorum.
         """
-        self._applied, self._projected = applied_index, ledger.outbox.projected_index
+        self._applied = applied_index
+        self._projected = ledger.outbox.projected_index
         self._cluster_id = cluster_id
         self.pauses = ledger.outbox.pauses
 
-        # The cluster was restored to an older state. Its rows would overwrite newer ones that a restore needs.
+        # The cluster was restored to an older state. Its rows would overwrite rows that `restore` needs.
         if ledger.lineage.is_behind:
             return None
-        if self._is_importing(ledger, now) or (not self._wanted and self._to_acknowledge is None):
+        if self._is_importing(ledger, now) or (not self._is_waiting and self._written_index is None):
             return None
 
         with self._changed:
-            report, self._to_acknowledge = self._to_acknowledge, None
-            if report is not None:
-                self._acknowledged = report
-            if self._wanted and self._batch is None and self._projected >= self._acknowledged:
+            written_index = self._written_index
+            self._written_index = None
+            if written_index is not None:
+                self._proposed_index = written_index
+
+            # Wait until the last batch's ~PROJECTED is applied, or else the same rows would be written twice.
+            if self._is_waiting and self._batch is None and self._projected >= self._proposed_index:
                 if self._begin is None:
                     self._batch = next_batch(ledger, ROWS_PER_BATCH)
                 else:
                     self._batch = rewrite_batch(ledger, ROWS_PER_BATCH, self._begin)
                 if self._batch is not None:
                     self._changed.notify_all()
-            return report
+            return written_index
 
     def _is_importing(self, ledger: Ledger, now: float) -> bool:
         """Return whether `fleet apply` is sending changes, each of which renews its lease.
@@ -112,14 +128,15 @@ class ProjectorFeed:
         if ledger.fleet_lease is not self._lease:
             if now >= self._import_until:
                 self._import_began = now
-            self._lease, self._import_until = ledger.fleet_lease, now + IMPORT_GAP_MS
+            self._lease = ledger.fleet_lease
+            self._import_until = now + IMPORT_GAP_MS
         return now < min(self._import_until, self._import_began + MAX_IMPORT_WAIT_MS)
 
     def reset(self) -> None:
         """Discard the projector's batch and report, because this node is no longer the leader."""
         with self._changed:
-            self._to_acknowledge = None
-            self._acknowledged = 0
+            self._written_index = None
+            self._proposed_index = 0
             self._batch = None
             self._applied = None
 

@@ -1,7 +1,7 @@
 """Decides how the members' config.yaml files change the shared settings, which the whole cluster uses.
 
-For each key, a member's file is in one of three states: it has a value, it had a value that was REMOVED, or it
-never had the key. A setting changes when a majority of the files changes to the same value, or removes the
+For each key, a member's file is in one of three states: it has a value, it had a value that was REMOVED, or
+it never had the key. A setting changes when a majority of the files changes to the same value, or removes the
 key. A restart or a new leader therefore changes nothing.
 
 The first file of a new data directory counts as having removed nothing. So the keys that a new, replaced or
@@ -68,7 +68,7 @@ def calendar_of(ledger: Ledger, changes: Values) -> PayoutSettings:
 
 def values_of(ledger: Ledger) -> Values:
     """Return the shared settings that have a value, including the calendar."""
-    return _planned_calendar(ledger) | {key: each.value for key, each in ledger.settings.values.items()}
+    return _planned_calendar(ledger) | {key: setting.value for key, setting in ledger.settings.values.items()}
 
 
 def _planned_calendar(ledger: Ledger) -> Values:
@@ -87,20 +87,27 @@ def due_update(
     *,
     is_restored: bool = False,
 ) -> Update | None:
-    """Return what the files change; None if the ledger has all of it.
+    """Return the update that the members' files cause, or None if the ledger is up to date.
 
-    received: the files that members have just sent. identities: of all members; "" if it is not known yet."""
+    `received` has the files that members have just sent. `identities` has the identity of each member's data
+    directory, or "" if it is not known yet."""
     settings = ledger.settings
-    known, before, changes = settings.files, settings.agreed, {}
-    if not ledger.plans.by_name_since:  # the first update
+    stored_files = settings.files
+    before = settings.agreed
+    changes = {}
+
+    # The first update takes over the state from before the shared settings existed.
+    if not ledger.plans.by_name_since:
         calendar = _planned_calendar(ledger)
-        known = {} if is_restored else _files_of_rules_10(ledger, identities)
+        stored_files = {} if is_restored else _files_of_rules_10(ledger, identities)
         before = _values_of_rules_10(ledger.plans.configured) | before
         changes = {key: value for key, value in calendar.items() if key not in settings.values}
         before |= changes
+
+    # Take each member's newest file, unless the file is from a data directory that has been replaced.
     files = {}
     for member, identity in identities.items():
-        file = known.get(member)
+        file = stored_files.get(member)
         if member in received:
             file = _with_removals(received[member], file, before)
         if file is not None and identity in ("", file.identity):
@@ -143,21 +150,25 @@ def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Va
     return replace(file, values=removed | file.values)
 
 
-def _agreed(before: Values, files: Mapping[str, SettingsFile], members: int) -> Values:
+def _agreed(before: Values, files: Mapping[str, SettingsFile], member_count: int) -> Values:
+    """Return each key's value in a majority of the files. Without a majority, the earlier value stays."""
     agreed = {}
     for key in SHARED_KEYS:
-        votes = Counter(each.values.get(key) for each in files.values())
-        value = next((each for each, count in votes.items() if 2 * count > members), before.get(key))
+        votes = Counter(file.values.get(key) for file in files.values())
+        majority = [value for value, count in votes.items() if 2 * count > member_count]
+        value = majority[0] if majority else before.get(key)
         if value is not None:
             agreed[key] = value
     return agreed
 
 
 def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period: bool) -> PlanFile | None:
-    """Return the running plan with the changed keys; None if it stays. Raises ConfigError.
+    """Return the pay plan with the changed keys, or None if the plan does not change. Raises ConfigError.
 
-    follows_period: the files have amounts, which are therefore meant for the files' period."""
-    values, unit = values_of(ledger), calendar_of(ledger, changes).period
+    `follows_period` is true if the files contain a plan. Its amounts are then meant for the files' kind of
+    period, so a change from months to weeks, for example, changes the plan too."""
+    values = values_of(ledger)
+    unit = calendar_of(ledger, changes).period
     has_new_period = follows_period and unit != calendar_of(ledger, {}).period
     if not has_new_period and changes.keys().isdisjoint(PLAN_KEYS):
         return None
@@ -170,17 +181,17 @@ def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period
 
 
 def _files_of_rules_10(ledger: Ledger, identities: Mapping[str, str]) -> dict[str, SettingsFile]:
-    """Return the files from before the upgrade, so that a key that was removed with the upgrade counts.
+    """Reconstruct the files from before the upgrade, so that a key removed during the upgrade is noticed.
 
-    The calendar was that of whichever member led, so it is known only for a single member."""
+    Before the upgrade, the leader's file decided the calendar. So a member's own calendar is known only if it
+    is the only member."""
     calendar = _planned_calendar(ledger) if len(identities) == 1 else {}
-    return {
-        member: SettingsFile(
-            identity, _values_of_rules_10(ledger.plans.files.get(member, PlanFile())) | calendar
-        )
-        for member, identity in identities.items()
-        if calendar or member in ledger.plans.files
-    }
+    files = {}
+    for member, identity in identities.items():
+        if calendar or member in ledger.plans.files:
+            values = _values_of_rules_10(ledger.plans.files.get(member, PlanFile()))
+            files[member] = SettingsFile(identity, values | calendar)
+    return files
 
 
 def _values_of_rules_10(file: PlanFile) -> Values:

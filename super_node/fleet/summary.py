@@ -28,65 +28,77 @@ INTERVALS = 60  # the number of recent intervals in the summary
 
 
 class LedgerSummary:
-    """Builds the summary from one batch of followers per iteration, so that no command waits for a whole scan.
+    """Builds the summary from one batch of followers per iteration, so no command waits for a whole scan.
 
     Only the worker thread uses it."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._asked: list[Request] = []
+        self._requests: list[Request] = []
+        self._reset()
+
+    def _reset(self) -> None:
         self._next = 0  # the first follower, in join order, that has not been scanned
-        self._richest: list[Follower] = []
-        self._missing: list[Follower] = []  # turns
-        self._unreported: Counter[str] = Counter()  # see _without_report
+        self._richest: list[Follower] = []  # the followers with the highest balances
+        self._most_missed: list[Follower] = []  # the active followers with the most missed turns in a row
+        self._unreported: Counter[str] = Counter()  # counts the results of _without_report
 
     def take(self, request: Request, _now: float) -> None:
         """Queue a request. All requests that arrive during a scan get the same reply."""
-        self._asked.append(request)
+        self._requests.append(request)
 
     def advance(self) -> bool:
         """Scan the next batch if a request is waiting. Return whether more followers are left."""
-        if not self._asked:
+        if not self._requests:
             return False
 
         ledger = self._machine.ledger
         followers = ledger.followers.in_order
-        piece = followers[self._next : self._next + max(MIN_SCANNED, len(followers) // MAX_ITERATIONS)]
-        self._next += len(piece)
+        batch = followers[self._next : self._next + max(MIN_SCANNED, len(followers) // MAX_ITERATIONS)]
+        self._next += len(batch)
 
-        self._richest = _most("balance", chain(self._richest, piece))
-        missing = [each for each in piece if each.misses_in_row and each.state == ACTIVE]
-        self._missing = _most("misses_in_row", chain(self._missing, missing))
-        self._unreported.update(_without_report(ledger, piece))
+        self._richest = _top("balance", chain(self._richest, batch))
+        missing = [follower for follower in batch if follower.misses_in_row and follower.state == ACTIVE]
+        self._most_missed = _top("misses_in_row", chain(self._most_missed, missing))
+        self._unreported.update(_without_report(ledger, batch))
         if self._next < len(followers):
             return True
 
-        reply = summary(ledger, self._richest, self._missing, self._unreported)
-        asked, self._asked = self._asked, []
-        self._next, self._richest, self._missing, self._unreported = 0, [], [], Counter()
-        for request in asked:
+        reply = summary(ledger, self._richest, self._most_missed, self._unreported)
+        requests = self._requests
+        self._requests = []
+        self._reset()
+        for request in requests:
             request.answer([reply])
         return False
 
 
-def _most(field: str, followers: Iterable[Follower]) -> list[Follower]:
+def _top(field: str, followers: Iterable[Follower]) -> list[Follower]:
     return nlargest(SHOWN, followers, key=attrgetter(field))
 
 
 def _without_report(ledger: Ledger, followers: Iterable[Follower]) -> Iterator[str]:
-    """Yield "tested" or "away" for each turn of the open interval that has no report and needs none."""
-    interval, terms = ledger.intervals.open, ledger.terms
+    """Yield the reason for each turn of the open interval that has no report and needs none.
+
+    The reason is "away" if the follower is in maintenance, and "tested" if the nodes probe it."""
+    interval = ledger.intervals.open
     if interval is None:
         return
-    for each in [each for each in followers if each.id in terms.latest or each.kind == MEMBER]:
-        dealt = each.id in interval.turns or each.judged_interval == interval.number
-        has_turn = dealt or (each.state == ACTIVE and each.next_turn == interval.number)
-        if has_turn and interval.turns.get(each.id) is None:
-            its = terms.in_force(each.id)
-            if its.excuse_in(interval):
-                yield "away"
-            elif its.check is not None or each.kind == MEMBER:
-                yield "tested"
+
+    all_terms = ledger.terms
+    for follower in followers:
+        if follower.id not in all_terms.latest and follower.kind != MEMBER:
+            continue
+        is_assigned = follower.id in interval.turns or follower.judged_interval == interval.number
+        has_turn = is_assigned or (follower.state == ACTIVE and follower.next_turn == interval.number)
+        if not has_turn or interval.turns.get(follower.id) is not None:
+            continue
+
+        terms = all_terms.in_force(follower.id)
+        if terms.excuse_in(interval):
+            yield "away"
+        elif terms.check is not None or follower.kind == MEMBER:
+            yield "tested"
 
 
 _help = "Sums up this node's ledger, in JSON"
@@ -94,7 +106,7 @@ command("~LEDGER", NODE, on=LedgerSummary, arity=1, group="internal", help=_help
 
 
 def summary(
-    ledger: Ledger, richest: list[Follower], missing: list[Follower], unreported: Counter[str]
+    ledger: Ledger, richest: list[Follower], most_missed: list[Follower], unreported: Counter[str]
 ) -> bytes:
     """Return the ledger's part of /api/v1/overview as JSON."""
     interval = ledger.intervals.open
@@ -113,7 +125,7 @@ def summary(
         }
 
     close_to_ban = []
-    for follower in missing:
+    for follower in most_missed:
         if follower.state != ACTIVE or 2 * follower.misses_in_row < threshold:
             continue
         close_to_ban.append(

@@ -17,7 +17,7 @@ from super_node.checks.moments import WAIT_S, wait_s
 from super_node.checks.rounds import MOST_TRIALS, Tester, Trial, Tried
 from super_node.commands import ANY, NODE, Arguments, Error, RefusedError, Reply, command
 from super_node.fleet.messages import TrialReply, TrialRequest
-from super_node.ledger import arguments
+from super_node.ledger.arguments import follower_id
 from super_node.ledger.enrollment.roster import parse_settings
 from super_node.ledger.enrollment.services import checked_id
 from super_node.ledger.measurement.check_options import SYNTAX
@@ -43,7 +43,7 @@ _NO_RESULT = Tried(
 )
 
 
-class _Waiting(NamedTuple):
+class _Probe(NamedTuple):
     """A trial that is running on this node."""
 
     number: int  # the number for its TrialReply
@@ -72,53 +72,60 @@ class Trials:
     `interval_ms` is the length of an interval until the ledger has a reward policy."""
 
     def __init__(self, parts: Parts, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
-        self._machine, self._network, self._state = machine, parts.network, parts.core.state
-        self._tester, self._interval_ms = tester, interval_ms
-        self._waiting: list[_Waiting] = []
-        self._surveys: dict[int, _Survey] = {}
-        self._numbers = count(1)
+        self._machine = machine
+        self._network = parts.network
+        self._state = parts.core.state
+        self._tester = tester
+        self._interval_ms = interval_ms
+        self._probes: list[_Probe] = []
+        self._surveys: dict[int, _Survey] = {}  # by number
+        self._numbers = count(1)  # identifies each trial to the tester
 
     def take(self, request: Request, now: float) -> None:
-        """Start the probes of either command. Raises RefusedError if they cannot start."""
-        words = request.commands[0]
-        if words[1].upper() == b"TESTALL":
-            self._survey(request, now)
+        """Start FLEET TEST or FLEET TESTALL. Raises RefusedError if the probes cannot start."""
+        arguments = request.commands[0]
+        subcommand = arguments[1].upper()
+        if subcommand == b"TESTALL":
+            self._start_survey(request, now)
         else:
-            self._probe(0, *self._check_of(words), lambda reply: request.answer([_fields(reply)]), now)
+            name, check = self._parse_test(arguments)
+            self._start_probe(0, name, check, lambda reply: request.answer([_fields(reply)]), now)
 
-    def _probe(
+    def _start_probe(
         self, number: int, name: str, check: Check, deliver: Callable[[TrialReply], object], now: float
     ) -> float:
         """Start a probe on this node, and return its deadline. Raises RefusedError."""
         if self._tester is None:
             raise RefusedError("ERR this node runs no probes")
-        if len(self._waiting) >= MOST_TRIALS:
+        if len(self._probes) >= MOST_TRIALS:
             raise RefusedError(_FULL)
 
         policy = self._machine.ledger.policy
         length_ms = self._interval_ms if policy is None else policy.interval_ms
-        within_s = max(each.within_ms or 0 for each in check.endpoints) / 1000
-        longest_s = max(wait_s(each, length_ms / 1000) for each in check.endpoints)
+        within_s = max(endpoint.within_ms or 0 for endpoint in check.endpoints) / 1000
+        longest_s = max(wait_s(endpoint, length_ms / 1000) for endpoint in check.endpoints)
         limit_s = LIMIT_S + max(within_s, longest_s - WAIT_S)
 
-        ends = time.monotonic() + limit_s
-        trial = Trial(next(self._numbers), name, check, length_ms, ends, self._machine.rules)
-        self._waiting.append(
-            _Waiting(number, check, deliver, self._tester.probe_now(trial), now + 1000 * limit_s)
-        )
-        return self._waiting[-1].deadline_ms
+        ends_s = time.monotonic() + limit_s
+        trial = Trial(next(self._numbers), name, check, length_ms, ends_s, self._machine.rules)
+        deadline_ms = now + 1000 * limit_s
+        self._probes.append(_Probe(number, check, deliver, self._tester.probe_now(trial), deadline_ms))
+        return deadline_ms
 
-    def _survey(self, request: Request, now: float) -> None:
-        words, own = request.commands[0], self._state.node_id
-        # The clock keeps a reply from before a restart from matching a new request.
+    def _start_survey(self, request: Request, now: float) -> None:
+        arguments = request.commands[0]
+        node_id = self._state.node_id
+        # The number comes from the clock, so that a reply from before a restart cannot match a new request.
         number = max(int(now), max(self._surveys, default=0) + 1)
-        deadline_ms = self._probe(number, *self._draft_of(words), partial(self._collect, own), now)
-        replies: dict[int, TrialReply | None] = {own: None}
-        for peer in self._state.configuration.peers(own):
-            replies[peer] = self._ask(peer, TrialRequest(number, words))
+        name, check = self._parse_testall(arguments)
+        deadline_ms = self._start_probe(number, name, check, partial(self._collect, node_id), now)
+
+        replies: dict[int, TrialReply | None] = {node_id: None}
+        for peer in self._state.configuration.peers(node_id):
+            replies[peer] = self._send_request(peer, TrialRequest(number, arguments))
         self._surveys[number] = _Survey(request, replies, deadline_ms + _TRANSIT_MS)
 
-    def _ask(self, peer: int, message: TrialRequest) -> TrialReply | None:
+    def _send_request(self, peer: int, message: TrialRequest) -> TrialReply | None:
         """Send a request to a peer, and return None. If that fails, return a reply that has the reason."""
         if not self._network.connected(peer):
             return _SILENT
@@ -136,9 +143,11 @@ class Trials:
 
         deliver = partial(self._network.send, sender)
         try:
-            self._probe(message.number, *self._draft_of(message.words), deliver, now)
+            name, check = self._parse_testall(message.words)
+            self._start_probe(message.number, name, check, deliver, now)
         except RefusedError as refused:
-            deliver(TrialReply(message.number, ERROR, refused.error.partition(" ")[2]))
+            _code, _, text = refused.error.partition(" ")
+            deliver(TrialReply(message.number, ERROR, text))
 
     def _collect(self, node: int, reply: TrialReply) -> None:
         if (survey := self._surveys.get(reply.number)) and node in survey.replies:
@@ -150,27 +159,30 @@ class Trials:
             if peer in survey.replies:
                 survey.replies[peer] = survey.replies[peer] or _SILENT
 
-    def _draft_of(self, words: Arguments) -> tuple[str, Check]:
-        """Return what _check_of does, for FLEET TESTALL. Raises RefusedError."""
-        name, settings = checked_id(words[2]), parse_settings(words[3:])
+    def _parse_testall(self, arguments: Arguments) -> tuple[str, Check]:
+        """Parse FLEET TESTALL, and return the same values as _parse_test. Raises RefusedError."""
+        name = checked_id(arguments[2])
+        settings = parse_settings(arguments[3:])
         if settings.options.keys() - {"keepsecrets"}:
             raise RefusedError("ERR invalid option: use KEEPSECRETS or CHECK")
         if not settings.check:
-            return self._check_of(words[:3])
+            return self._parse_test(arguments[:3])
 
         check, keeping = settings.parse_check()
         return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check, keeping)
 
-    def _check_of(self, words: Arguments) -> tuple[str, Check]:
-        """Return the follower's id, or "" for a URL, and the check. Raises RefusedError."""
-        if b":/" in words[2]:
-            url, *options = words_as_meant(words[2:])
+    def _parse_test(self, arguments: Arguments) -> tuple[str, Check]:
+        """Parse FLEET TEST. Return the follower's id, or "" for a URL, and the check. Raises RefusedError."""
+        name_or_url = arguments[2]
+        if b":/" in name_or_url:
+            url, *options = words_as_meant(arguments[2:])
             return "", parse_check(url, options)
+
         try:
-            name = arguments.follower_id(words[2])
-        except RefusedError:  # its text would repeat a mistyped URL, which can hold a secret
+            name = follower_id(name_or_url)
+        except RefusedError:  # that error would quote a mistyped URL, which can contain a secret
             raise RefusedError("ERR give a follower's id, or a URL such as https://host/path") from None
-        if len(words) > 3:
+        if len(arguments) > 3:
             raise RefusedError("ERR options need a URL: a follower is probed with its stored check")
 
         ledger = self._machine.ledger
@@ -181,13 +193,18 @@ class Trials:
 
     def advance(self, now: float) -> None:
         """Deliver the results of the trials that have ended or are overdue."""
-        if not self._waiting and not self._surveys:
+        if not self._probes and not self._surveys:
             return
-        for each in [each for each in self._waiting if each.result.done() or each.deadline_ms <= now]:
-            self._waiting.remove(each)
-            each.deliver(_reply(each, each.result.result() if each.result.done() else _NO_RESULT))
-        for number in [number for number, each in self._surveys.items() if each.due_ms <= now]:
-            survey, voters = self._surveys.pop(number), self._state.configuration.voters
+
+        for probe in list(self._probes):
+            if probe.result.done() or probe.deadline_ms <= now:
+                self._probes.remove(probe)
+                probe.deliver(_reply(probe, probe.result.result() if probe.result.done() else _NO_RESULT))
+
+        due_numbers = [number for number, survey in self._surveys.items() if survey.due_ms <= now]
+        for number in due_numbers:
+            survey = self._surveys.pop(number)
+            voters = self._state.configuration.voters
             results: list[Reply] = [
                 {"node": node, "voter": int(node in voters), **_fields(survey.replies[node] or _SILENT)}
                 for node in sorted(survey.replies)
@@ -196,15 +213,18 @@ class Trials:
 
     def next_deadline(self) -> float:
         """Return the monotonic time at which advance() has work."""
-        if not self._waiting and not self._surveys:
+        if not self._probes and not self._surveys:
             return NEVER
-        own = [0.0 if each.result.done() else each.deadline_ms for each in self._waiting]
-        return min(own + [each.due_ms for each in self._surveys.values()])
+        probe_deadlines = [0.0 if probe.result.done() else probe.deadline_ms for probe in self._probes]
+        survey_deadlines = [survey.due_ms for survey in self._surveys.values()]
+        return min(probe_deadlines + survey_deadlines)
 
 
-def _reply(probe: _Waiting, tried: Tried) -> TrialReply:
-    (seen,) = Why(0, 0, None, {0: tried.finding}, []).naming_parts_of(probe.check).seen()
-    return TrialReply(probe.number, seen["code"], seen["saw"], seen["ms"], tried.note or None)
+def _reply(probe: _Probe, tried: Tried) -> TrialReply:
+    """Describe a trial's result in the same terms as the result of a scheduled probe."""
+    explanation = Why(0, 0, None, {0: tried.finding}, []).naming_parts_of(probe.check)
+    (result,) = explanation.seen()
+    return TrialReply(probe.number, result["code"], result["saw"], result["ms"], tried.note or None)
 
 
 def _fields(reply: TrialReply) -> dict[str, Reply]:

@@ -20,7 +20,7 @@ _WEEK_MS = 7 * DAY_MS
 
 
 def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
-    """Yield a ~REPEAT command for each occurrence that the ledger lacks, and that is running or begins soon."""
+    """Yield ~REPEAT for each occurrence that the ledger lacks, and that is running or begins soon."""
     for window in windows:
         if not window.zone or window.begins_at + window.next_week * _WEEK_MS > now_ms + AHEAD_MS:
             continue
@@ -30,7 +30,9 @@ def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
             log.error("window %s: the time zone %s is unknown here: upgrade tzdata", window.id, window.zone)
             continue
 
-        for week in count(max(window.next_week, (now_ms - window.begins_at) // _WEEK_MS - 1)):
+        # Begin one week early, because a change to or from daylight saving time can shift an occurrence.
+        first_week = max(window.next_week, (now_ms - window.begins_at) // _WEEK_MS - 1)
+        for week in count(first_week):
             begin_ms = occurrence(window.begins_at, zone, week)
             if begin_ms > now_ms + AHEAD_MS:
                 break

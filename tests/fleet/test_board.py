@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from super_node.clients.request import ClientRequest
-from super_node.fleet.board import SCANNED, BoardScan
+from super_node.fleet.board import FOLLOWERS_PER_ITERATION, BoardScan
 from super_node.ledger.measurement.uptime import Totals
 from super_node.runtime.rules import Rules
 from tests.ledger.findings_support import allow_maintenance, check, judge
@@ -97,7 +97,7 @@ def test_a_scan_takes_one_batch_at_a_time_and_answers_every_request() -> None:
     book = Driver()
     book.take_office("node-1")
     machine, answers = book.machine(), []
-    for n in range(2 * SCANNED):
+    for n in range(2 * FOLLOWERS_PER_ITERATION):
         book.ledger.followers.add_later(f"w-{n}", book.at_ms)
     scan = BoardScan(machine)
     assert not scan.advance() and scan.latest is None
@@ -105,4 +105,6 @@ def test_a_scan_takes_one_batch_at_a_time_and_answers_every_request() -> None:
         assert not answers
         scan.take(ClientRequest([[b"~BOARD"]], True, 3, answers.append), 0.0)
         assert scan.advance() is more
-    assert len(answers) == 3 and scan.latest is not None and len(scan.latest.rows) == 2 * SCANNED
+    assert (
+        len(answers) == 3 and scan.latest is not None and len(scan.latest.rows) == 2 * FOLLOWERS_PER_ITERATION
+    )

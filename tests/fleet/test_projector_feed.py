@@ -126,7 +126,7 @@ def test_the_end_of_the_leadership_voids_what_was_handed_out_and_reported(bench:
 
 def test_a_batch_that_nobody_fetched_before_the_end_is_not_delivered(bench: ProductBench) -> None:
     """The projector's wait sees only what is there when it wakes."""
-    bench.feed._wanted = True
+    bench.feed._is_waiting = True
     bench.feed.serve(bench.machine.ledger, 5, "a")
     assert bench.feed._batch is not None
     bench.feed.reset()

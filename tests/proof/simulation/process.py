@@ -498,13 +498,13 @@ class SimulatedFeed(ProjectorFeed):
 
     def ask(self) -> None:
         """A batch is wanted."""
-        self._wanted, self._batch = True, None
+        self._is_waiting, self._batch = True, None
 
     def take(self) -> object | None:
         """The batch, if the worker has given one since."""
         batch, self._batch = self._batch, None
         if batch is not None:
-            self._wanted = False
+            self._is_waiting = False
         return batch
 
 

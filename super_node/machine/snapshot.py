@@ -159,7 +159,7 @@ def _rows(path: str, value: Any) -> Iterable[Any]:
 
 
 def dump(machine: State, on_progress: Progress | None = None) -> Iterator[bytes]:
-    """Yield the machine's state in chunks of at most CHUNK bytes. The machine must not change meanwhile."""
+    """Yield the machine's state in chunks of 1 to CHUNK bytes. The machine must not change meanwhile."""
     buffer = bytearray()
     for content in _with_digest(machine, on_progress):
         buffer += _LENGTH.pack(len(content))
@@ -167,7 +167,8 @@ def dump(machine: State, on_progress: Progress | None = None) -> Iterator[bytes]
         while len(buffer) >= CHUNK:
             yield bytes(buffer[:CHUNK])
             del buffer[:CHUNK]
-    yield bytes(buffer)  # the remainder, which is shorter than CHUNK
+    if buffer:
+        yield bytes(buffer)
 
 
 def _with_digest(machine: State, on_progress: Progress | None) -> Iterator[bytes]:

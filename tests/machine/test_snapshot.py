@@ -190,3 +190,17 @@ def test_what_the_chunks_raise_comes_through() -> None:
 
     with pytest.raises(OSError, match="the disk"):
         Machine.load("test", broken())
+
+
+def test_a_state_that_exactly_fills_its_chunks_has_no_empty_chunk() -> None:
+    """A snapshot file cannot hold an empty chunk, and a node that fails to write a snapshot exits."""
+
+    def with_value(length: int) -> Driver:
+        run = Driver()
+        run("SET", "key", "x" * length)
+        return run
+
+    overhead = len(b"".join(with_value(CHUNK // 2).machine.dump())) - CHUNK // 2
+    run = with_value(CHUNK - overhead)
+    assert [len(chunk) for chunk in run.machine.dump()] == [CHUNK]
+    assert_same(run.machine, copy_of(run).machine)

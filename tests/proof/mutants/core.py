@@ -330,7 +330,7 @@ MUTANTS = (
         16,
         "raft/core/replication.py",
         "    if commit_index > state.commit_index:\n        state.commit(commit_index)\n",
-        "    state.commit_index = state.effects.committed = commit_index\n",
+        "    state.commit_index = commit_index\n",
         "a late AppendEntries sets the commit index back",
         scope="replication",
     ),

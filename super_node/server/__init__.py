@@ -1,1 +1,1 @@
-"""Everything around a node's Raft loop: its files and ports, its certificates, and its monitoring."""
+"""Connects the product to the Raft, and manages a node's ports, certificates, backups and monitoring."""

@@ -14,9 +14,12 @@ from super_node.settings import ClusterSettings, Member
 
 
 def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> str | None:
-    """Why the other nodes may not reach one that listens on this address. Asks DNS: not for the worker."""
+    """Return why other nodes may be unable to reach the IP address `listens_on`, or None if no cause is seen.
+
+    This function queries DNS, so the worker (the thread that runs the Raft loop) must not call it."""
     if ip_address(listens_on).is_unspecified:
         return None
+
     name = cluster.listen or me.host
     fix = f"set `cluster.listen: {'0.0.0.0' if '.' in listens_on else repr('::')}` in config.yaml"
     now = _addresses(name)
@@ -25,10 +28,12 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
             f"{name} now resolves to {now[0]}, but this node listens on {listens_on}: restart it; or {fix} "
             "first"
         )
+
     if not ip_address(listens_on).is_loopback:
         return None
+
     others = (each.host for each in cluster.nodes if each.host != me.host)
-    # Debian and Ubuntu give a machine's own name this address in /etc/hosts.
+    # Debian and Ubuntu map a machine's own name to this address in /etc/hosts.
     by_debian = listens_on == "127.0.1.1" != name
     if any(by_debian or not _resolves_to_loopback(host) for host in others):
         where = listens_on if name == listens_on else f"{listens_on} (that is {name} here: see /etc/hosts)"
@@ -37,11 +42,15 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
 
 
 def why_address_is_lost(cluster: ClusterSettings, me: Member) -> str | None:
-    """Why even this machine's commands may not reach its managed node. Asks DNS: not for the worker."""
+    """Return advice if a managed node's `host` no longer leads to this machine, and otherwise None.
+
+    A managed node is a node that `setup` or `join` has installed. Even the commands on its own machine
+    connect to `host`. This function queries DNS, so the worker must not call it."""
     if not cluster.managed or any(map(is_own_address, _addresses(me.host))):
         return None
-    if not unreachable_ports(me):  # NAT leads back here
+    if not unreachable_ports(me):  # the address is not local, but NAT forwards it to this machine
         return None
+
     return (
         f"{me.host} does not lead to this machine, so commands and other nodes cannot reach this node. If "
         "the machine's address has changed, correct `host` in config.yaml, and restart the node"
@@ -49,6 +58,7 @@ def why_address_is_lost(cluster: ClusterSettings, me: Member) -> str | None:
 
 
 def _addresses(host: str) -> list[str]:
+    """Return the host's IP addresses, or an empty list if the host cannot be resolved."""
     try:
         return [str(found[4][0]) for found in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
     except (OSError, UnicodeError):
@@ -62,8 +72,13 @@ def _resolves_to_loopback(host: str) -> bool:
 def why_no_election(
     configuration: Configuration, node_id: int, silent: Container[int], *, founded: bool
 ) -> str | None:
-    """Why a majority of the voters runs, and yet elects nobody: a node gives no vote before a leader has
-    recorded its data directory (election.keeps_its_promises). founded: a peer knows of a cluster."""
+    """Return why no leader is elected although a majority of the voters runs, or None if no cause is known.
+
+    Once the cluster is founded, a node does not vote until a leader has recorded the identity of the node's
+    data directory. See keeps_its_promises in raft/core/election.py.
+
+    `silent` contains the peers that do not reply to pings. `founded` is whether a peer has reported that the
+    cluster already exists."""
     voters = configuration.voters
     away = [voter for voter in voters if voter in silent]
     late = [voter for voter in voters if voter not in away and not configuration.identity_of(voter)]

@@ -1,6 +1,10 @@
-"""The product as the Raft's worker sees it: keys and ledger, Redis clients, pub/sub and scoring.
+"""The product's hooks in the Raft loop: the keys and the ledger, Redis clients, pub/sub and scoring.
 
-raft/application.py says when the worker calls each method. server/assembly.py has the ports and the threads.
+The *worker* is the thread that runs the loop. raft/application.py describes when the worker calls each hook.
+server/assembly.py has the product's ports and its other threads.
+
+A *follower* here is a scored service, not a Raft follower. Followers are scored in *intervals*, which the
+leader opens and closes with log entries (fleet/intervals.py).
 """
 
 from __future__ import annotations
@@ -53,7 +57,10 @@ Publish = Callable[[str, str], None]  # sends a payload to this node's subscribe
 
 
 class ServerApplication(Application):
-    """Owned by the worker, except where a method says otherwise. Raises ValueError for a bad users file."""
+    """The product's implementation of the Raft's Application interface.
+
+    Only the worker may call a method, unless the method's docstring allows other threads. The constructor
+    raises ValueError if the users file is invalid."""
 
     def __init__(self, node: RaftNode) -> None:
         self.server_meter = Meter()
@@ -64,16 +71,18 @@ class ServerApplication(Application):
         self.users = Users(node.settings.security.users_file)
         self.mailbox = Mailbox()
         self.client_port: ClientPort | None = None
-        self.saved_sites: dict[int, str] = {}  # for a node that cannot apply its log: server/notifier.py
-        self.first_commands: Callable[[], list[Arguments]] = (
-            list  # of a leadership: server/successor_watch.py
-        )
+        # The site names that server/notifier.py has cached on disk, for a node that cannot apply its log.
+        self.saved_sites: dict[int, str] = {}
+        # Returns the commands that a new leader proposes first. They come from server/successor_watch.py.
+        self.first_commands: Callable[[], list[Arguments]] = list
         self._node = node
         self._settings = NodeSettings(node.settings)
         self._news: deque[tuple[str, str]] = deque()  # channel and payload of the events to publish
 
     def attach(self, publish: Publish, tester: Tester | None) -> None:
-        """Build on the parts of the node, after RaftNode.build. Without a tester, nothing is probed."""
+        """Create the components that depend on the node's parts. Call this after RaftNode.build.
+
+        `tester` runs the health checks. If it is None, no service is probed."""
         node = self._node
         parts = node.parts
         machine = cast(Machine, parts.machine)
@@ -83,6 +92,7 @@ class ServerApplication(Application):
         self._publish = publish
         self.users.follow(machine.users.lines)
 
+        # Each run of the process starts at a different position, as Relay requires.
         first_position = int(node.run_id[:12], 16) << 14
         self.relay = Relay(self._state, parts.network, self.mailbox, first_position, node.clock.monotonic_ms)
         self.snapshot_streams = SnapshotStreams(parts.storage.snapshots)
@@ -102,10 +112,10 @@ class ServerApplication(Application):
 
         raft_parts = (parts.router.transfers, parts.router.membership, parts.snapshots)
         own_parts = (self.snapshot_streams, self.board, self._summary, self._trials)
-        # By the class that a command's description names as its `on`.
+        # The objects that execute commands, by class. A command's description names the class in `on`.
         self.executors: dict[type, object] = {type(part): part for part in (*raft_parts, *own_parts)}
 
-    # --- the machine ----------------------------------------------------------------------------------
+    # --- the state machine ----------------------------------------------------------------------------
 
     def new_machine(self) -> Machine:
         return Machine(self._node.settings.cluster.name)
@@ -116,7 +126,9 @@ class ServerApplication(Application):
         return Machine.load(self._node.settings.cluster.name, refuse_state(chunks, source), on_progress)
 
     def after_apply(self) -> int:
-        """Queue the ledger's events, put changed users in force, and return the cost of the followers."""
+        """Queue the ledger's events for publishing, and activate changed users.
+
+        Return the cost of the entry's work on followers, counted in ordinary commands."""
         machine = self.machine
         events = machine.ledger.events
         replay_index = self._parts.applier.replay_index
@@ -124,7 +136,8 @@ class ServerApplication(Application):
         if machine.applied_index > replay_index:
             self._news.extend(news)
         elif machine.applied_index == replay_index:
-            events.forget_counts()  # an earlier run has counted the entries that were applied again
+            # The log has now been replayed. An earlier run has already counted these entries in its metrics.
+            events.forget_counts()
 
         if self.users.replicated is not machine.users.lines:  # a snapshot was installed
             self.users.follow(machine.users.lines)
@@ -134,7 +147,7 @@ class ServerApplication(Application):
 
         followers = events.worked_on
         events.worked_on = 0
-        if machine.digest_due:  # the digest's fork comes next
+        if machine.digest_due:  # the worker is about to fork a child that computes the state's hash
             followers += len(machine.ledger.followers.in_order)
         return followers * COMMANDS_PER_FOLLOWER
 
@@ -165,7 +178,9 @@ class ServerApplication(Application):
             request.fail(refused.error)
 
     def flush(self, now: float) -> float:
-        """Publish events, continue the reads of expired keys, close idle backups, and relay pub/sub."""
+        """Publish events, continue the reads of expired keys, close idle backup streams, and relay pub/sub.
+
+        Return the time at which there is more to send."""
         if self._news:
             for _ in range(min(len(self._news), NEWS_PER_ITERATION)):
                 self._publish(*self._news.popleft())
@@ -183,7 +198,9 @@ class ServerApplication(Application):
     # --- periodic work --------------------------------------------------------------------------------
 
     def leader_tick(self, now: float, at_ms: int) -> bool:
-        """Open and close intervals, and pass the ledger's rows to the projector."""
+        """Open and close intervals, and pass the ledger's changed rows to the projector for MongoDB.
+
+        Return False if this leader's earlier commands were not applied yet."""
         was_established = self.intervals.established
         has_quorum = self._state.quorum_is_near()
         if self._parts.full_disk.blocked or not has_quorum:
@@ -191,7 +208,8 @@ class ServerApplication(Application):
         if not self._may_propose():
             return was_established
 
-        self.intervals.advance(now, at_ms)  # may propose every time, so the feed must not wait for a gap
+        # advance() may propose a command in every call. The feed is served regardless, or it could starve.
+        self.intervals.advance(now, at_ms)
         projected = self.feed.serve(
             self.machine.ledger,
             self.machine.applied_index if has_quorum else None,
@@ -203,7 +221,7 @@ class ServerApplication(Application):
         return was_established
 
     def tick(self, now: float, at_ms: int) -> bool:
-        """Probe the services, and continue the scans for the pages."""
+        """Probe the services, and continue the scans for the web pages. Return whether a scan has more work."""
         parts = self._parts
         parts.snapshots.erased_index = self.machine.ledger.erased_index
         children = (parts.snapshots.child, parts.digests.child)
@@ -212,7 +230,7 @@ class ServerApplication(Application):
         self.health_checks.advance(now, at_ms)
         self._trials.advance(now)
         self._config_files.compare(now)
-        return self._summary.advance() | self.board.advance()
+        return self._summary.advance() | self.board.advance()  # `|` instead of `or`, so that both run
 
     def next_deadline(self, now: float, at_ms: int) -> float:
         due_ms = min(self.health_checks.next_deadline(), self._trials.next_deadline())
@@ -221,13 +239,15 @@ class ServerApplication(Application):
         return due_ms
 
     def _may_propose(self) -> bool:
-        """Return whether this leader has disk space, and its previous command has been applied."""
+        """Return whether this leader has free disk space, and has applied its previous command."""
         return self.intervals.established and not self._parts.full_disk.blocked
 
     # --- the cluster's events -------------------------------------------------------------------------
 
     def leader_elected(self, now: float, at_ms: int) -> None:
-        """Announce the leader to subscribers. The leader proposes ~TERM, before any client's command."""
+        """Announce the new leader to subscribers.
+
+        If this node is the leader, also propose ~TERM, which then precedes every client's command."""
         state = self._state
         if state.role is Role.LEADER:
             self.intervals.begin_leadership(now, at_ms, self.first_commands())
@@ -262,7 +282,7 @@ class ServerApplication(Application):
         self.health_checks.disconnected(peer)
         self._trials.disconnected(peer)
 
-    # --- status: the first one is published before attach() -------------------------------------------
+    # --- status (the node publishes its first status before attach() is called) -----------------------
 
     def status_fields(self) -> dict[str, object]:
         ledger = cast(Machine, self._node.machine).ledger
@@ -275,30 +295,32 @@ class ServerApplication(Application):
         }
 
     def current_status(self, published: NodeStatus) -> NodeStatus:
-        """Count the keys now, because a client whose SET was acknowledged must find it in INFO."""
+        """Return the status with current key counts, because INFO must include every acknowledged SET."""
         kv = cast(Machine, self._node.machine).kv
         return replace(
             published, keys=len(kv.values), keys_with_expiry=len(kv.expiries), expired_keys=kv.expired
         )
 
-    # --- what the client port and the product's threads ask -------------------------------------------
+    # --- queries from the client port and the product's threads ---------------------------------------
 
     def status(self) -> NodeStatus:
-        """Return the node's status. Any thread."""
+        """Return the node's status. Any thread may call this."""
         return self._node.status()
 
     def current_settings(self) -> Settings:
-        """Return the settings, with the cluster's shared settings in place of the file's. Any thread.
+        """Return the settings from config.yaml, overridden by the cluster's shared settings.
 
-        The result is the same object until a setting changes."""
+        The result is the same object until a setting changes. Any thread may call this."""
         return self._settings.current(self.machine.ledger)
 
     def known_rules(self) -> int:
-        """Return the newest rules version that this node and all connected members support."""
+        """Return the newest rules version that this node and all connected members support.
+
+        A rules version defines how log entries are applied. See runtime/rules.py."""
         return self._parts.versions.of_connected_members()
 
     def rules_in_force(self) -> int:
-        """Return the rules version as far as this node has applied the log."""
+        """Return the rules version that is in force after the last entry that this node has applied."""
         return self.machine.rules
 
     def is_member(self) -> bool:
@@ -307,6 +329,7 @@ class ServerApplication(Application):
 
 
 def _is_client_read(words: Arguments) -> bool:
+    """Return whether the arguments are a read-only command that a client may send."""
     row = PLAIN.get(words[0])
     if row is not None and row[2]:  # a plain write, nearly always
         return False

@@ -1,25 +1,27 @@
-"""The product's own ports, helper processes and threads, around a RaftNode.
+"""Creates, starts and stops the product's ports, helper processes and threads around a RaftNode.
+
+Each of the product's threads owns some resources:
 
     thread              body                  owns
     ingress             IngressWatch          the connection that tests web.url
-    successor           SuccessorWatch        the connection that looks for a successor; lineage.json
+    successor           SuccessorWatch        the connections that search for a successor, and lineage.json
     former-urls         FormerUrlWatch        the connection that tests a former web.url
     heartbeat-url       HeartbeatUrl          the connection to notify.heartbeat_url
-    notifier            NotifierSupervisor    the process that sends notifications; notifier.json
+    notifier            NotifierSupervisor    the process that sends notifications, and notifier.json
     backup              AutomaticBackups      the files of the automatic backups
     tester              ChildTester           the process that runs health checks
-    clients-acceptor    ClientServer          the listening socket; passes each client to handle_client
-    client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
-    clients-job         ACL LOAD              the users that it reads, until they are in force
+    clients-acceptor    ClientServer          the listening socket, whose clients it passes to handle_client
+    client-handler      Handler               subscriptions, and a connection during HELLO, INFO and the like
+    clients-job         ACL LOAD              the users that it has read, until they are activated
     projector           Projector             the MongoDB client that writes
     http                HttpServer            the HTTP port's sockets
     http-request        Application           an HTTP request, until its response is complete
     http-compute        Computations          a result for the owners' pages, until it is complete
-    end-watch           cli/node.py           nothing: wakes the main thread after a fatal error
+    end-watch           cli/node.py           nothing (it only wakes the main thread after a fatal error)
 
-These threads exchange immutable values with the worker: requests (RaftNode.submit), rows for MongoDB
-(ProjectorFeed), published messages (Mailbox), and probes and findings (Tester). raft/node.py lists the Raft's
-threads.
+These threads exchange only immutable values with the worker, which is the thread that runs the Raft loop. The
+values are requests (RaftNode.submit), rows for MongoDB (ProjectorFeed), published messages (Mailbox), and
+probes and their results (Tester). raft/node.py lists the Raft's own threads.
 """
 
 from __future__ import annotations
@@ -71,12 +73,20 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-PROJECTOR_STOP_S = 0.5  # the projector may be blocked on an unreachable MongoDB, and has nothing to lose
-MAX_COLLECTED_ROWS = 250_000  # a full garbage collection pauses all threads, for up to 0.15 µs a row
+# How long to wait for the projector thread at shutdown. The thread may be blocked on an unreachable MongoDB,
+# and abandoning it loses no data.
+PROJECTOR_STOP_S = 0.5
+
+# A node with more keys and services than this skips the periodic garbage collection. A full collection pauses
+# all threads for a time that grows with the size of the state.
+MAX_COLLECTED_ROWS = 250_000
 
 
 class Assembly(Services):
-    """raft/application.py says when the node calls each method. The constructor opens nothing."""
+    """The product's implementation of the Raft's Services interface.
+
+    raft/application.py describes when the node calls each method. The constructor opens no port and starts no
+    thread."""
 
     def __init__(self, node: RaftNode) -> None:
         node.settings.cluster.require_all_ports()
@@ -151,7 +161,7 @@ class Assembly(Services):
     def start(self, threads: NodeThreads) -> None:
         self._is_running = True
         threads.start("tester", self.tester.run)
-        # A proxy, a resolver or a backup directory that hangs must not delay the node's exit.
+        # These threads are not joined, so a hanging proxy, resolver or backup directory cannot delay the exit.
         threads.start("backup", partial(self.backups.run, threads.stopping), joined=False)
         threads.start("ingress", partial(self.ingress_watch.run, threads.stopping), joined=False)
         threads.start("successor", partial(self.successor_watch.run, threads.stopping), joined=False)
@@ -173,8 +183,10 @@ class Assembly(Services):
         self.clients.serve(client_socket, address)
 
     def refresh(self) -> None:
-        """Load a renewed certificate, check this node's address, and free the reference cycles of old web
-        requests and cached pages. The main thread calls it each minute."""
+        """Collect garbage, check this node's address, and load a renewed certificate.
+
+        The main thread calls this once a minute. The collection frees the reference cycles of old web
+        requests and cached pages. The address is checked only while a peer does not reply to pings."""
         if self._is_running and self._is_collection_short():
             gc.collect()
         if self._is_running and self._node.parts.board.current.silent:
@@ -183,16 +195,18 @@ class Assembly(Services):
             self.certificate_watch.refresh()
 
     def reload(self) -> None:
-        """Read the certificates and the users file again. The main thread calls it on SIGHUP."""
+        """Read the certificates and the users file again. The main thread calls this on SIGHUP."""
         self.refresh()
         reload_users(self._node.settings, self.application.users)
 
     def _is_collection_short(self) -> bool:
-        """A slow request holds several objects for each service, all of which the collector would visit."""
+        """Return whether a full garbage collection would cause only a short pause.
+
+        A slow HTTP request holds several objects for each service, and the collector would visit them all."""
         return self._node.machine.rows <= MAX_COLLECTED_ROWS and not self.web.site.lanes.has_slow_request
 
     def _check_address(self) -> None:
-        """Log a warning if other nodes cannot reach the address that this node listens on. Queries DNS."""
+        """Log a warning if other nodes cannot reach this node's address. This method queries DNS."""
         cluster = self._node.settings.cluster
         me = self._node.member
         listens_on = self._network.address[0]
@@ -206,6 +220,7 @@ class Assembly(Services):
         return [*config_problems(ledger, settings), *mail_problems(ledger, settings, now_ms)]
 
     def _publish(self, channel: str, payload: str) -> None:
+        """Send an event to this node's subscribers. If the event is a ban, also raise an alert."""
         if isinstance(payload, BanEvent):
             alert_ban(self._meter, payload)
         self.clients.handler.publish(channel, payload)
@@ -216,12 +231,12 @@ class Assembly(Services):
     # --- stopping -------------------------------------------------------------------------------------
 
     def prepare_stop(self) -> None:
-        self.notifier.stop()  # it releases its lease through the log
+        self.notifier.stop()  # the notifier releases its lease with a log entry, which needs a leader
 
     def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:
         self._is_running = False
         self.tester.stop()
-        if disk_hangs:  # the node then closes nothing of what open() has opened
+        if disk_hangs:  # the node then skips the cleanup callbacks that open() has registered
             self.web.stop()
         self.clients.finish(timeout_s)
 
@@ -264,7 +279,7 @@ class Assembly(Services):
     def _new_http_server(self, records: Records, certificates: Certificates | None) -> HttpServer:
         node = self._node
         application = self.application
-        machine = application.machine  # a snapshot replaces its ledger
+        machine = application.machine  # not machine.ledger, because installing a snapshot replaces the ledger
         site = Site(
             node.status,
             self._meter,
@@ -281,13 +296,16 @@ class Assembly(Services):
             has_owner_logins=lambda: machine.ledger.logins.has_owners(),
             problems=self.problems.current,
         )
+
         if warning := open_pages_warning(node.settings):
             log.warning("%s", warning)
+
         self.ingress_watch = IngressWatch(site, lambda: machine.ledger.pushes)
         self.former_url_watch = FormerUrlWatch(site, lambda: machine.ledger.pushes)
         return HttpServer(site, self._host, node.member.http_port, node.on_fatal, certificates=certificates)
 
     def _build_watches(self, certificate_watch: CertificateWatch) -> None:
+        """Create the objects that run in the background threads, and the monitor that reports their problems."""
         node = self._node
         application = self.application
         self.backups = AutomaticBackups(
@@ -303,6 +321,7 @@ class Assembly(Services):
             lambda: self.projector.later_history,
         )
         application.first_commands = self.successor_watch.due_commands
+
         self.monitor = Monitor(
             node,
             application,
@@ -318,7 +337,8 @@ class Assembly(Services):
 
     @cached_property
     def _metrics(self) -> Metrics:
-        from super_node.web.metrics import Metrics  # here, because it is loaded with the views
+        # The import is deferred, so that the module is loaded only when the web views are.
+        from super_node.web.metrics import Metrics
 
         application = self.application
         return Metrics(
@@ -331,12 +351,13 @@ class Assembly(Services):
         )
 
     def _traffic(self) -> dict[int, tuple[int, int]]:
+        """Return the bytes received and the bytes sent, by the peer's id."""
         statistics = self._network.peers.statistics()
         return {peer: (counts.bytes_in, counts.bytes_out) for peer, counts in statistics.items()}
 
 
 def assembly_of(node: RaftNode) -> Assembly:
-    """Return the product's part of a node that runs the default application."""
+    """Return the Assembly of a node that runs the product, which is the default application."""
     services = application_of(node).services
     assert isinstance(services, Assembly)
     return services

@@ -1,8 +1,9 @@
-"""The backups that a node makes by itself: one for each UTC day, and an extra one soon after a change.
+"""A node's automatic backups: a daily backup for each UTC day, and an extra backup soon after a change.
 
-A backup is a verified copy of a new snapshot. What is due follows from the files and the ledger, so a restart
-neither repeats a backup nor forgets one. The copy does not use the node's Disk: a backup directory that hangs
-must not stop the node.
+A backup is a verified copy of a new snapshot. The node derives which backup is due from the existing files
+and the ledger, so a restart neither repeats nor skips a backup.
+
+The copy does not use the node's own Disk object, because a hanging backup directory must not stop the node.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ _CHECK_DISK = (
 
 
 class AutomaticBackups:
-    """The body of the backup thread. Any thread may call problems() and read `newest`."""
+    """Makes this node's backups, on the backup thread. Any thread may call problems() and read `newest`."""
 
     def __init__(
         self,
@@ -80,10 +81,11 @@ class AutomaticBackups:
 
     def run(self, stopping: threading.Event) -> None:
         """Make each backup that is due, until the node stops."""
+        # Wait briefly for the cluster id, which _find_newest() needs.
         for _ in range(int(CHECK_S / _STARTING_S)):
             if self._parts.board.current.cluster_id or stopping.wait(_STARTING_S):
                 break
-        with suppress(StorageError, OSError):  # the first step reports it
+        with suppress(StorageError, OSError):  # the first step() reports the error
             self._find_newest()
 
         pause_s = CHECK_S
@@ -92,14 +94,16 @@ class AutomaticBackups:
 
     def step(self) -> float:
         """Make a backup if one is due. Return the seconds until the next step."""
-        # A superseded cluster's backup would look like the newest one, and would displace an older backup.
+        # A superseded cluster (ledger/lineage.py) makes no backups. Its outdated backup would appear to be
+        # the newest, and would displace an older backup.
         if not self._settings().backup.keep or self._machine.ledger.lineage.successor is not None:
             self._enabled_s = self._failure = None
             return CHECK_S
+
         self._enabled_s = self._enabled_s or self._wall()
         try:
             kind = self._due()
-            # The read waits until this node has applied every acknowledged write.
+            # DBSIZE is a linearizable read, so it waits until this node has applied every acknowledged write.
             if kind is None or self._error_of(b"DBSIZE", writes=False):
                 return CHECK_S
             if keep := self._settings().backup.keep:
@@ -117,6 +121,7 @@ class AutomaticBackups:
         enabled_s, newest, failure = self._enabled_s, self.newest, self._failure
         if enabled_s is None or not self._settings().backup.keep:
             return []
+
         found = [failure] if failure else []
         due_s = newest.at_s + DAY_S if newest else enabled_s
         if self._wall() > max(due_s + LATE_S, enabled_s + LONGEST_GAP_S):
@@ -126,6 +131,7 @@ class AutomaticBackups:
             found.append(
                 Problem(code=Code.BACKUP_OLD, subject=str(self._node), text=text, detail=last, fix=fix)
             )
+
         if foreign := self._foreign:
             text = f"{self._label('Node')} has the backups of another cluster"
             fix = f"If this cluster has lost its data, restore {foreign}. Otherwise move those backups away"
@@ -146,10 +152,11 @@ class AutomaticBackups:
         log.warning("%s", self._failure.sentence())
 
     def _find_newest(self) -> None:
-        """Read the directory, so that a restarted node reports its backups. Raises OSError."""
+        """Find the newest existing backups, so that a restarted node reports them. Raise OSError on failure."""
         status = self._parts.board.current
         if not status.cluster_id or not self.directory.is_dir():
             return
+
         own = Origin(status.cluster_name, status.cluster_id)
         self._daily = retention.newest_intact(self.directory, own, DAILY, self._wall())
         extra = retention.newest_intact(self.directory, own, EXTRA, self._wall())
@@ -157,14 +164,16 @@ class AutomaticBackups:
         self._find_foreign()
 
     def _due(self) -> str | None:
-        """Return the kind of backup that is due, if any."""
+        """Return the kind of backup that is due (DAILY or EXTRA), or None if no backup is due."""
         status = self._parts.board.current
         if not status.cluster_id:
             return None
+
         if self.newest is None:
             self._find_newest()
         elif self._foreign and not Path(self._foreign).exists():
             self._find_foreign()
+
         if why_not_ready(status):
             return None
         if self.newest is None or self._daily is None or self._daily.at_s // DAY_S != self._wall() // DAY_S:
@@ -174,6 +183,10 @@ class AutomaticBackups:
         return None
 
     def _back_up(self, kind: str, keep: int) -> None:
+        """Take a snapshot, copy it to a new backup, and delete old backups.
+
+        `keep` is the number of daily backups to keep. Raise DiskFullError, StorageError or OSError on
+        failure."""
         if self._settings().backup.dir and (mount_point := missing_mount(self.directory)):
             raise StorageError(f"{mount_point} is in /etc/fstab, but is not mounted")
         ensure_directory(self._disk, self.directory)
@@ -186,11 +199,13 @@ class AutomaticBackups:
         snapshot = self._parts.storage.snapshots.latest()
         if error or snapshot is None:
             raise StorageError(error)
-        self._make_room(kind, keep)
+
+        self._make_room(kind, keep)  # again, because the new snapshot may be larger
         now_s = self._wall()
         file = self.directory / retention.new_name(now_s, kind)
         self._copy(snapshot.path, file)
         log.info("backup of entry %d written and verified: %s", snapshot.index, file)
+
         self.newest = Dated(int(now_s), snapshot.index, file)
         if kind == DAILY:
             self._daily = self.newest
@@ -198,15 +213,19 @@ class AutomaticBackups:
         self._rotate(keep, EXTRAS)
 
     def _find_foreign(self) -> None:
-        """A node that has lost its data founds a new cluster, which would otherwise look healthy."""
-        is_restored = self._parts.storage.identity.cluster_id
+        """Search the directory for the backups of another cluster, unless this cluster was restored.
+
+        A node that has lost its data founds a new cluster. Without this search, that cluster would appear
+        healthy."""
+        is_restored = self._parts.storage.identity.cluster_id  # only a restore sets this id
         if self._daily is not None and not is_restored:
             self._foreign = next(iter(retention.of_other_clusters(self._daily.file)), "")
 
     def _make_room(self, kind: str, keep: int) -> None:
-        """Raise DiskFullError unless a backup leaves enough space for the log and its snapshots.
+        """Ensure that a new backup leaves enough space for the log and its snapshots, or raise DiskFullError.
 
-        The reserve applies to any directory, because two file systems may share their space."""
+        If space is short, first delete all extra backups but the newest. The reserve applies wherever the
+        backup directory is, because two file systems may share their space."""
         snapshot = self._parts.storage.snapshots.latest()
         needed = LOW_DISK_BYTES + (3 if kind == DAILY else 4) * (snapshot.bytes if snapshot else 0)
         if self._disk.free_bytes(self.directory) < needed:
@@ -216,12 +235,14 @@ class AutomaticBackups:
             raise DiskFullError(f"{self.directory} has {sizes}")
 
     def _rotate(self, keep: int, extras: int) -> None:
+        """Delete old backups, so that at most `keep` daily backups and `extras` extra backups remain."""
         if self._daily is not None:
             retention.drop_oldest(self._daily.file, keep)
             retention.drop_extras(self._daily.file, extras)
 
     def _copy(self, snapshot: Path, file: Path) -> None:
-        # With one temporary name, the next backup replaces what a crash has left.
+        """Copy the snapshot to a temporary file, verify the copy, and rename it to `file`."""
+        # The temporary name is always the same, so the next backup overwrites a file left by a crash.
         new = NewSnapshotFile(self._disk, self.directory / ".partial")
         try:
             with closing(RawReader(self._disk, snapshot)) as reader:
@@ -234,22 +255,25 @@ class AutomaticBackups:
             new.discard()
 
     def _error_of(self, *words: bytes, writes: bool) -> str:
-        """Have the worker run a command. Return its error, or "" if it succeeded."""
+        """Run a command on the node's worker thread. Return its error, or "" if it succeeded."""
         replies: SimpleQueue[list[bytes]] = SimpleQueue()
         request = ClientRequest([list(words)], writes, 2, replies.put)
-        request.stays = True
+        request.stays = True  # a read must run on this node, and must not be forwarded
         if not self._submit(request):
             return BUSY
+
         (reply,) = replies.get()
         return reply[1:].decode(errors="replace").strip() if reply.startswith(b"-") else ""
 
 
 def has_changed(ledger: Ledger, index: int) -> bool:
-    """Return whether the books or the audit trail have changed after this log entry. Any thread.
+    """Return whether the accounting journal or the audit trail has changed after the log entry `index`.
 
-    Maintenance does not count, because any owner can announce it at any rate."""
+    Announced maintenance does not count, because any owner can announce it arbitrarily often. Any thread may
+    call this."""
     journal = ledger.books.journal
     if journal and journal[-1].applied_index > index:
         return True
+
     later = takewhile(lambda entry: entry.applied_index > index, reversed(ledger.audit_trail.entries))
     return any(entry.action != AuditAction.MAINTENANCE for entry in later)

@@ -1,8 +1,9 @@
-"""The Caddy site that serves web.url over HTTPS, and fails over between the nodes.
+"""The configuration with which the Caddy proxy serves web.url over HTTPS, and fails over between the nodes.
 
-A managed node keeps these files in DIRECTORY, below its storage.data_dir. None of them has a secret.
+A managed node (server/managed.py) keeps these files in DIRECTORY, below its storage.data_dir. None of them
+contains a secret.
 
-    Caddyfile, ca-HASH.pem   for a Caddy that serves only this site: `caddy run --watch`
+    Caddyfile, ca-HASH.pem   the configuration for a Caddy that serves only this site, with `caddy run --watch`
     site.json                a CaddySite, from which cli/setup/caddy.py configures the system's Caddy
 """
 
@@ -24,11 +25,13 @@ from super_node.runtime.formatting import shown_address
 from super_node.settings import Member
 
 DIRECTORY, SITE_FILE = "caddy", "site.json"
-SYSTEM_DATA_DIR = Path("/var/lib/super-node")  # of the node that configures the system's Caddy
-UPDATE_FAILED = Path("/etc/caddy/super-node/update-failed")  # an empty file, from cli/setup/caddy.py
+# The data directory of the node that configures the system's Caddy.
+SYSTEM_DATA_DIR = Path("/var/lib/super-node")
+# cli/setup/caddy.py creates this empty file if it fails to update the system's Caddy.
+UPDATE_FAILED = Path("/etc/caddy/super-node/update-failed")
 _NAME = r"^([a-z0-9-]{1,63}\.)+[a-z][a-z0-9-]{0,62}\Z"
 
-# Only directives that Caddy 2.6.2, as in Debian 12, has too.
+# The templates use only directives that Caddy 2.6.2, the version in Debian 12, supports.
 _SITE = Template("""\
 # Written by super node, which overwrites this file when web.url or the members change.
 
@@ -101,11 +104,9 @@ _JOBS = Template("""\
 
 
 class CaddySite(msgspec.Struct, frozen=True):
-    """What a site file is made from. members: in the order in which Caddy tries them. ca: the text of ca.pem.
+    """The values from which a Caddyfile is generated.
 
-    former_names: the domains of former values of web.url, which serve only pushes.
-
-    The constraints keep a decoded value from adding directives to the file."""
+    The constraints on the fields prevent a decoded value from injecting directives into the Caddyfile."""
 
     name: Annotated[str, Meta(pattern=_NAME)]
     members: Annotated[tuple[Member, ...], Meta(min_length=1)]
@@ -113,11 +114,14 @@ class CaddySite(msgspec.Struct, frozen=True):
     former_names: tuple[Annotated[str, Meta(pattern=_NAME)], ...] = ()
 
     def ca_file(self, directory: Path) -> Path:
-        """Return the CA's path. It depends on the content, because `--watch` notices only the site file."""
+        """Return the path of the CA file in `directory`.
+
+        The name contains a hash of the content, because `caddy run --watch` detects changes only in the
+        Caddyfile. A new CA thus changes the Caddyfile too."""
         return directory / f"ca-{hashlib.sha256(self.ca.encode()).hexdigest()[:16]}.pem"
 
     def caddyfile(self, directory: Path) -> str:
-        """Return the text of the site file in this directory."""
+        """Return the text of the Caddyfile, which refers to the CA file in `directory`."""
         former = _FORMER.substitute(names=" ".join(self.former_names), name=self.name)
         return _SITE.substitute(
             names=", ".join((self.name, *self.former_names)),
@@ -134,11 +138,13 @@ def _upstream(member: Member) -> str:
 
 
 def served_name(url: str | None) -> str | None:
-    """Return the URL's domain; None unless it has HTTPS, a domain and the default port."""
+    """Return the URL's domain if Caddy can serve the URL, and otherwise None.
+
+    The URL must use HTTPS, a domain name and the default port."""
     try:
         parts = urlsplit(url or "")
         port = parts.port
-    except ValueError:  # the ledger does not validate a setting
+    except ValueError:  # the URL may be malformed, because the ledger does not validate settings
         return None
     is_served = parts.scheme == "https" and port in (None, 443) and re.match(_NAME, parts.hostname or "")
     return parts.hostname if is_served else None
@@ -152,10 +158,13 @@ def write_site(
     ca: str,
     former_urls: Iterable[str] = (),
 ) -> None:
-    """Write the files that have changed. Raises OSError, StorageError and DiskFullError."""
+    """Write the site's files whose content has changed. Caddy tries the node `node_id` first.
+
+    Raise OSError, StorageError or DiskFullError on failure."""
     own_first = sorted(members, key=lambda each: (each.id != node_id, each.id))
     former_names = set(filter(None, map(served_name, former_urls))) - {name}
     site = CaddySite(name, tuple(own_first), ca, tuple(sorted(former_names)))
+
     directory = data_dir / DIRECTORY
     directory.mkdir(exist_ok=True)
     for path, content in (

@@ -1,7 +1,8 @@
-"""Requests notify.heartbeat_url while the cluster measures and can send mail.
+"""Requests notify.heartbeat_url regularly, as long as the cluster measures its services and can send mail.
 
-An outside service raises the alarm when the requests stop, which covers the failures that the cluster cannot
-report itself. The leader makes the requests, whether an embedded or a separate notifier sends the mail.
+This is a dead man's switch. An external service raises an alarm when the requests stop, which covers the
+failures that the cluster cannot report itself. The leader makes the requests, regardless of whether an
+embedded or a separate notifier sends the mail.
 """
 
 from __future__ import annotations
@@ -22,14 +23,14 @@ from super_node.status.problems import Code, Problem
 
 log = logging.getLogger(__name__)
 
-EVERY_S = 60.0
-POLL_S = 5.0  # longer than the time between two renewals of the notifier's lease
+EVERY_S = 60.0  # the time between two requests
+POLL_S = 5.0  # must be longer than the time between two renewals of the notifier's lease
 TIMEOUT_S = 10.0
-OVERDUE_MS = 60_000  # of an interval
+OVERDUE_MS = 60_000  # the cluster counts as not measuring once its scoring interval is overdue by this much
 
 
 class HeartbeatUrl:
-    """The body of the heartbeat-url thread. The URL is a secret, so it is never logged."""
+    """Makes the requests, on the heartbeat-url thread. The URL is a secret, so it is never logged."""
 
     def __init__(self, node: MailingNode) -> None:
         self._node = node
@@ -46,17 +47,21 @@ class HeartbeatUrl:
             self.poll(time.monotonic())
 
     def poll(self, now: float) -> None:
-        """Make the request if it is due and all is well."""
+        """Request the URL if this node is the leader, a request is due, and the cluster is healthy."""
         url, status = self._node.current_settings().notify.heartbeat_url, self._node.status()
         machine = self._node.machine
         last_lease, self._lease = self._lease, machine.ledger.notices.lease
         if not url or status.role != "leader" or (url == self._url and now < self._due_at):
             return
-        if machine.ledger.lineage.successor is not None:  # the request would hide the successor's failure
+
+        # A cluster that was restored from this cluster (ledger/lineage.py) uses the same URL. A request from
+        # here would hide a failure of that successor.
+        if machine.ledger.lineage.successor is not None:
             outcome = "is not requested, because this cluster is superseded"
         elif why_no_quorum(status) or not _is_measuring(machine.ledger, machine.at_ms):
             outcome = "is not requested, because the cluster does not measure"
-        # Log time stands still while nothing can be written, so only a renewal proves that the lease holds.
+        # machine.at_ms does not advance while nothing can be written, so an expired lease may appear valid.
+        # Only a renewal since the previous poll proves that the notifier is running.
         elif self._lease == last_lease or not can_send_mail(machine.ledger, machine.at_ms):
             outcome = "is not requested, because no notifier is known to reach a mail server"
         else:
@@ -64,15 +69,20 @@ class HeartbeatUrl:
             self._failures = self._failures + 1 if self._fault else 0
             self._url, self._due_at = url, now + EVERY_S
             outcome = self._fault or "is requested"
+
         if outcome != self._outcome:
             log.info("notify.heartbeat_url %s", outcome)
         self._outcome = outcome
 
     def problems(self) -> list[Problem]:
-        """Return a problem if the requests fail: a service that never got one raises no alarm. Any thread."""
+        """Return a problem if the requests fail repeatedly. Any thread may call this.
+
+        The cluster must report this itself, because an external service that has never received a request
+        raises no alarm."""
         is_current = self._url == self._node.current_settings().notify.heartbeat_url
         if self._failures < 2 or not is_current or self._node.status().role != "leader":
             return []
+
         text = "The heartbeat does not arrive"
         detail = f"notify.heartbeat_url {self._fault}"
         fix = "Check the URL, and that the nodes can reach it"
@@ -80,23 +90,24 @@ class HeartbeatUrl:
 
 
 def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
-    """Return whether intervals end on time, and not all probed services are unmeasured."""
+    """Return whether the scoring intervals end on time, and at least one probed service is measured."""
     interval = ledger.intervals.open
     if interval is not None and now_ms > interval.due_at + OVERDUE_MS:
         return False
+
     causes = ledger.notices.unmeasured.copy()
     lasting = [each for cause, each in causes.items() if each.is_lasting and not cause.startswith(PARTLY)]
     return not lasting or sum(each.services for each in lasting) < max(each.probed for each in lasting)
 
 
 def _request(url: str) -> str:
-    """Send a GET, and return the fault, or "" if it succeeds."""
+    """Send a GET request. Return a description of the failure, or "" if the request succeeds."""
     try:
         request = urllib.request.Request(url, headers={"User-Agent": "super-node"})
         urllib.request.urlopen(request, timeout=TIMEOUT_S).close()
     except HTTPError as error:
         error.close()
         return f"responds with status {error.code}"
-    except Exception as error:  # noqa: BLE001  # no response, such as a bad redirect, may stop the node
+    except Exception as error:  # noqa: BLE001  # a bad response, such as a bad redirect, must not stop the node
         return f"cannot be reached ({type(getattr(error, 'reason', error)).__name__})"
     return ""

@@ -1,9 +1,12 @@
-"""Answers linearizable reads, and decides whether a key that they meet has expired.
+"""Replies to linearizable reads, and decides whether the keys that they read have expired.
 
-A read may meet a key that has expired by this node's clock, but that no entry has removed yet. The clock may
-be ahead, or an entry in flight may renew the key, so a key that was hidden now could come back. The node
-therefore writes an empty transaction, which brings the leader's time into the log, and then reads by log
-time. This node's clock decides only if the leader refuses that write because disks are full.
+A read may find a key that has expired by this node's clock, but that no log entry has removed yet. Hiding the
+key would be unsafe. The clock may be ahead, or an entry in flight may renew the key, so the key could
+reappear later.
+
+The node therefore writes an empty transaction, whose entry carries the leader's time. It then repeats the
+read, and decides by *log time*, which is the timestamp of the last applied entry. This node's clock decides
+only if the leader rejects the transaction because disks are full.
 """
 
 from __future__ import annotations
@@ -17,12 +20,13 @@ from super_node.machine.transactions import encode_transaction
 from super_node.raft.failures import NO_SPACE
 from super_node.raft.worker.router import RequestRouter
 
-_EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]  # leaders of every release take it from a peer
+# Leaders of every release accept this command from a peer.
+_EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]
 _NO_SPACE = encode_reply(NO_SPACE, 2)
 
 
 class KeyReads:
-    """Owned by the worker."""
+    """Executes the clients' reads. Only the worker, the thread that runs the Raft loop, may use it."""
 
     def __init__(self, machine: Machine, router: RequestRouter) -> None:
         self.met_expired: list[ClientRequest] = []  # the reads that wait for flush()
@@ -30,7 +34,9 @@ class KeyReads:
         self._router = router
 
     def answer(self, request: ClientRequest, at_ms: int) -> None:
-        """Answer the reads, unless one meets an expired key. at_ms: log time by this node's clock."""
+        """Reply to the request's reads, or keep the request for flush() if a read finds an expired key.
+
+        `at_ms` is the current log time, as estimated with this node's clock."""
         machine = self._machine
         if request.expiry_by is None:
             if machine.kv.expiries and any(machine.meets_expired(words, at_ms) for words in request.commands):
@@ -38,17 +44,20 @@ class KeyReads:
                 return
         elif request.expiry_by is ExpiryBy.LOG:
             at_ms = machine.at_ms
+
         request.answer([machine.read(words, at_ms) for words in request.commands])
 
     def flush(self) -> None:
-        """Write one empty transaction for all reads that have met an expired key."""
+        """Write one empty transaction for all waiting reads, and repeat the reads when it completes."""
         read_again = partial(self._read_again, self.met_expired)
         self.met_expired = []
         if not self._router.requests.submit(ClientRequest([_EMPTY_TRANSACTION], True, 2, read_again)):
             read_again([])
 
     def _read_again(self, requests: list[ClientRequest], replies: list[bytes]) -> None:
-        """If the empty transaction has failed, log time is early, but never wrong."""
+        """Repeat the reads, given the replies to the empty transaction.
+
+        If the transaction has failed, log time is still safe to use. It may lag, but it is never ahead."""
         for request in requests:
             if not request.done:
                 request.expiry_by = ExpiryBy.CLOCK if replies == [_NO_SPACE] else ExpiryBy.LOG

@@ -1,4 +1,8 @@
-"""Keeps the files of a managed node current, so that nobody edits them when the members change."""
+"""Keeps the files of a managed node up to date, so that nobody has to edit them when the members change.
+
+A managed node is a node that `setup` or `join` has installed. Its files are the list of members
+(settings/managed.py) and the site for the Caddy proxy (server/caddy_site.py).
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,10 @@ log = logging.getLogger(__name__)
 
 
 class ManagedFiles:
-    """Owned by the meter thread. It does nothing without `cluster.managed`. pushes(): the ledger's."""
+    """Writes the list of members and the Caddy site, if `cluster.managed` is set.
+
+    Only the meter thread may use it. `pushes` returns the ledger's state for pushed health checks, which
+    includes the former values of web.url."""
 
     def __init__(self, current_settings: Callable[[], Settings], pushes: Callable[[], Pushes]) -> None:
         self._current_settings = current_settings
@@ -33,9 +40,9 @@ class ManagedFiles:
         self._quiet_log = QuietLog(log)
 
     def refresh(self, status: NodeStatus) -> None:
-        """Write the files if the members or the names have changed. A failed write is repeated next time."""
+        """Write the files if the members or the domains have changed. The next call retries a failed write."""
         settings = self._current_settings()
-        # Until a node is ready, its web.url may be an old one. Without a name, Caddy keeps the last site.
+        # Until a node is ready, its web.url may be outdated. If `name` is None, Caddy keeps its current site.
         name = served_name(settings.web.url) if why_not_ready(status) is None else None
         former_urls = list(self._pushes().former_urls)
         wanted = status.members, name, former_urls
@@ -55,9 +62,11 @@ class ManagedFiles:
 
     def problems(self, status: NodeStatus) -> list[Problem]:
         """Return a problem if `update-caddy` has failed to pass this node's site to the system's Caddy."""
-        if not os.path.exists(UPDATE_FAILED):  # noqa: PTH110  # Path.exists raises without a permission
+        # Path.exists would raise an error if this process lacks the permission for the directory.
+        if not os.path.exists(UPDATE_FAILED):  # noqa: PTH110
             return []
-        # The service's config.yaml names a link to that directory. Other nodes may run on the same machine.
+        # Several nodes may run on this machine, and only the node in SYSTEM_DATA_DIR configures Caddy. The
+        # paths are resolved, because that node's config.yaml names a symbolic link to the directory.
         if os.path.realpath(self._current_settings().storage.data_dir) != os.path.realpath(SYSTEM_DATA_DIR):
             return []
 

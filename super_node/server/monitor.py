@@ -31,7 +31,9 @@ MOST_FILES = 5  # that are reported, because each pong carries their problems
 
 
 class Monitor:
-    """Used by the meter thread. It also saves small files, which keeps those writes off the worker."""
+    """Collects this node's metrics and problems, on the meter thread.
+
+    It also updates the files of a managed node, so that those writes do not block the Raft loop."""
 
     def __init__(
         self,
@@ -61,10 +63,10 @@ class Monitor:
         self._list_files_at_s = 0.0
         self._samples_until_lost = 0
         self._samples_without_quorum = 0
-        self._advice: str | None = None
+        self._advice: str | None = None  # why no leader can be elected, as of the previous sample
 
     def measure(self) -> None:
-        """Take one sample. Call it every LOOK_S."""
+        """Take one sample. The meter thread calls this every LOOK_S seconds."""
         status = self._parts.board.current
         self._check_quorum(status)
         self._meter.look(time.monotonic(), self._sample(status))
@@ -72,6 +74,7 @@ class Monitor:
         self._managed_files.refresh(status)
 
     def _check_quorum(self, status: NodeStatus) -> None:
+        """Raise an alert when the quorum is lost, and log a message when it is restored."""
         if not self._samples_without_quorum:
             # A quorum counts as lost once it has been missing for longer than an election takes.
             self._samples_until_lost = 2 + int(2 * status.timing.request_deadline_ms / 1000 / LOOK_S)
@@ -79,9 +82,11 @@ class Monitor:
         reason = None if status.role == "removed" else why_no_quorum(status)
         if reason is None and self._samples_without_quorum >= limit:
             log.info("the quorum is restored: node %s leads term %d", status.leader_id, status.term)
+
         self._samples_without_quorum = 0 if reason is None else self._samples_without_quorum + 1
         if self._samples_without_quorum == limit:
             meter.tell(NO_QUORUM, f"no quorum: {reason}; writes are refused")
+
         advice = None
         if self._samples_without_quorum >= limit and not status.refusal:
             advice = why_no_election(state.configuration, state.node_id, status.silent, founded=state.founded)
@@ -105,9 +110,11 @@ class Monitor:
         )
 
     def _own_problems(self, status: NodeStatus) -> tuple[Problem, ...]:
+        """Return the problems that only this node can detect. Its pongs carry them to the peers."""
         if time.monotonic() >= self._list_files_at_s:
             self._list_files_at_s = time.monotonic() + LIST_FILES_S
             self._expiring = expiring_certificates(self._node.settings, time.time())[:MOST_FILES]
+
         full = [disk_full(status.sites, status.node_id)] if self._parts.core.state.log.low else []
         watched = (problem for each in self._watches for problem in each.problems())
         caddy = self._managed_files.problems(status)
@@ -115,6 +122,6 @@ class Monitor:
 
 
 def alert_ban(meter: Meter, ban: BanEvent) -> None:
-    """Report a ban in the log, the metrics and the dashboard."""
+    """Report the ban of a scored service in the node's log output, the metrics and the dashboard."""
     until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(ban.until_ms // 1000))
     meter.tell_seldom(BAN, f"{ban.follower_id} is banned until {until} for {ban.cause}")

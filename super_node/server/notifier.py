@@ -1,11 +1,14 @@
-"""Supervises the notifier that a node runs with notify.embedded.
+"""Supervises the notifier, which sends notifications. A node runs a notifier if notify.embedded is set.
 
 The notifier is a child process (notify/embedded.py), so neither its libraries nor a server that it contacts
-can harm the node. It runs only while no other notifier is known to work, so a standby costs no memory and no
-log entries. The node executes its commands, so it needs no login or certificate.
+can harm the node. The node executes the child's commands, so the child needs no login or certificate.
 
-A node that restarts without a quorum cannot apply its log. It finds the mail server, the operators and the
-site names in notifier.json, a cache that counts until the node has applied its log up to there.
+The active notifier holds a lease in the ledger. A node runs its child only while no other notifier is known
+to be working, so a standby costs no memory and no log entries.
+
+A node that restarts without a quorum cannot apply its log, but it must still send alerts. It therefore caches
+the mail server, the operators and the site names in notifier.json. The node uses the cache until it has
+applied its log up to the index at which the cache was written.
 """
 
 from __future__ import annotations
@@ -54,7 +57,7 @@ _decode = msgspec.json.Decoder(Ask | LogLine | Poll).decode
 
 
 class MailingNode(Protocol):
-    """What the supervisor and the heartbeat need from their ServerApplication."""
+    """The part of ServerApplication that NotifierSupervisor, HeartbeatUrl and SuccessorWatch use."""
 
     member: Member
     machine: Machine
@@ -66,13 +69,18 @@ class MailingNode(Protocol):
 
 
 class _Cached(msgspec.Struct):
-    index: int
+    """The content of notifier.json."""
+
+    index: int  # the node's applied index when the file was written
     setup: NotifierSetup
     sites: dict[int, str] = {}
 
 
 class NotifierSupervisor:
-    """Owns the notifier thread and its child. problems(): the cluster's, as this node knows them."""
+    """Starts, serves and restarts the notifier process, on the notifier thread.
+
+    `asker_for` opens a connection to this node as a given user. `problems` returns the cluster's problems,
+    as far as this node can detect them."""
 
     def __init__(
         self,
@@ -87,19 +95,22 @@ class NotifierSupervisor:
         with suppress(OSError, ValueError):
             self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Cached)
             node.saved_sites = self._cached.sites
-        self._lease: Lease | None = None
-        self._renewed_at = 0.0
+
+        self._lease: Lease | None = None  # the lease at the previous check
+        self._renewed_at = 0.0  # the monotonic time at which this node last saw the lease change
         self._child: subprocess.Popen[bytes] | None = None
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="notifier", daemon=True)
         self._warnings = QuietLog(log, interval_s=600)
 
     def start(self) -> None:
-        """Start the thread. The kernel ends the child with that thread."""
+        """Start the notifier thread. If that thread exits, the kernel terminates the child."""
         self._thread.start()
 
     def stop(self, wait_s: float = STOP_S) -> None:
-        """End the child. It can hand its work over only while the worker runs. Idempotent."""
+        """Stop the child, and kill it if it has not exited after `wait_s`. This method is idempotent.
+
+        The child can hand its work over to another notifier only while the Raft loop is still running."""
         self._stopping.set()
         if (child := self._child) is not None:
             child.terminate()
@@ -107,6 +118,7 @@ class NotifierSupervisor:
             child.kill()
 
     def _run(self) -> None:
+        """Run a child whenever one is needed, until the node stops. Back off after each failure."""
         pause_s = POLL_S
         while not self._stopping.wait(pause_s):
             began_at = time.monotonic()
@@ -115,21 +127,25 @@ class NotifierSupervisor:
                 if self._is_enabled(setup) and self._is_needed(setup):
                     self._run_child()
                 pause_s = POLL_S
-            except Exception as error:  # noqa: BLE001  # the node must continue to measure
+            except Exception as error:  # noqa: BLE001  # a failing notifier must not stop the node
                 ran_long = time.monotonic() - began_at > LONGEST_PAUSE_S
                 pause_s = POLL_S if ran_long else min(2 * pause_s, LONGEST_PAUSE_S)
                 if not self._stopping.is_set():
                     log.warning("the notifier has failed: %s. It restarts in %.0f s", error, pause_s)
 
     def _setup(self) -> NotifierSetup:
-        """Return the latest setup that this node has ever known."""
+        """Return the notifier's newest setup, and update notifier.json if the file is outdated.
+
+        The setup comes from the cache while the applied log is older than the cache."""
         machine, cached = self._node.machine, self._cached
         if cached is not None and machine.applied_index < cached.index:
             return cached.setup
+
         settings = self._node.current_settings()
         invited = machine.ledger.logins.operator_emails() if settings.notify.embedded else []
         setup = NotifierSetup.of(settings, self._node.member, invited)
         sites = machine.ledger.sites.copy()
+
         is_outdated = (
             settings.notify.embedded if cached is None else (cached.setup, cached.sites) != (setup, sites)
         )
@@ -143,31 +159,45 @@ class NotifierSupervisor:
         return setup
 
     def _is_enabled(self, setup: NotifierSetup) -> bool:
-        """A node outside the cluster would report a lost quorum for ever."""
+        """Return whether this node may run a notifier.
+
+        A node that the cluster has removed or rejected may not, because it would report a lost quorum
+        forever."""
         status = self._node.status()
         is_member = status.role != "removed" and not status.refusal
         return setup.notify.embedded and is_member and not self._stopping.is_set()
 
     def _is_needed(self, setup: NotifierSetup) -> bool:
-        """Without a quorum, or with a full disk, this node sees no renewals of the lease."""
+        """Return whether this node should run a notifier, because no other notifier is known to be working.
+
+        A node without a quorum, or with a full disk, sees no renewals of the lease. It therefore runs its own
+        notifier."""
         machine, now = self._node.machine, time.monotonic()
         lease, rank = machine.ledger.notices.lease, machine.ledger.notices.rank
         if lease != self._lease:
             self._lease, self._renewed_at = lease, now
         if lease is None or lease.run == self._run_id or lease.until <= machine.at_ms:
             return True
+
+        # If the lease holder cannot send mail, this node's notifier may succeed.
         may_do_better = rank >= CANNOT_SEND and bool(setup.notify.mail_server)
         return may_do_better or now >= self._renewed_at + UNRENEWED_S
 
     @property
     def _run_id(self) -> str:
-        """It is the same after a restart, so a new child need not wait for the lease of the last child."""
+        """The name under which this node's child holds the lease.
+
+        The name is the same after a restart, so a new child need not wait for the old lease to expire."""
         return f"node-{self._node.member.id}"
 
     def _run_child(self) -> None:
-        """Serve a child until it exits. Raises OSError unless it exits because it is no longer needed."""
+        """Start a child, and serve its requests until it exits.
+
+        Raise OSError if the child cannot start, hangs or fails. A child that is no longer needed exits
+        without an error."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}
         environment["PYTHONPATH"] = os.pathsep.join(sys.path)
+
         ours, theirs = socket.socketpair()
         with ours:
             with theirs:
@@ -177,7 +207,7 @@ class NotifierSupervisor:
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.PIPE,
                     env=environment,
-                    process_group=0,  # Ctrl-C is for the node
+                    process_group=0,  # a separate group, so that Ctrl-C reaches only the node
                 )
             try:
                 with suppress(ConnectionError):
@@ -189,26 +219,34 @@ class NotifierSupervisor:
                 child.kill()
                 _, errors = child.communicate()
                 self._child = None
+
         if child.returncode:
             last_line = errors.decode(errors="replace").strip().rpartition("\n")[2]
             raise ChildProcessError(f"exit code {child.returncode} {last_line[:200]}".strip())
 
     def _serve(self, child: socket.socket) -> None:
+        """Reply to the child's requests, which are one line of JSON each, until the child disconnects."""
         child.settimeout(HANGS_S)
+
+        # The child may run the NOTICE commands, and the reads that it needs to report amounts of pay.
         allowed = (f"+{each.shown_name}" for each in COMMANDS.values() if each.container == b"NOTICE")
         for_amounts = "+period|list +period|shares +period|page +plan|show +owner|list +reward|payouts"
         user = User(["embedded-notifier", "on", "~*", *allowed, *for_amounts.split()])
+
         with child.makefile("rb") as requests, self._asker_for(user, "notifier", RETRY_S) as cluster:
             for line in requests:
                 child.sendall(msgspec.json.encode(self._reply(_decode(line), cluster)) + b"\n")
 
     def _reply(self, request: Ask | LogLine | Poll, cluster: Asker) -> Answer | NodeView:
+        """Return the reply to one request, which polls the node's state, logs a line or runs a command."""
         if isinstance(request, Poll):
             setup = self._setup()
             return NodeView(setup, [*self._problems()], self._is_enabled(setup), self._is_needed(setup))
+
         if isinstance(request, LogLine):
             log.info("%s", request.line)
             return Answer()
+
         try:
             return Answer(cluster.ask(*request.command))
         except ClusterError as error:

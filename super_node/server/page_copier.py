@@ -1,8 +1,11 @@
-"""Spreads the cost of a fork over many iterations.
+"""Spreads the copy-on-write cost of a fork over many iterations of the Raft loop.
 
-After a fork for a snapshot or a digest, the kernel copies each memory page when it is first written to, and
-CPython writes to every object that it reads. ~CLOSE reads all probed services in one step, so the worker
-reads them beforehand, a batch at a time.
+The node forks to write a snapshot or to compute a digest (a hash of its state). After a fork, the kernel
+copies each memory page when the page is first written to. CPython writes to every object that it reads,
+because it updates the reference count.
+
+The log entry ~CLOSE, which ends a scoring interval, reads all probed services in one step. It would have to
+wait for all those copies, so the loop reads the services beforehand, in batches.
 """
 
 from __future__ import annotations
@@ -10,22 +13,23 @@ from __future__ import annotations
 from super_node.machine.machine import Machine
 from super_node.raft.worker.child import Job
 
-TOUCHED_PER_STEP = 1000  # services
+TOUCHED_PER_STEP = 1000  # how many services one call of advance() reads
 
 
 class PageCopier:
-    """Owned by the worker."""
+    """Reads the probed services in batches after a fork. Only the thread of the Raft loop may use it."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._children: list[Job] = []  # at the last step
-        self._touched = 0  # services since the latest fork
+        self._children: list[Job] = []  # the forked children that were running at the previous call
+        self._touched = 0  # how many services have been read since the latest fork
 
     def advance(self, children: list[Job]) -> None:
-        """Copy the pages of the next services, if one of the forked children is running."""
+        """Read the next batch of services if a forked child is running, so the kernel copies their pages."""
         if any(child not in self._children for child in children):  # a new fork shares all pages again
             self._touched = 0
         self._children = children
+
         if children:
             self._machine.ledger.terms.touch(self._touched, self._touched + TOUCHED_PER_STEP)
             self._touched += TOUCHED_PER_STEP

@@ -1,4 +1,7 @@
-"""Refuses the data directory of 74e8c6b, the program before release 0.1.0: see machine/prerelease.py."""
+"""Rejects a data directory that was written by commit 74e8c6b, the program before release 0.1.0.
+
+machine/prerelease.py explains why a node cannot run on that data, and how `restore` imports it.
+"""
 
 from __future__ import annotations
 
@@ -18,27 +21,31 @@ BEGINNING = 1 << 20  # bytes of the log: they contain the first leader's first e
 
 
 def refuse_prerelease(directory: Path, disk: Disk) -> None:
-    """Raises PrereleaseError if 74e8c6b wrote the directory. Changes nothing. A missing or unreadable
-    directory or file is left to NodeStorage.open, which creates or reports it."""
+    """Raise PrereleaseError if 74e8c6b wrote the directory. This function changes no file.
+
+    A missing or unreadable directory or file is ignored here. NodeStorage.open creates or reports it."""
     try:
         names = disk.listdir(directory)
     except OSError:
         return
+
     if LOST_ENTRIES in names:
         raise PrereleaseError(directory, lacks_entries=True)
+
     snapshots = [name for name in names if snapshot_format.index_of(name) is not None]
     for name in sorted(snapshots, reverse=True):
         with suppress(StorageError):
             if wrote_state(next(SnapshotFile(disk, directory / name).chunks(), b"")):
                 raise PrereleaseError(directory)
             return  # the log before this snapshot no longer matters
+
     first = segments.segment_name(1)
     if first in names and _wrote_log(directory / first, disk):
         raise PrereleaseError(directory)
 
 
 def _wrote_log(path: Path, disk: Disk) -> bool:
-    """Whether the log that begins with this file is one of 74e8c6b."""
+    """Return whether 74e8c6b wrote the log whose first segment is at `path`."""
     with suppress(OSError, ValueError):
         blob = read_part(disk, path, BEGINNING)
         first, _ = decode_header(blob)

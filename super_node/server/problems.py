@@ -1,4 +1,4 @@
-"""The list of problems as one node sees it, from its own status and its peers' pongs. It needs no quorum."""
+"""Derives the cluster's problems from one node's status and its peers' pongs. This works without a quorum."""
 
 from __future__ import annotations
 
@@ -15,14 +15,17 @@ from super_node.settings.managed import managed_machine
 from super_node.status import Figures, NodeStatus, why_no_quorum
 from super_node.status.problems import Code, Problem, distinct
 
-HANDOVER_MS = 60_000  # a new leader needs up to this long to find what only a leader can find
+# Only the leader detects some problems, and a new leader needs up to this long to detect them again. Their
+# start times are kept for that long after they disappear.
+HANDOVER_MS = 60_000
 _FOUND_BY_LEADER = (Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.SITE_DOWN, Code.SITE_CERTIFICATE)
 
 
 class ProblemList:
-    """Derives the current problems, and remembers when each began. Any thread may call current().
+    """Derives the current problems, and tracks when each problem began. Any thread may call current().
 
-    more(now_ms): the ledger's problems at this log time. wall: returns seconds since the epoch."""
+    `ledger_problems` returns the problems that the ledger shows at a given time on the leader's clock, in
+    milliseconds. `wall` returns the seconds since the epoch."""
 
     def __init__(
         self,
@@ -35,7 +38,7 @@ class ProblemList:
         self._settings = settings
         self._more = more
         self._wall = wall
-        self._from_ledger: list[Problem] = []
+        self._from_ledger: list[Problem] = []  # the ledger's problems when the ledger was last up to date
         self._lock = threading.Lock()
         self._seen: dict[tuple[str, str], tuple[int, int]] = {}  # first and last time, by Problem.key
 
@@ -58,7 +61,9 @@ class ProblemList:
             return found
 
     def _starts(self, status: NodeStatus) -> dict[tuple[str, str], int]:
-        """Return the earliest start that any node knows, so that all nodes agree even after a restart."""
+        """Return the earliest start time that any reachable node has for each problem, by Problem.key.
+
+        All nodes thus report the same time, even after a node restarts."""
         starts = {key: first for key, (first, _) in self._seen.items()}
         for heard in status.heard:
             if heard.peer not in status.silent:
@@ -67,17 +72,21 @@ class ProblemList:
         return starts
 
     def _find(self, status: NodeStatus, now_ms: int) -> list[Problem]:
-        # The members do not talk to such a node, so it knows nothing about them.
+        """Return the current problems. current() then fills in their start times."""
+        # The members do not communicate with a rejected or removed node, so it cannot diagnose them.
         if status.refusal:
             return [rejected(status.sites, status.node_id, status.refusal)]
         if status.role == "removed":
             return [removed(status.sites, status.node_id)]
+
         figures = {each.peer: each.figures for each in status.heard if each.peer not in status.silent}
         figures[status.node_id] = status.figures
         facts = _cluster_facts(status, figures, self._settings())
+
         found = diagnose(facts, now_ms / 1000)
         for node in sorted(figures):
             found += figures[node].problems
+
         is_full = any(each.code == Code.DISK_FULL for each in status.figures.problems)
         if facts.no_leader is None and not is_recovering(status) and not is_full:  # so the ledger is current
             ahead_ms = 1000 * facts.clocks_ahead_s.get(status.node_id, 0)
@@ -86,9 +95,11 @@ class ProblemList:
 
 
 def _cluster_facts(status: NodeStatus, figures: dict[int, Figures], settings: Settings) -> ClusterFacts:
+    """Return the input for diagnose(), from this node's status and the metrics of the reachable nodes."""
     no_leader = why_no_quorum(status)
     if no_leader is None and status.leader_id in status.silent:
         no_leader = f"{status.label(status.leader_id)} leads term {status.term}, but is unreachable"
+
     leader = figures.get(status.leader_id or 0, Figures())
     return ClusterFacts(
         nodes=[_node_facts(status, each.id, figures.get(each.id)) for each in status.members],

@@ -1,4 +1,8 @@
-"""The RAFT commands that the worker executes itself. Each parses its arguments, and calls the Raft."""
+"""The RAFT commands that transfer the leadership, change the members, and take or stream snapshots.
+
+The worker, which is the thread that runs the Raft loop, executes these commands directly, instead of applying
+them to the state machine. Each function parses the arguments, and calls the part of the node that `on` names.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +30,7 @@ _admin = partial(command, reach=Reach.NOTHING, admin=True, group="cluster")
     help="Transfers the leadership, optionally to the given member",
 )
 def transfer(transfers: Transfers, request: Request, now: float) -> None:
+    """Begin a transfer of the leadership. Without an id, the Raft chooses the new leader."""
     words = request.commands[0]
     target = _number(words[2], "id") if len(words) == 3 else None
     transfers.begin(target, request, now)
@@ -40,8 +45,11 @@ def transfer(transfers: Transfers, request: Request, now: float) -> None:
     help="Streams this node's newest snapshot",
 )
 def backup(streams: SnapshotStreams, request: Request, now: float) -> None:
-    """OPEN returns [index, term, size] of the newest snapshot. READ returns at most PIECE_BYTES of its file,
-    and nothing at its end. The client verifies the checksums in the file."""
+    """Open, read or close a snapshot for a client that makes a backup.
+
+    OPEN replies with [index, term, size] of the newest snapshot. READ replies with at most PIECE_BYTES of the
+    snapshot's file, or with an empty string at the end of the file. The client verifies the checksums that
+    the file contains."""
     words = request.commands[0]
     action = words[2].upper()
     if action == b"OPEN" and len(words) == 3:
@@ -63,6 +71,7 @@ def backup(streams: SnapshotStreams, request: Request, now: float) -> None:
     help="Adds a node to the cluster as a learner; AUTO promotes it once it has caught up",
 )
 def add(membership: Membership, request: Request, now: float) -> None:
+    """Add a node as a learner, which copies the log but does not vote."""
     words = request.commands[0]
     has_option = len(words) == 8
     if has_option and words[7].upper() != b"AUTO":
@@ -86,7 +95,10 @@ def snapshot(snapshots: Snapshots, request: Request, _now: float) -> None:
 
 
 def _server(words: Arguments) -> Server:
-    """Return the node that RAFT ADD names, checked like an entry of config.yaml. Raises RefusedError."""
+    """Return the node that the arguments of RAFT ADD describe.
+
+    The node is validated like an entry of `cluster.nodes` in config.yaml. Raise RefusedError if it is
+    invalid."""
     fields = {
         "id": _number(words[2], "id"),
         "raft_port": _number(words[4], "raft_port"),
@@ -102,13 +114,14 @@ def _server(words: Arguments) -> Server:
 
 
 def _number(word: bytes, name: str) -> int:
+    """Return a node id or a port. Raise RefusedError, which mentions `name`, if the argument is no number."""
     if not word.isdigit() or len(word) > 10:
         raise RefusedError(f"ERR {name} is not a number")
     return int(word)
 
 
 def _offset(word: bytes) -> int:
-    """Return an index or an offset. Raises RefusedError."""
+    """Return a log index or a file offset. Raise RefusedError if the argument is not a valid number."""
     if not word.isdigit() or len(word) > 18:
         raise RefusedError("ERR value is not an integer or out of range")
     return int(word)

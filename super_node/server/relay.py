@@ -1,14 +1,15 @@
-"""Sends the messages that clients publish directly to all other members, without the log or the leader.
+"""Sends the pub/sub messages of this node's clients directly to all other members, bypassing the Raft log.
 
-These messages share a connection with Raft's, so only a few may be in flight. A member confirms what it has
-delivered to its subscribers, and is sent at most WINDOW beyond that. While a member's window is full,
-messages stay in the mailbox. Once the mailbox is full too, publishers wait.
+These messages share a connection with Raft's messages, so flow control limits how many are in flight. A
+member confirms the messages that it has delivered to its subscribers. This node stops sending to a member
+once the unconfirmed messages fill WINDOW. While a member's window is full, new messages stay in the mailbox
+(clients/mailbox.py). Once the mailbox is full too, publishers wait.
 
-A member that confirms nothing is waited for only PATIENCE_MS plus four round trips, or the longest election
-timeout if that is more. It then loses the messages that exceed its window, as does a member that is not
-connected. Nothing is sent twice.
+This node waits only a limited time for a confirmation. The limit is PATIENCE_MS plus four round trips, or the
+longest election timeout if that is longer. After that, the member loses the messages that exceed its window.
+A member that is not connected loses messages too. No message is sent twice.
 
-Sizes are weights: see clients/mailbox.py.
+All sizes here are *weights*. A message's weight is its length in bytes plus a constant overhead.
 """
 
 from __future__ import annotations
@@ -27,34 +28,39 @@ from super_node.raft.worker.interfaces import Network
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import Rules
 
-WINDOW = 256 * 1024
-PARCEL = 32 * 1024  # of one Published; the message that exceeds it is the last one
+WINDOW = 256 * 1024  # the weight of the unconfirmed messages at which sending to a member pauses
+PARCEL = 32 * 1024  # a Published ends with the message that brings its weight to this limit
 PATIENCE_MS = 1000.0
-MAX_INCOMING = 32 * 1024 * 1024  # windows keep it far below this, unless connections break again and again
+
+# The limit for received messages that are not delivered yet. The senders' windows keep the weight far below
+# this limit, unless connections break repeatedly.
+MAX_INCOMING = 32 * 1024 * 1024
 
 
 class Published(ApplicationMessage, frozen=True, tag="pu"):
-    """What the sender's clients have published. A node from before rules version 7 would disconnect."""
+    """A batch of messages that the sender's clients have published.
 
-    position: int  # for Delivered to name
+    A node that does not support rules version 7 (runtime/rules.py) would disconnect on receiving it."""
+
+    position: int  # the end of this batch in the sender's stream; the receiver returns it in Delivered
     messages: list[tuple[bytes, bytes, bool]]  # channel, payload, and whether the channel is sharded
 
 
 class Delivered(ApplicationMessage, frozen=True, tag="pud", gc=False):
-    """The response to Published: the sender's subscribers have got everything up to this position."""
+    """The reply to Published. It confirms that all messages up to `position` have reached the subscribers."""
 
     position: int
 
 
 @dataclass(slots=True)
 class _Window:
-    """What one member has been sent. A position grows by the weight of each message."""
+    """The flow control state for one member. A position in the stream grows by the weight of each message."""
 
-    sent: int
-    confirmed: int
-    since_ms: float = (
-        0.0  # when the member last confirmed, or was sent more after it had confirmed everything
-    )
+    sent: int  # the position up to which messages have been sent
+    confirmed: int  # the position up to which the member has confirmed them
+    # When the wait for a confirmation began. That is the time of the latest confirmation, or of the first
+    # send after everything was confirmed.
+    since_ms: float = 0.0
 
     @property
     def full(self) -> bool:
@@ -62,7 +68,10 @@ class _Window:
 
 
 class Relay:
-    """Owned by the worker. first_position must be far from an earlier run's, which may yet be confirmed."""
+    """Exchanges published messages with the other members. Only the thread of the Raft loop may use it.
+
+    `first_position` must be far from the positions of this node's earlier runs, because confirmations of
+    those positions may still arrive."""
 
     def __init__(
         self,
@@ -83,24 +92,27 @@ class Relay:
         self._quiet_log = QuietLog(logging.getLogger(__name__))
 
     def advance(self, now: float) -> None:
-        """Confirm what the handler has delivered, and send what it has posted, as far as there is room."""
+        """Confirm the parcels that have been delivered, and send outgoing messages as the windows allow."""
         mailbox = self._mailbox
         while mailbox.delivered:
             parcel = mailbox.delivered.popleft()
             self._incoming -= parcel.weight
             self._network.send(parcel.sender, Delivered(parcel.position))
+
         for _ in range(WINDOW // PARCEL):
             if self.next_deadline() > now:
                 return
             self._send_parcel()
 
     def next_deadline(self) -> float:
-        """Return when the next messages are sent, unless a confirmation allows that sooner."""
+        """Return when the next messages will be sent, unless a confirmation allows sending them sooner."""
         if not self._mailbox.outgoing:
             return NEVER
+
         due = 0.0
         options = self._state.options
         patience_ms = max(PATIENCE_MS + 4 * options.round_trip_ms, options.election_timeout_max_ms)
+
         for peer in self._state.configuration.peers(self._state.node_id):
             if not self._reaches(peer):
                 due = max(due, self._connected_by_ms)
@@ -109,13 +121,15 @@ class Relay:
         return due
 
     def _send_parcel(self) -> None:
+        """Send the next batch of messages to every peer. A peer that cannot receive the batch loses it."""
         messages, size = self._mailbox.take(PARCEL)
         for peer in self._state.configuration.peers(self._state.node_id):
             window = self._window(peer)
             has_room = self._reaches(peer) and not window.full
             if has_room and self._network.send(peer, Published(window.sent + size, messages)):
                 if window.sent == window.confirmed:
-                    window.since_ms = self._monotonic_ms()  # the iteration's time is from before its fsync
+                    # Read the clock, because the iteration's `now` was taken before the log's fsync.
+                    window.since_ms = self._monotonic_ms()
                 window.sent += size
             else:
                 self._mailbox.lost += len(messages)
@@ -123,7 +137,9 @@ class Relay:
                 self._quiet_log.warning("lost", f"node {peer}", f"misses published messages: it {why}")
 
     def _reaches(self, peer: int) -> bool:
-        """A node that has connected since the message was taken may run a release that cannot read it."""
+        """Return whether the peer is connected, and runs a release that can decode Published.
+
+        The release is checked here too, because the peer may have connected after PUBLISH was accepted."""
         return self._network.connected(peer) and self._network.newest_rules(peer) >= Rules.PUBLISH_RELAY
 
     def _window(self, peer: int) -> _Window:
@@ -132,34 +148,41 @@ class Relay:
         return self._windows[peer]
 
     def on_delivered(self, sender: int, message: Delivered, now: float) -> None:
-        """Make room in the member's window."""
+        """Record a member's confirmation, which frees room in its window."""
         window = self._windows.get(sender)
         if window is not None and window.confirmed < message.position <= window.sent:
             window.confirmed = message.position
             window.since_ms = now
 
     def disconnected(self, peer: int) -> None:
-        """The peer will not confirm the messages that were in flight, so its window is free again."""
+        """Free the peer's window, because the peer will not confirm the messages that were in flight."""
         if (window := self._windows.get(peer)) is not None:
             window.confirmed = window.sent
 
     def ask_again(self, peer: int) -> None:
-        """After a pong, ask for a confirmation, which may have been lost while the member was dialing."""
+        """Send an empty Published if the peer has unconfirmed messages. Call this after each pong.
+
+        The peer's earlier confirmation may have been lost while the peer was still connecting."""
         window = self._windows.get(peer)
         if window is not None and window.confirmed < window.sent and self._reaches(peer):
             self._network.send(peer, Published(window.sent, []))
 
     def on_published(self, sender: int, message: Published) -> None:
-        """Pass another node's messages to the handler. Raises ProtocolViolation, and then passes none."""
+        """Pass another node's messages to the client-handler thread, which delivers them to subscribers.
+
+        If any message is invalid, raise ProtocolViolation and pass none of them."""
         for channel, payload, _ in message.messages:
             if (error := why_unfit(channel, payload)) is not None:
                 raise ProtocolViolation(f"it passes on what no client may publish ({error})")
+
         if self._incoming >= MAX_INCOMING:
             self._mailbox.lost += len(message.messages)
             self._quiet_log.warning(
                 "behind", f"node {sender}", "its published messages are lost: too many are queued"
             )
             return
+
+        # An empty batch has the weight of one empty message, so that it counts towards MAX_INCOMING too.
         size = max(sum(map(weight, message.messages)), weight((b"", b"", False)))
         self._incoming += size
         self._mailbox.incoming.append(Parcel(sender, message.position, size, deque(message.messages)))

@@ -1,4 +1,7 @@
-"""Reloads a running node's certificates and users file. A managed node also renews its certificates."""
+"""Reloads a running node's certificates and users file.
+
+A managed node, which is a node that `setup` or `join` has installed, also renews its own certificates.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +27,10 @@ MAX_LOGGED_USERS = 20
 
 
 class CertificateWatch:
-    """Keeps the certificates current. Used by the main thread. `certificates` is None without TLS."""
+    """Keeps the node's certificates up to date, on the main thread. `certificates` is None without TLS."""
 
     def __init__(self, node: RaftNode) -> None:
-        """Load the certificates. Raises OSError."""
+        """Renew the certificates if that is due, and load them. Raise OSError if they cannot be loaded."""
         settings = node.settings
         self._node = node
         self._next_alert_ms = 0.0
@@ -41,12 +44,15 @@ class CertificateWatch:
         """Load a renewed certificate. Raise an alert once a day while a certificate is about to expire."""
         if self.certificates is None:
             return
+
         self._failure = self._renew()
         self.certificates.refresh()
+
         node, left_days = self._node, int((self.certificates.expires_s - time.time()) / DAY_S)
         now = node.clock.monotonic_ms()
         if now < self._next_alert_ms:
             return
+
         problems = [*self.problems(), *expiring_certificates(node.settings, time.time())]
         alerts = [each.sentence() for each in problems]
         if left_days < ENDS_SOON_DAYS and self._failure is None:
@@ -57,10 +63,11 @@ class CertificateWatch:
             node.meter.tell(CERTIFICATE, alert)
 
     def problems(self, sites: Sites | None = None) -> list[Problem]:
-        """Return the problem of a failed renewal. Any thread may call it."""
+        """Return a problem if the latest renewal has failed. Any thread may call this."""
         failure = self._failure
         if failure is None:
             return []
+
         problem = Problem(
             code=Code.RENEWAL_FAILED,
             subject=str(self._node.node_id),
@@ -71,10 +78,11 @@ class CertificateWatch:
         return [problem]
 
     def _renew(self) -> RenewalError | None:
-        """Renew the certificates of a managed node that are due, and return the failure."""
+        """Renew a managed node's certificates if they are due. Return the error, or None if nothing failed."""
         settings, node_id = self._node.settings, self._node.node_id
         if not settings.cluster.managed or settings.security.tls.cert is None:
             return None
+
         files = files_of(settings.security.tls, node_id)
         hosts_by_file = {files.cert: [settings.member(node_id).host], files.ca.with_name(ADMIN_FILE): []}
         try:
@@ -90,11 +98,13 @@ def reload_users(settings: Settings, users: Users) -> None:
     """Read the users file again, if there is one, and log the result. An invalid file changes nothing."""
     if settings.security.users_file is None:
         return
+
     try:
         changed = users.load()
     except ValueError as error:
         log.error("the changed users file is rejected, and the previous one remains in use: %s", error)
         return
+
     more = len(changed) - MAX_LOGGED_USERS
     names = ", ".join(changed[:MAX_LOGGED_USERS]) + (f" and {more} more" if more > 0 else "")
     log.info("the users file is loaded; added, changed or removed users: %s", names or "nobody")

@@ -1,7 +1,7 @@
 """Names the files of `backup --dir DIR` and of automatic backups, and decides which may be deleted.
 
-A cluster's name does not identify it: a single node that starts with an empty disk founds a new cluster of
-the same name. So a backup only ever replaces backups with its own cluster id.
+A cluster's name does not identify the cluster, because a single node that starts with an empty disk founds a
+new cluster with the same name. A new backup therefore replaces only backups that have the same cluster id.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from super_node.raft.storage.snapshots import SnapshotFile
 DAILY, EXTRA = ".backup", ".extra.backup"  # the kinds of backups, as their names end
 _DATE = r"\d{4}-\d\d-\d\dT\d{6}\.\d{6}Z"
 _DATE_FORMAT = "%Y-%m-%dT%H%M%S.%fZ"
-ABANDONED_S = 86_400  # a partial file that nobody has written for so long is of a run that was killed
+ABANDONED_S = 86_400  # a partial file that is unmodified for this long was left by a killed process
 
 
 class Origin(NamedTuple):
@@ -33,10 +33,10 @@ class Origin(NamedTuple):
 
 
 class Dated(NamedTuple):
-    """A backup: its time in epoch seconds, and the index of the last log entry that it covers."""
+    """A backup whose file name contains its time."""
 
-    at_s: int
-    entry: int
+    at_s: int  # the time in seconds since the epoch
+    entry: int  # the index of the last log entry that the backup covers
     file: Path
 
 
@@ -55,14 +55,16 @@ def new_name(now_s: float, kind: str = DAILY) -> str:
 
 
 def _dated_files(directory: Path, kind: str = DAILY) -> list[Path]:
-    """Return the files that new_name() has named, newest first."""
+    """Return the regular files that have a name from new_name(), newest first. Partial files are included."""
     pattern = re.compile(rf"{_DATE}{re.escape(kind)}(\.partial)?")
     named = (file for file in directory.iterdir() if pattern.fullmatch(file.name))
     return sorted((file for file in named if file.is_file() and not file.is_symlink()), reverse=True)
 
 
 def of_other_clusters(new: Path) -> tuple[str, ...]:
-    """Return the dated backups beside `new` that belong to other clusters, newest first. Raises OSError."""
+    """Return the dated backups in the directory of `new` that belong to other clusters, newest first.
+
+    Raise OSError if the directory cannot be read."""
     own = origin_of(new)
     dated = sorted([*_dated_files(new.parent), *_dated_files(new.parent, EXTRA)], reverse=True)
     complete = (file for file in dated if file.suffix != ".partial")
@@ -70,9 +72,12 @@ def of_other_clusters(new: Path) -> tuple[str, ...]:
 
 
 def drop_oldest(new: Path, keep: int) -> tuple[str, ...]:
-    """Leave `keep` dated backups of the cluster, `new` among them. Return the removed files. Raises OSError.
+    """Delete the oldest daily backups of the cluster of `new`, so that `keep` remain, including `new`.
 
-    Files with a later date than `new` stay: else two runs at once could remove each other's."""
+    Also delete abandoned partial files. Return the deleted paths, and raise OSError on failure.
+
+    Files with a later date than `new` are kept. Otherwise two concurrent runs could delete each other's
+    backups."""
     own = origin_of(new)
     backups, abandoned = [], []
     for file in _dated_files(new.parent):
@@ -80,11 +85,13 @@ def drop_oldest(new: Path, keep: int) -> tuple[str, ...]:
             continue
         with suppress(StorageError, FileNotFoundError):
             if file.suffix != ".partial":
-                # A damaged backup raises here, so that it does not displace an intact one.
+                # Read the first chunks. If they are damaged, this raises StorageError, and the backup does
+                # not count towards `keep`. A damaged backup thus cannot displace an intact backup.
                 list(islice(SnapshotFile(ReadOnlyDisk(), file).chunks(), 4))
                 backups.append(file)
             elif file.stat().st_mtime < time.time() - ABANDONED_S:
                 abandoned.append(file)
+
     dropped = sorted(backups[keep - 1 :] + abandoned)
     for file in dropped:
         file.unlink(missing_ok=True)
@@ -92,22 +99,27 @@ def drop_oldest(new: Path, keep: int) -> tuple[str, ...]:
 
 
 def drop_extras(daily: Path, keep: int) -> None:
-    """Leave at most `keep` extra backups of the cluster, and none from before its oldest daily backup.
+    """Delete the cluster's extra backups beyond the newest `keep`, and any before its oldest daily backup.
 
-    daily: one of its daily backups. Raises OSError."""
+    `daily` is any daily backup of the cluster. Raise OSError on failure."""
     own = origin_of(daily)
     if own is None:
         return
+
     oldest = min((file for file in _dated_files(daily.parent) if origin_of(file) == own), default=daily)
     extras = [file for file in _dated_files(daily.parent, EXTRA) if origin_of(file) == own]
-    extras.sort(key=lambda file: SnapshotFile(ReadOnlyDisk(), file).header.index, reverse=True)  # clocks err
+    # Sort by log index instead of by time, because the clock may have been wrong.
+    extras.sort(key=lambda file: SnapshotFile(ReadOnlyDisk(), file).header.index, reverse=True)
+
     for place, file in enumerate(extras):
         if place >= keep or file < oldest:
             file.unlink(missing_ok=True)
 
 
 def newest_intact(directory: Path, own: Origin, kind: str, now_s: float) -> Dated | None:
-    """Return the cluster's newest backup that verifies, and is not from the future. Raises OSError."""
+    """Return the cluster's newest backup of this kind that passes verification, or None if there is none.
+
+    A backup that is dated after `now_s` is ignored. Raise OSError if the directory cannot be read."""
     for file in _dated_files(directory, kind):
         with suppress(StorageError, ValueError):
             at_s = datetime.strptime(file.name, _DATE_FORMAT + kind).replace(tzinfo=UTC).timestamp()
@@ -117,9 +129,10 @@ def newest_intact(directory: Path, own: Origin, kind: str, now_s: float) -> Date
 
 
 def set_aside(old: Path, new: Path) -> tuple[str, ...]:
-    """Rename a backup that `new` is about to overwrite, if it belongs to another cluster of the same name.
+    """Rename the backup `old` if it belongs to another cluster that has the same name as the cluster of `new`.
 
-    Return its new name, if any. Raises OSError."""
+    Call this before `new` overwrites `old`. Return a tuple with the new path, or an empty tuple if nothing was
+    renamed. Raise OSError on failure."""
     other = origin_of(old) if old.is_file() else None
     own = origin_of(new)
     if other is None or own is None or other == own or other.name != own.name:

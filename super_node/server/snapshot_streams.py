@@ -1,4 +1,4 @@
-"""Keeps a snapshot's file open while clients read it with RAFT BACKUP, even if a newer one replaces it."""
+"""Keeps a snapshot's file open while clients read it with RAFT BACKUP, even if a newer snapshot replaces it."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from super_node.commands import OK, Error, RefusedError, Reply
 from super_node.raft.storage.snapshots import PIECE_BYTES, RawReader, SnapshotStore
 
-MAX_OPEN = 4  # snapshots: each keeps its file's space on the disk
-FORGET_MS = 60_000.0  # a snapshot that nobody has read for so long is closed
+MAX_OPEN = 4  # the limit for open snapshots, because an open file occupies disk space even after its deletion
+FORGET_MS = 60_000.0  # a snapshot is closed once no client has read it for this long
 
 _NONE = Error("ERR this node has no snapshot yet: RAFT SNAPSHOT takes one")
 _FULL = Error(f"BUSY {MAX_OPEN} backups are being read from this node: try again later, or another node")
@@ -16,13 +16,18 @@ _FULL = Error(f"BUSY {MAX_OPEN} backups are being read from this node: try again
 
 @dataclass(slots=True)
 class _Stream:
+    """An open snapshot file."""
+
     reader: RawReader
     clients: int = 0  # that have opened it
     until: float = 0.0  # monotonic ms
 
 
 class SnapshotStreams:
-    """Owned by the worker, which reads a piece from the page cache in a tenth of a millisecond.
+    """The snapshots that clients are reading from this node.
+
+    Only the worker, which is the thread that runs the Raft loop, may use this object. The worker reads the
+    files itself, because reading one piece from the page cache is fast.
 
     The methods raise StorageError if the disk fails, which stops the node."""
 
@@ -31,7 +36,7 @@ class SnapshotStreams:
         self._store = store
 
     def open_newest(self, now: float) -> Reply:
-        """Open the newest snapshot, and return its index, term and size."""
+        """Open the newest snapshot. Return its index, term and size, or an error reply."""
         info = self._store.latest()
         if info is None:
             return _NONE
@@ -43,18 +48,21 @@ class SnapshotStreams:
                 return _FULL
             stream = _Stream(self._store.reader(info))
             self.open[info.index] = stream
+
         stream.clients += 1
         stream.until = now + FORGET_MS
         return [info.index, info.term, info.bytes]
 
     def read(self, index: int, offset: int, now: float) -> Reply:
-        """Return the next piece of an open snapshot. Raises RefusedError."""
+        """Return the piece of a snapshot that starts at `offset`. Raise RefusedError if it is not open."""
         stream = self._find(index)
         stream.until = now + FORGET_MS
         return stream.reader.read_at(offset, PIECE_BYTES)
 
     def close_one(self, index: int) -> Reply:
-        """Note that one client has finished. Raises RefusedError."""
+        """Record that one client has finished, and close the snapshot if that was the last client.
+
+        Raise RefusedError if the snapshot is not open."""
         stream = self._find(index)
         stream.clients -= 1
         if stream.clients <= 0:
@@ -62,7 +70,7 @@ class SnapshotStreams:
         return OK
 
     def expire(self, now: float) -> None:
-        """Close the snapshots that nobody has read for FORGET_MS."""
+        """Close the snapshots that no client has read for FORGET_MS."""
         for index, stream in list(self.open.items()):
             if stream.until <= now:
                 self.open.pop(index).reader.close()

@@ -1,10 +1,14 @@
-"""Looks for this cluster's successor (ledger/lineage.py) at web.url and in MongoDB, and logs what it finds.
+"""Searches for this cluster's successor at web.url and in MongoDB, and records the result in the Raft log.
 
-A node without a leader looks too, or else it would advise a second restore. After a restart, such a node
-cannot apply its log. So lineage.json has web.url and the lineage, and counts until the log has caught up.
+A *successor* is a cluster that was restored from this cluster's data, and that replaces this cluster. The
+*lineage* is the part of the ledger by which the two clusters recognize each other. See ledger/lineage.py.
 
-The successor may be the cluster's own later history in MongoDB. A node only reports that history, and the
-ledger decides whether it is later.
+A node without a leader searches too. Otherwise it would advise the operator to restore a second time. After a
+restart, a node without a leader cannot apply its log, so web.url and the lineage are cached in lineage.json.
+The node uses the cache until it has applied its log up to the index at which the cache was written.
+
+The successor may also be this cluster's own later history in MongoDB, for example after the machines were
+rolled back to a VM snapshot. A node only reports that history. The ledger decides whether it is later.
 """
 
 from __future__ import annotations
@@ -47,26 +51,34 @@ FIRST_LOOK_S = 2.0  # for how long a server that does not respond may delay a no
 
 
 class _Facts(msgspec.Struct, frozen=True):
-    """What the node knows after the entry `index`. has_database: the cluster has written to MongoDB."""
+    """The state that a search needs. It is also the content of lineage.json."""
 
-    index: int
+    index: int  # the applied index at which this state was read
     cluster_id: str
-    url: str | None
-    has_database: bool
+    url: str | None  # web.url
+    has_database: bool  # whether the cluster has written to MongoDB
     lineage: Lineage
-    rules: int = FIRST
+    rules: int = FIRST  # the rules version in force (runtime/rules.py)
 
     def is_successor(self, cluster_id: str) -> bool:
-        """Whether a later cluster with this id counts."""
+        """Return whether a later cluster with this id would count as a successor.
+
+        An empty id, this cluster's own id and the ids that the operator has overruled do not count."""
         return cluster_id not in ("", self.cluster_id, *self.lineage.overruled)
 
 
 class SuccessorWatch:
-    """The body of the successor thread. Any thread may call the other public methods.
+    """Searches for a successor, on the successor thread. Any thread may call the public methods, except for
+    run() and step().
 
-    is_answered_by_another(): whether the leader's test of web.url has reached another server.
-    in_mongodb(): the id of the successor that the leader's projector has found, or "".
-    later_history(): the history of this cluster that the leader's projector takes for a later one."""
+    The callbacks return what the leader's other threads have detected:
+
+    - `is_answered_by_another` returns whether the latest test of web.url has reached another server.
+    - `in_mongodb` returns the id of the successor that the projector (the thread that writes to MongoDB) has
+      found, or "".
+    - `later_history` returns this cluster's history in MongoDB, if the projector considers it later than the
+      log.
+    """
 
     def __init__(
         self,
@@ -83,9 +95,11 @@ class SuccessorWatch:
         self._is_answered_by_another = is_answered_by_another
         self._in_mongodb = in_mongodb
         self._later_history = later_history
+
         self._cached: _Facts | None = None
         with suppress(OSError, ValueError):
             self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Facts)
+
         self._successor: Successor | None = None  # that this node has found
         self._history: StoredHistory | None = None  # that this node has read while it had no leader
         self._has_looked = threading.Event()
@@ -94,7 +108,7 @@ class SuccessorWatch:
         self._warnings = QuietLog(log, interval_s=600)
 
     def run(self, stopping: threading.Event) -> None:
-        """Look until the node stops."""
+        """Search for a successor until the node stops."""
         while True:
             self.step(time.monotonic())
             self._has_looked.set()
@@ -102,14 +116,18 @@ class SuccessorWatch:
                 return
 
     def wait_for_first_look(self) -> None:
-        """Keep a starting node from leading at once. A payout that waits for the node would be faster."""
+        """Block until the first search has finished, or for at most FIRST_SEARCH_S.
+
+        This delays a starting node's first election. Otherwise a payout that is waiting for the node could
+        run before the successor is found."""
         if self._facts().has_database:
-            with suppress(ImportError, OSError):  # the projector reports that
-                driver.load()  # which takes seconds on a machine that is booting
+            # Importing the MongoDB driver takes seconds on a booting machine, so it precedes the timed wait.
+            with suppress(ImportError, OSError):  # the projector reports these errors
+                driver.load()
         self._has_looked.wait(FIRST_LOOK_S)
 
     def step(self, now: float) -> None:
-        """Look for a successor if there is a reason to, and log one that the ledger lacks."""
+        """Search for a successor if there is a reason to. Propose any result that the ledger lacks."""
         facts = self._facts()
         self._save(facts)
         if facts.lineage.successor is not None:
@@ -123,14 +141,17 @@ class SuccessorWatch:
 
         if not why_no_quorum(self._node.status()):
             for command in self.due_commands():
-                with suppress(RefusedError):  # the next step repeats it
+                with suppress(RefusedError):  # the next step retries the command
                     self._cluster.ask(*(word.decode() for word in command))
 
     def due_commands(self) -> list[Arguments]:
-        """Return what this node has to log. A new leader does so before any client's command."""
+        """Return the commands that record this node's search results in the Raft log.
+
+        A new leader proposes these commands before any client's command."""
         facts = self._facts()
         successor = self._successor
-        if successor is not None and facts.lineage.secret:  # the secret shows that the rules allow it
+        # The lineage has a secret only if the rules version in force supports ~SUPERSEDED.
+        if successor is not None and facts.lineage.secret:
             return [[b"~SUPERSEDED", msgspec.json.encode(successor)]]
 
         history = self._later_history() or self._history
@@ -139,15 +160,17 @@ class SuccessorWatch:
         return []
 
     def _may_be_later(self, history: StoredHistory, facts: _Facts) -> bool:
+        """Return whether to report this history to the ledger, because it appears to be ahead of the log."""
         if facts.rules < Rules.LATER_HISTORY or facts.lineage.successor is not None:
             return False
         if not facts.is_successor(history.as_successor().cluster_id):
             return False
+
         machine = self._node.machine
         return history.is_ahead_of(machine.applied_index, machine.ledger.outbox.projected_index)
 
     def problems(self) -> list[Problem]:
-        """Return the problem `superseded` if the ledger or this node knows of a successor."""
+        """Return the problem `superseded` if the ledger records a successor, or this node has found one."""
         lineage = self._facts().lineage
         successor = lineage.successor or self._successor
         if successor is None or successor.cluster_id in lineage.overruled:
@@ -163,6 +186,9 @@ class SuccessorWatch:
         return restored_elsewhere(successor, since, settings, list(ledger.payout_records.values()))
 
     def _look(self, facts: _Facts, now: float) -> Successor | None:
+        """Return a successor, or None if none is found or the next search is not due yet.
+
+        The searches at web.url and in MongoDB run in parallel, and the first successor found is returned."""
         if facts.is_successor(cluster_id := self._in_mongodb()):
             return Successor(cluster_id, 0, IN_MONGODB)
         if now < self._ask_at:
@@ -179,8 +205,10 @@ class SuccessorWatch:
         return next(filter(None, (look.result() for look in as_completed(looks))), None)
 
     def _look_at_url(self, facts: _Facts, now: float) -> Successor | None:
+        """Return the cluster at web.url if it shares this cluster's secret and was restored later."""
         if not facts.url or not facts.lineage.secret:
             return None
+
         try:
             relative = find_relative(facts.url, facts.lineage.secret)
         except OSError as error:
@@ -195,6 +223,9 @@ class SuccessorWatch:
         return Successor(relative.cluster_id, relative.restored_at, AT_WEB_URL)
 
     def _look_in_mongodb(self, facts: _Facts) -> Successor | None:
+        """Return the cluster that has written to MongoDB, if it was restored from this cluster.
+
+        If MongoDB has this cluster's own history, keep that history for due_commands()."""
         settings = self._node.current_settings()
         cluster_id, _, history = stored_ledger(settings.database, settings.cluster.name)
         if cluster_id == facts.cluster_id:
@@ -204,11 +235,13 @@ class SuccessorWatch:
         return None
 
     def _facts(self) -> _Facts:
+        """Return the current state, or the cached state while the applied log is older than the cache."""
         machine = self._node.machine
         index = machine.applied_index
         cached = self._cached
         if cached is not None and index < cached.index:
             return cached
+
         settings = self._node.current_settings()
         ledger = machine.ledger
         has_database = settings.database.enabled and ledger.outbox.projected_index > 0
@@ -216,12 +249,14 @@ class SuccessorWatch:
         return _Facts(index, cluster_id, settings.web.url, has_database, ledger.lineage, machine.rules)
 
     def _save(self, facts: _Facts) -> None:
+        """Write lineage.json if anything other than the index has changed."""
         if self._cached is None:
             is_outdated = bool(facts.url or facts.has_database or facts.lineage.successor)
         else:
             is_outdated = msgspec.structs.replace(self._cached, index=facts.index) != facts
         if not is_outdated:
             return
+
         try:
             replace_file(Disk(), self._file, msgspec.json.encode(facts))
             self._cached = facts

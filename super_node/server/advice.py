@@ -14,7 +14,7 @@ from super_node.settings import ClusterSettings, Member
 
 
 def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> str | None:
-    """Return why other nodes may be unable to reach the IP address `listens_on`, or None if no cause is seen.
+    """Return why other nodes may not reach the IP address `listens_on`, or None if nothing is wrong.
 
     This function queries DNS, so the worker (the thread that runs the Raft loop) must not call it."""
     if ip_address(listens_on).is_unspecified:
@@ -22,20 +22,20 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
 
     name = cluster.listen or me.host
     fix = f"set `cluster.listen: {'0.0.0.0' if '.' in listens_on else repr('::')}` in config.yaml"
-    now = _addresses(name)
-    if now and listens_on not in now:
+    addresses = _addresses(name)
+    if addresses and listens_on not in addresses:
         return (
-            f"{name} now resolves to {now[0]}, but this node listens on {listens_on}: restart it; or {fix} "
-            "first"
+            f"{name} now resolves to {addresses[0]}, but this node listens on {listens_on}: "
+            f"restart it; or {fix} first"
         )
 
     if not ip_address(listens_on).is_loopback:
         return None
 
-    others = (each.host for each in cluster.nodes if each.host != me.host)
+    other_hosts = (member.host for member in cluster.nodes if member.host != me.host)
     # Debian and Ubuntu map a machine's own name to this address in /etc/hosts.
-    by_debian = listens_on == "127.0.1.1" != name
-    if any(by_debian or not _resolves_to_loopback(host) for host in others):
+    is_debian_default = listens_on == "127.0.1.1" and name != "127.0.1.1"
+    if any(is_debian_default or not _resolves_to_loopback(host) for host in other_hosts):
         where = listens_on if name == listens_on else f"{listens_on} (that is {name} here: see /etc/hosts)"
         return f"this node listens on {where}, where no other machine reaches it: {fix}, and restart it"
     return None
@@ -60,13 +60,14 @@ def why_address_is_lost(cluster: ClusterSettings, me: Member) -> str | None:
 def _addresses(host: str) -> list[str]:
     """Return the host's IP addresses, or an empty list if the host cannot be resolved."""
     try:
-        return [str(found[4][0]) for found in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
+        records = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        return [str(socket_address[0]) for *_, socket_address in records]
     except (OSError, UnicodeError):
         return []
 
 
 def _resolves_to_loopback(host: str) -> bool:
-    return any(ip_address(each).is_loopback for each in _addresses(host))
+    return any(ip_address(address).is_loopback for address in _addresses(host))
 
 
 def why_no_election(
@@ -80,19 +81,26 @@ def why_no_election(
     `silent` contains the peers that do not reply to pings. `founded` is whether a peer has reported that the
     cluster already exists."""
     voters = configuration.voters
-    away = [voter for voter in voters if voter in silent]
-    late = [voter for voter in voters if voter not in away and not configuration.identity_of(voter)]
+    unreachable = [voter for voter in voters if voter in silent]
+    running = [voter for voter in voters if voter not in silent]
+    # The running voters that may not vote, because their identity is not recorded.
+    unrecorded = [voter for voter in running if not configuration.identity_of(voter)]
+
     if not any(configuration.identity_of(voter) for voter in voters):
-        late = [node_id] if founded else []
-        if founded and not away and node_id in voters:
+        unrecorded = [node_id] if founded else []
+        if founded and not unreachable and node_id in voters:
             return (
                 f"node {node_id} cannot vote: its data directory is new, but the cluster is not. If most "
                 f"nodes have lost their data, stop all nodes and `{PROGRAM} restore` a backup"
             )
-    running = set(voters) - set(away)
-    if not away or not configuration.has_quorum(running) or configuration.has_quorum(running - set(late)):
+
+    if not unreachable or not configuration.has_quorum(set(running)):
         return None
+    if configuration.has_quorum(set(running) - set(unrecorded)):
+        return None
+
     return (
-        f"no leader can be elected: node {', '.join(map(str, late))} came after the cluster was founded, and "
-        f"votes only once a leader has taken it in: start node {', '.join(map(str, away))}"
+        f"no leader can be elected: node {', '.join(map(str, unrecorded))} came after the cluster was "
+        "founded, and votes only once a leader has taken it in: "
+        f"start node {', '.join(map(str, unreachable))}"
     )

@@ -47,11 +47,17 @@ from super_node.settings import Settings
 from super_node.status.meter import Meter
 
 MESSAGE_TYPES = (Published, Delivered, Found, Configured, TrialRequest, TrialReply)
-COMMANDS_PER_FOLLOWER: Final = (
-    20  # the cost of work on a follower: one piece of an interval fills an iteration
-)
-NEWS_PER_ITERATION = 2000  # published events: under older rules, one entry scores all turns of an interval
-STALL_SHARE = 0.01  # of an interval: a pause of the process can go unnoticed for that much longer
+
+# The cost of the work on one follower, counted in ordinary commands. It is chosen so that one ~PIECE entry,
+# which scores a part of an interval, fills an iteration of the loop.
+COMMANDS_PER_FOLLOWER: Final = 20
+
+# The most events that one iteration publishes. Under older versions of the ledger's rules, a single entry
+# scores a whole interval, and so produces many events at once.
+MAX_EVENTS_PER_ITERATION = 2000
+
+# An idle node wakes up at least once in this fraction of an interval, to detect a pause of its process.
+STALL_TOLERANCE_FRACTION = 0.01
 
 Publish = Callable[[str, str], None]  # sends a payload to this node's subscribers of a channel
 
@@ -66,7 +72,7 @@ class ServerApplication(Application):
         self.server_meter = Meter()
         super().__init__(self.server_meter)
         self.message_types = MESSAGE_TYPES
-        self.stall_tolerance_ms = STALL_SHARE * node.settings.rewards.interval_ms
+        self.stall_tolerance_ms = STALL_TOLERANCE_FRACTION * node.settings.rewards.interval_ms
         self.member = node.member
         self.users = Users(node.settings.security.users_file)
         self.mailbox = Mailbox()
@@ -77,7 +83,7 @@ class ServerApplication(Application):
         self.first_commands: Callable[[], list[Arguments]] = list
         self._node = node
         self._settings = NodeSettings(node.settings)
-        self._news: deque[tuple[str, str]] = deque()  # channel and payload of the events to publish
+        self._unpublished_events: deque[tuple[str, str]] = deque()  # each event's channel and payload
 
     def attach(self, publish: Publish, tester: Tester | None) -> None:
         """Create the components that depend on the node's parts. Call this after RaftNode.build.
@@ -132,9 +138,9 @@ class ServerApplication(Application):
         machine = self.machine
         events = machine.ledger.events
         replay_index = self._parts.applier.replay_index
-        news = events.take()
+        new_events = events.take()
         if machine.applied_index > replay_index:
-            self._news.extend(news)
+            self._unpublished_events.extend(new_events)
         elif machine.applied_index == replay_index:
             # The log has now been replayed. An earlier run has already counted these entries in its metrics.
             events.forget_counts()
@@ -145,11 +151,11 @@ class ServerApplication(Application):
             self.users.follow(machine.users.lines, machine.users.changed)
             machine.users.changed.clear()
 
-        followers = events.worked_on
+        follower_count = events.worked_on
         events.worked_on = 0
         if machine.digest_due:  # the worker is about to fork a child that computes the state's hash
-            followers += len(machine.ledger.followers.in_order)
-        return followers * COMMANDS_PER_FOLLOWER
+            follower_count += len(machine.ledger.followers.in_order)
+        return follower_count * COMMANDS_PER_FOLLOWER
 
     # --- clients --------------------------------------------------------------------------------------
 
@@ -163,12 +169,12 @@ class ServerApplication(Application):
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
         if protocol not in (2, 3):
             return None
-        writes = not all(_is_client_read(words) for words in commands)
+        writes = not all(_is_client_read(arguments) for arguments in commands)
         return ClientRequest(commands, writes, protocol)
 
     def read(self, request: Request, at_ms: int) -> None:
         assert isinstance(request, ClientRequest)
-        self._key_reads.answer(request, at_ms)
+        self._key_reads.reply(request, at_ms)
 
     def execute(self, request: Request, now: float) -> None:
         assert isinstance(request, ClientRequest) and request.command is not None
@@ -181,10 +187,10 @@ class ServerApplication(Application):
         """Publish events, continue the reads of expired keys, close idle backup streams, and relay pub/sub.
 
         Return the time at which there is more to send."""
-        if self._news:
-            for _ in range(min(len(self._news), NEWS_PER_ITERATION)):
-                self._publish(*self._news.popleft())
-        if self._key_reads.met_expired:
+        if self._unpublished_events:
+            for _ in range(min(len(self._unpublished_events), MAX_EVENTS_PER_ITERATION)):
+                self._publish(*self._unpublished_events.popleft())
+        if self._key_reads.waiting:
             self._key_reads.flush()
         if self.snapshot_streams.open:
             self.snapshot_streams.expire(now)
@@ -193,7 +199,7 @@ class ServerApplication(Application):
         if self.mailbox.outgoing or self.mailbox.delivered:
             self.relay.advance(now)
             due_ms = self.relay.next_deadline()
-        return now if self._news else due_ms
+        return now if self._unpublished_events else due_ms
 
     # --- periodic work --------------------------------------------------------------------------------
 
@@ -210,18 +216,18 @@ class ServerApplication(Application):
 
         # advance() may propose a command in every call. The feed is served regardless, or it could starve.
         self.intervals.advance(now, at_ms)
-        projected = self.feed.serve(
+        projected_index = self.feed.serve(
             self.machine.ledger,
             self.machine.applied_index if has_quorum else None,
             self._state.committed_configuration.cluster_id,
             now,
         )
-        if projected is not None:
-            self._parts.router.proposals.add_system([b"~PROJECTED", b"%d" % projected])
+        if projected_index is not None:
+            self._parts.router.proposals.add_system([b"~PROJECTED", b"%d" % projected_index])
         return was_established
 
     def tick(self, now: float, at_ms: int) -> bool:
-        """Probe the services, and continue the scans for the web pages. Return whether a scan has more work."""
+        """Probe the services, and continue the scans for the web pages. Return whether work remains."""
         parts = self._parts
         parts.snapshots.erased_index = self.machine.ledger.erased_index
         children = (parts.snapshots.child, parts.digests.child)
@@ -264,7 +270,7 @@ class ServerApplication(Application):
 
     def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:
         if isinstance(message, Pong):
-            self.relay.ask_again(sender)
+            self.relay.request_confirmation(sender)
             self.server_meter.allow_for_distance(self._state.options.round_trip_ms)
         elif isinstance(message, Published):
             self.relay.on_published(sender, message)
@@ -328,10 +334,13 @@ class ServerApplication(Application):
         return self._state.configuration.has(self._state.node_id)
 
 
-def _is_client_read(words: Arguments) -> bool:
+def _is_client_read(arguments: Arguments) -> bool:
     """Return whether the arguments are a read-only command that a client may send."""
-    row = PLAIN.get(words[0])
-    if row is not None and row[2]:  # a plain write, nearly always
-        return False
-    command = lookup(words)
+    plain = PLAIN.get(arguments[0])
+    if plain is not None:
+        is_write = plain[2]
+        if is_write:  # nearly every forwarded command is a plain write
+            return False
+
+    command = lookup(arguments)
     return isinstance(command, Command) and command.kind is READ

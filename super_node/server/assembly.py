@@ -161,7 +161,8 @@ class Assembly(Services):
     def start(self, threads: NodeThreads) -> None:
         self._is_running = True
         threads.start("tester", self.tester.run)
-        # These threads are not joined, so a hanging proxy, resolver or backup directory cannot delay the exit.
+        # These threads are not joined, so that a hanging proxy, resolver or backup directory cannot delay
+        # the node's exit.
         threads.start("backup", partial(self.backups.run, threads.stopping), joined=False)
         threads.start("ingress", partial(self.ingress_watch.run, threads.stopping), joined=False)
         threads.start("successor", partial(self.successor_watch.run, threads.stopping), joined=False)
@@ -174,7 +175,7 @@ class Assembly(Services):
     # --- running --------------------------------------------------------------------------------------
 
     def wait_before_election(self) -> None:
-        self.successor_watch.wait_for_first_look()
+        self.successor_watch.wait_for_first_search()
 
     def measure(self) -> None:
         self.monitor.measure()
@@ -305,7 +306,7 @@ class Assembly(Services):
         return HttpServer(site, self._host, node.member.http_port, node.on_fatal, certificates=certificates)
 
     def _build_watches(self, certificate_watch: CertificateWatch) -> None:
-        """Create the objects that run in the background threads, and the monitor that reports their problems."""
+        """Create the objects for the background threads, and the monitor that reports their problems."""
         node = self._node
         application = self.application
         self.backups = AutomaticBackups(
@@ -337,7 +338,7 @@ class Assembly(Services):
 
     @cached_property
     def _metrics(self) -> Metrics:
-        # The import is deferred, so that the module is loaded only when the web views are.
+        # The import is deferred, because this module is loaded together with the web views.
         from super_node.web.metrics import Metrics
 
         application = self.application

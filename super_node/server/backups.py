@@ -30,23 +30,24 @@ from super_node.raft.worker.parts import Parts
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.mounts import missing_mount
 from super_node.server import retention
-from super_node.server.retention import DAILY, EXTRA, Dated, Origin
+from super_node.server.retention import DAILY, EXTRA, DatedBackup, Origin
 from super_node.settings import Settings
 from super_node.status import LOW_DISK_BYTES, why_not_ready
 from super_node.status.problems import Code, Problem
 
 log = logging.getLogger(__name__)
 
-CHECK_S = 5.0
-_STARTING_S = 0.1  # how often a starting node is asked for its cluster's id
-GAP_S = 30.0  # between two backups
-LONGEST_GAP_S = 600.0  # the gap doubles with each failure, because each attempt may cost a snapshot
-EXTRAS = 10
+CHECK_S = 5.0  # how often the thread checks whether a backup is due
+_STARTUP_POLL_S = 0.1  # how often the thread checks whether a starting node has its cluster id yet
+GAP_S = 30.0  # the shortest time between two backups
+# The gap doubles after each failure, up to this limit, because each attempt may cost a snapshot.
+MAX_GAP_S = 600.0
+EXTRAS = 10  # how many extra backups are kept
 DAY_S = 86_400
-LATE_S = 3600  # for so long a daily backup may be missing
-REST_S = 0.025  # after each MiB, which leaves the disk to the log
-_NO_SPACE = "Free some space, lower backup.keep, or set backup.dir to another disk"
-_CHECK_DISK = (
+GRACE_S = 3600  # how long a backup may be overdue before that is reported as a problem
+COPY_PAUSE_S = 0.025  # the pause after each copied MiB, which leaves disk bandwidth for the Raft log
+_NO_SPACE_FIX = "Free some space, lower backup.keep, or set backup.dir to another disk"
+_CHECK_DISK_FIX = (
     "Check the node's log, that backup.dir is mounted, and that the node may write there. For a mount below "
     "/mnt, the systemd unit needs ReadWritePaths=-/mnt (docs/operating/backup.md)"
 )
@@ -68,22 +69,22 @@ class AutomaticBackups:
         self._settings = settings
         self._submit = submit
         self._wall = wall
-        self._node = parts.board.current.node_id
+        self._node_id = parts.board.current.node_id
         base = settings().backup.dir or Path(settings().storage.data_dir, "backups")
-        self.directory = Path(base, f"node-{self._node}")
+        self.directory = Path(base, f"node-{self._node_id}")
         self._disk = Disk()
-        self.newest: Dated | None = None
-        self._daily: Dated | None = None  # the newest one
-        self._enabled_s: float | None = None  # since when this process makes backups
+        self.newest: DatedBackup | None = None  # the newest backup of either kind
+        self._newest_daily: DatedBackup | None = None
+        self._enabled_since_s: float | None = None  # None while this process makes no backups
         self._failure: Problem | None = None
-        self._foreign = ""  # the newest backup of another cluster in the directory
+        self._foreign_backup = ""  # the path of the newest backup of another cluster in the directory, or ""
         self._gap_s = GAP_S
 
     def run(self, stopping: threading.Event) -> None:
         """Make each backup that is due, until the node stops."""
         # Wait briefly for the cluster id, which _find_newest() needs.
-        for _ in range(int(CHECK_S / _STARTING_S)):
-            if self._parts.board.current.cluster_id or stopping.wait(_STARTING_S):
+        for _ in range(int(CHECK_S / _STARTUP_POLL_S)):
+            if self._parts.board.current.cluster_id or stopping.wait(_STARTUP_POLL_S):
                 break
         with suppress(StorageError, OSError):  # the first step() reports the error
             self._find_newest()
@@ -97,20 +98,22 @@ class AutomaticBackups:
         # A superseded cluster (ledger/lineage.py) makes no backups. Its outdated backup would appear to be
         # the newest, and would displace an older backup.
         if not self._settings().backup.keep or self._machine.ledger.lineage.successor is not None:
-            self._enabled_s = self._failure = None
+            self._enabled_since_s = None
+            self._failure = None
             return CHECK_S
 
-        self._enabled_s = self._enabled_s or self._wall()
+        self._enabled_since_s = self._enabled_since_s or self._wall()
         try:
-            kind = self._due()
+            kind = self._due_kind()
             # DBSIZE is a linearizable read, so it waits until this node has applied every acknowledged write.
-            if kind is None or self._error_of(b"DBSIZE", writes=False):
+            # If the read fails, the backup is postponed.
+            if kind is None or self._run_command(b"DBSIZE", writes=False):
                 return CHECK_S
             if keep := self._settings().backup.keep:
                 self._back_up(kind, keep)
         except (DiskFullError, StorageError, OSError) as error:
-            self._fail(error)
-            self._gap_s = min(2 * self._gap_s, LONGEST_GAP_S)
+            self._record_failure(error)
+            self._gap_s = min(2 * self._gap_s, MAX_GAP_S)
         else:
             self._failure = None
             self._gap_s = GAP_S
@@ -118,52 +121,54 @@ class AutomaticBackups:
 
     def problems(self) -> list[Problem]:
         """Return the problems with this node's backups."""
-        enabled_s, newest, failure = self._enabled_s, self.newest, self._failure
-        if enabled_s is None or not self._settings().backup.keep:
+        enabled_since_s = self._enabled_since_s
+        newest = self.newest
+        failure = self._failure
+        if enabled_since_s is None or not self._settings().backup.keep:
             return []
 
-        found = [failure] if failure else []
-        due_s = newest.at_s + DAY_S if newest else enabled_s
-        if self._wall() > max(due_s + LATE_S, enabled_s + LONGEST_GAP_S):
-            last = f"the last one is from {utc_minute(newest.at_s * 1000)}" if newest else "it has none"
+        problems = [failure] if failure else []
+        due_s = newest.at_s + DAY_S if newest else enabled_since_s
+        if self._wall() > max(due_s + GRACE_S, enabled_since_s + MAX_GAP_S):
+            detail = f"the last one is from {utc_minute(newest.at_s * 1000)}" if newest else "it has none"
             text = f"{self._label('Node')} has no recent backup"
             fix = f"Check that the node has a leader, and that it can write to {self.directory}"
-            found.append(
-                Problem(code=Code.BACKUP_OLD, subject=str(self._node), text=text, detail=last, fix=fix)
+            problems.append(
+                Problem(code=Code.BACKUP_OLD, subject=str(self._node_id), text=text, detail=detail, fix=fix)
             )
 
-        if foreign := self._foreign:
+        if foreign := self._foreign_backup:
             text = f"{self._label('Node')} has the backups of another cluster"
             fix = f"If this cluster has lost its data, restore {foreign}. Otherwise move those backups away"
-            found.append(Problem(code=Code.BACKUP_FOREIGN, subject=str(self._node), text=text, fix=fix))
-        return found
+            problems.append(Problem(code=Code.BACKUP_FOREIGN, subject=str(self._node_id), text=text, fix=fix))
+        return problems
 
     def _label(self, noun: str) -> str:
-        return self._parts.board.current.label(self._node, noun)
+        return self._parts.board.current.label(self._node_id, noun)
 
-    def _fail(self, error: Exception) -> None:
+    def _record_failure(self, error: Exception) -> None:
         self._failure = Problem(
             code=Code.BACKUP_FAILED,
-            subject=str(self._node),
+            subject=str(self._node_id),
             text=f"The backup of {self._label('node')} failed",
             detail=str(error),
-            fix=_NO_SPACE if isinstance(error, DiskFullError) else _CHECK_DISK,
+            fix=_NO_SPACE_FIX if isinstance(error, DiskFullError) else _CHECK_DISK_FIX,
         )
         log.warning("%s", self._failure.sentence())
 
     def _find_newest(self) -> None:
-        """Find the newest existing backups, so that a restarted node reports them. Raise OSError on failure."""
+        """Find the newest backups, so that a restarted node reports them. Raise OSError on failure."""
         status = self._parts.board.current
         if not status.cluster_id or not self.directory.is_dir():
             return
 
-        own = Origin(status.cluster_name, status.cluster_id)
-        self._daily = retention.newest_intact(self.directory, own, DAILY, self._wall())
-        extra = retention.newest_intact(self.directory, own, EXTRA, self._wall())
-        self.newest = max(filter(None, (self._daily, extra)), default=None)
+        origin = Origin(status.cluster_name, status.cluster_id)
+        self._newest_daily = retention.newest_intact(self.directory, origin, DAILY, self._wall())
+        extra = retention.newest_intact(self.directory, origin, EXTRA, self._wall())
+        self.newest = max(filter(None, (self._newest_daily, extra)), default=None)
         self._find_foreign()
 
-    def _due(self) -> str | None:
+    def _due_kind(self) -> str | None:
         """Return the kind of backup that is due (DAILY or EXTRA), or None if no backup is due."""
         status = self._parts.board.current
         if not status.cluster_id:
@@ -171,12 +176,14 @@ class AutomaticBackups:
 
         if self.newest is None:
             self._find_newest()
-        elif self._foreign and not Path(self._foreign).exists():
+        elif self._foreign_backup and not Path(self._foreign_backup).exists():
             self._find_foreign()
 
         if why_not_ready(status):
             return None
-        if self.newest is None or self._daily is None or self._daily.at_s // DAY_S != self._wall() // DAY_S:
+        if self.newest is None or self._newest_daily is None:
+            return DAILY
+        if self._newest_daily.at_s // DAY_S != self._wall() // DAY_S:
             return DAILY
         if self._failure or has_changed(self._machine.ledger, self.newest.entry):
             return EXTRA
@@ -190,12 +197,13 @@ class AutomaticBackups:
         if self._settings().backup.dir and (mount_point := missing_mount(self.directory)):
             raise StorageError(f"{mount_point} is in /etc/fstab, but is not mounted")
         ensure_directory(self._disk, self.directory)
-        if self._daily is not None and not self._daily.file.exists():  # such as on a replaced disk
-            self._daily = None
+        # The daily backup may have disappeared, for example because the disk was replaced.
+        if self._newest_daily is not None and not self._newest_daily.file.exists():
+            self._newest_daily = None
             kind = DAILY
 
         self._make_room(kind, keep)  # the snapshot needs space too
-        error = self._error_of(b"RAFT", b"SNAPSHOT", writes=True)
+        error = self._run_command(b"RAFT", b"SNAPSHOT", writes=True)
         snapshot = self._parts.storage.snapshots.latest()
         if error or snapshot is None:
             raise StorageError(error)
@@ -206,9 +214,9 @@ class AutomaticBackups:
         self._copy(snapshot.path, file)
         log.info("backup of entry %d written and verified: %s", snapshot.index, file)
 
-        self.newest = Dated(int(now_s), snapshot.index, file)
+        self.newest = DatedBackup(int(now_s), snapshot.index, file)
         if kind == DAILY:
-            self._daily = self.newest
+            self._newest_daily = self.newest
             self._find_foreign()
         self._rotate(keep, EXTRAS)
 
@@ -218,8 +226,9 @@ class AutomaticBackups:
         A node that has lost its data founds a new cluster. Without this search, that cluster would appear
         healthy."""
         is_restored = self._parts.storage.identity.cluster_id  # only a restore sets this id
-        if self._daily is not None and not is_restored:
-            self._foreign = next(iter(retention.of_other_clusters(self._daily.file)), "")
+        if self._newest_daily is not None and not is_restored:
+            foreign_backups = retention.backups_of_other_clusters(self._newest_daily.file)
+            self._foreign_backup = foreign_backups[0] if foreign_backups else ""
 
     def _make_room(self, kind: str, keep: int) -> None:
         """Ensure that a new backup leaves enough space for the log and its snapshots, or raise DiskFullError.
@@ -227,7 +236,10 @@ class AutomaticBackups:
         If space is short, first delete all extra backups but the newest. The reserve applies wherever the
         backup directory is, because two file systems may share their space."""
         snapshot = self._parts.storage.snapshots.latest()
-        needed = LOW_DISK_BYTES + (3 if kind == DAILY else 4) * (snapshot.bytes if snapshot else 0)
+        snapshot_bytes = snapshot.bytes if snapshot else 0
+        copies = 3 if kind == DAILY else 4  # the backup itself, and a reserve of two or three times its size
+        needed = LOW_DISK_BYTES + copies * snapshot_bytes
+
         if self._disk.free_bytes(self.directory) < needed:
             self._rotate(keep, extras=1)
         if (free := self._disk.free_bytes(self.directory)) < needed:
@@ -236,28 +248,28 @@ class AutomaticBackups:
 
     def _rotate(self, keep: int, extras: int) -> None:
         """Delete old backups, so that at most `keep` daily backups and `extras` extra backups remain."""
-        if self._daily is not None:
-            retention.drop_oldest(self._daily.file, keep)
-            retention.drop_extras(self._daily.file, extras)
+        if self._newest_daily is not None:
+            retention.drop_oldest(self._newest_daily.file, keep)
+            retention.drop_extras(self._newest_daily.file, extras)
 
     def _copy(self, snapshot: Path, file: Path) -> None:
         """Copy the snapshot to a temporary file, verify the copy, and rename it to `file`."""
         # The temporary name is always the same, so the next backup overwrites a file left by a crash.
-        new = NewSnapshotFile(self._disk, self.directory / ".partial")
+        copy = NewSnapshotFile(self._disk, self.directory / ".partial")
         try:
             with closing(RawReader(self._disk, snapshot)) as reader:
-                while piece := reader.read_at(new.size, SYNC_BYTES):
-                    new.write(piece)
-                    time.sleep(REST_S)
-            SnapshotFile(self._disk, new.path).verify()
-            new.put_in_place(file)
+                while piece := reader.read_at(copy.size, SYNC_BYTES):
+                    copy.write(piece)
+                    time.sleep(COPY_PAUSE_S)
+            SnapshotFile(self._disk, copy.path).verify()
+            copy.put_in_place(file)
         finally:
-            new.discard()
+            copy.discard()
 
-    def _error_of(self, *words: bytes, writes: bool) -> str:
+    def _run_command(self, *arguments: bytes, writes: bool) -> str:
         """Run a command on the node's worker thread. Return its error, or "" if it succeeded."""
         replies: SimpleQueue[list[bytes]] = SimpleQueue()
-        request = ClientRequest([list(words)], writes, 2, replies.put)
+        request = ClientRequest([list(arguments)], writes, 2, replies.put)
         request.stays = True  # a read must run on this node, and must not be forwarded
         if not self._submit(request):
             return BUSY
@@ -275,5 +287,5 @@ def has_changed(ledger: Ledger, index: int) -> bool:
     if journal and journal[-1].applied_index > index:
         return True
 
-    later = takewhile(lambda entry: entry.applied_index > index, reversed(ledger.audit_trail.entries))
-    return any(entry.action != AuditAction.MAINTENANCE for entry in later)
+    later_entries = takewhile(lambda entry: entry.applied_index > index, reversed(ledger.audit_trail.entries))
+    return any(entry.action != AuditAction.MAINTENANCE for entry in later_entries)

@@ -3,7 +3,7 @@
 A managed node (server/managed.py) keeps these files in DIRECTORY, below its storage.data_dir. None of them
 contains a secret.
 
-    Caddyfile, ca-HASH.pem   the configuration for a Caddy that serves only this site, with `caddy run --watch`
+    Caddyfile, ca-HASH.pem   the files for a Caddy that serves only this site, with `caddy run --watch`
     site.json                a CaddySite, from which cli/setup/caddy.py configures the system's Caddy
 """
 
@@ -24,12 +24,13 @@ from super_node.raft.storage.disk import Disk, replace_file
 from super_node.runtime.formatting import shown_address
 from super_node.settings import Member
 
-DIRECTORY, SITE_FILE = "caddy", "site.json"
+DIRECTORY = "caddy"
+SITE_FILE = "site.json"
 # The data directory of the node that configures the system's Caddy.
 SYSTEM_DATA_DIR = Path("/var/lib/super-node")
 # cli/setup/caddy.py creates this empty file if it fails to update the system's Caddy.
 UPDATE_FAILED = Path("/etc/caddy/super-node/update-failed")
-_NAME = r"^([a-z0-9-]{1,63}\.)+[a-z][a-z0-9-]{0,62}\Z"
+_DOMAIN_PATTERN = r"^([a-z0-9-]{1,63}\.)+[a-z][a-z0-9-]{0,62}\Z"
 
 # The templates use only directives that Caddy 2.6.2, the version in Debian 12, supports.
 _SITE = Template("""\
@@ -108,10 +109,14 @@ class CaddySite(msgspec.Struct, frozen=True):
 
     The constraints on the fields prevent a decoded value from injecting directives into the Caddyfile."""
 
-    name: Annotated[str, Meta(pattern=_NAME)]
+    # The domain of web.url.
+    name: Annotated[str, Meta(pattern=_DOMAIN_PATTERN)]
+    # The nodes, in the order in which Caddy tries them.
     members: Annotated[tuple[Member, ...], Meta(min_length=1)]
+    # The text of ca.pem.
     ca: str
-    former_names: tuple[Annotated[str, Meta(pattern=_NAME)], ...] = ()
+    # The domains of former values of web.url. They serve only the jobs that still push their health to them.
+    former_names: tuple[Annotated[str, Meta(pattern=_DOMAIN_PATTERN)], ...] = ()
 
     def ca_file(self, directory: Path) -> Path:
         """Return the path of the CA file in `directory`.
@@ -127,7 +132,9 @@ class CaddySite(msgspec.Struct, frozen=True):
             names=", ".join((self.name, *self.former_names)),
             former=former if self.former_names else "",
             ca=self.ca_file(directory.absolute()),
-            jobs="".join(_JOBS.substitute(id=each.id, upstream=_upstream(each)) for each in self.members),
+            jobs="".join(
+                _JOBS.substitute(id=member.id, upstream=_upstream(member)) for member in self.members
+            ),
             upstreams=" ".join(map(_upstream, self.members)),
             count=len(self.members),
         )
@@ -146,8 +153,12 @@ def served_name(url: str | None) -> str | None:
         port = parts.port
     except ValueError:  # the URL may be malformed, because the ledger does not validate settings
         return None
-    is_served = parts.scheme == "https" and port in (None, 443) and re.match(_NAME, parts.hostname or "")
-    return parts.hostname if is_served else None
+
+    if parts.scheme != "https" or port not in (None, 443):
+        return None
+    if not re.match(_DOMAIN_PATTERN, parts.hostname or ""):
+        return None
+    return parts.hostname
 
 
 def write_site(
@@ -161,7 +172,7 @@ def write_site(
     """Write the site's files whose content has changed. Caddy tries the node `node_id` first.
 
     Raise OSError, StorageError or DiskFullError on failure."""
-    own_first = sorted(members, key=lambda each: (each.id != node_id, each.id))
+    own_first = sorted(members, key=lambda member: (member.id != node_id, member.id))
     former_names = set(filter(None, map(served_name, former_urls))) - {name}
     site = CaddySite(name, tuple(own_first), ca, tuple(sorted(former_names)))
 

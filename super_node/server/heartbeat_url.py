@@ -34,12 +34,12 @@ class HeartbeatUrl:
 
     def __init__(self, node: MailingNode) -> None:
         self._node = node
-        self._lease: Lease | None = None
-        self._url: str | None = None  # of the latest request
-        self._due_at = 0.0
-        self._outcome = ""  # as last logged
-        self._failures = 0  # consecutive requests
-        self._fault = ""
+        self._lease: Lease | None = None  # the notifier's lease at the previous poll
+        self._url: str | None = None  # the URL of the latest request
+        self._due_at = 0.0  # the monotonic time of the next request
+        self._logged_outcome = ""
+        self._consecutive_failures = 0
+        self._error = ""  # why the latest request failed, or "" if it succeeded
 
     def run(self, stopping: threading.Event) -> None:
         """Poll until the node stops."""
@@ -48,14 +48,16 @@ class HeartbeatUrl:
 
     def poll(self, now: float) -> None:
         """Request the URL if this node is the leader, a request is due, and the cluster is healthy."""
-        url, status = self._node.current_settings().notify.heartbeat_url, self._node.status()
+        url = self._node.current_settings().notify.heartbeat_url
+        status = self._node.status()
         machine = self._node.machine
-        last_lease, self._lease = self._lease, machine.ledger.notices.lease
+        last_lease = self._lease
+        self._lease = machine.ledger.notices.lease
         if not url or status.role != "leader" or (url == self._url and now < self._due_at):
             return
 
-        # A cluster that was restored from this cluster (ledger/lineage.py) uses the same URL. A request from
-        # here would hide a failure of that successor.
+        # A successor is a cluster that has replaced this cluster (ledger/lineage.py). A request from this
+        # cluster would hide a failure of the successor.
         if machine.ledger.lineage.successor is not None:
             outcome = "is not requested, because this cluster is superseded"
         elif why_no_quorum(status) or not _is_measuring(machine.ledger, machine.at_ms):
@@ -65,14 +67,15 @@ class HeartbeatUrl:
         elif self._lease == last_lease or not can_send_mail(machine.ledger, machine.at_ms):
             outcome = "is not requested, because no notifier is known to reach a mail server"
         else:
-            self._fault = _request(url)
-            self._failures = self._failures + 1 if self._fault else 0
-            self._url, self._due_at = url, now + EVERY_S
-            outcome = self._fault or "is requested"
+            self._error = _request(url)
+            self._consecutive_failures = self._consecutive_failures + 1 if self._error else 0
+            self._url = url
+            self._due_at = now + EVERY_S
+            outcome = self._error or "is requested"
 
-        if outcome != self._outcome:
+        if outcome != self._logged_outcome:
             log.info("notify.heartbeat_url %s", outcome)
-        self._outcome = outcome
+        self._logged_outcome = outcome
 
     def problems(self) -> list[Problem]:
         """Return a problem if the requests fail repeatedly. Any thread may call this.
@@ -80,11 +83,11 @@ class HeartbeatUrl:
         The cluster must report this itself, because an external service that has never received a request
         raises no alarm."""
         is_current = self._url == self._node.current_settings().notify.heartbeat_url
-        if self._failures < 2 or not is_current or self._node.status().role != "leader":
+        if self._consecutive_failures < 2 or not is_current or self._node.status().role != "leader":
             return []
 
         text = "The heartbeat does not arrive"
-        detail = f"notify.heartbeat_url {self._fault}"
+        detail = f"notify.heartbeat_url {self._error}"
         fix = "Check the URL, and that the nodes can reach it"
         return [Problem(code=Code.HEARTBEAT_FAILING, text=text, detail=detail, fix=fix)]
 
@@ -95,9 +98,17 @@ def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
     if interval is not None and now_ms > interval.due_at + OVERDUE_MS:
         return False
 
-    causes = ledger.notices.unmeasured.copy()
-    lasting = [each for cause, each in causes.items() if each.is_lasting and not cause.startswith(PARTLY)]
-    return not lasting or sum(each.services for each in lasting) < max(each.probed for each in lasting)
+    # A service that is only partly measured still counts as measured.
+    lasting = []
+    for cause, unmeasured in ledger.notices.unmeasured.copy().items():
+        if unmeasured.is_lasting and not cause.startswith(PARTLY):
+            lasting.append(unmeasured)
+    if not lasting:
+        return True
+
+    unmeasured_services = sum(unmeasured.services for unmeasured in lasting)
+    probed_services = max(unmeasured.probed for unmeasured in lasting)
+    return unmeasured_services < probed_services
 
 
 def _request(url: str) -> str:

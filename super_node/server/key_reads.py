@@ -29,28 +29,30 @@ class KeyReads:
     """Executes the clients' reads. Only the worker, the thread that runs the Raft loop, may use it."""
 
     def __init__(self, machine: Machine, router: RequestRouter) -> None:
-        self.met_expired: list[ClientRequest] = []  # the reads that wait for flush()
+        self.waiting: list[ClientRequest] = []  # the reads that have found an expired key, until flush()
         self._machine = machine
         self._router = router
 
-    def answer(self, request: ClientRequest, at_ms: int) -> None:
+    def reply(self, request: ClientRequest, at_ms: int) -> None:
         """Reply to the request's reads, or keep the request for flush() if a read finds an expired key.
 
         `at_ms` is the current log time, as estimated with this node's clock."""
         machine = self._machine
         if request.expiry_by is None:
-            if machine.kv.expiries and any(machine.meets_expired(words, at_ms) for words in request.commands):
-                self.met_expired.append(request)
+            if machine.kv.expiries and any(
+                machine.meets_expired(arguments, at_ms) for arguments in request.commands
+            ):
+                self.waiting.append(request)
                 return
         elif request.expiry_by is ExpiryBy.LOG:
             at_ms = machine.at_ms
 
-        request.answer([machine.read(words, at_ms) for words in request.commands])
+        request.answer([machine.read(arguments, at_ms) for arguments in request.commands])
 
     def flush(self) -> None:
         """Write one empty transaction for all waiting reads, and repeat the reads when it completes."""
-        read_again = partial(self._read_again, self.met_expired)
-        self.met_expired = []
+        read_again = partial(self._read_again, self.waiting)
+        self.waiting = []
         if not self._router.requests.submit(ClientRequest([_EMPTY_TRANSACTION], True, 2, read_again)):
             read_again([])
 

@@ -36,19 +36,21 @@ class ManagedFiles:
     def __init__(self, current_settings: Callable[[], Settings], pushes: Callable[[], Pushes]) -> None:
         self._current_settings = current_settings
         self._pushes = pushes
-        self._written: object = None
+        self._written_inputs: object = None  # the values from which the files were last written
         self._quiet_log = QuietLog(log)
 
     def refresh(self, status: NodeStatus) -> None:
-        """Write the files if the members or the domains have changed. The next call retries a failed write."""
+        """Write the files if the members or the domains have changed. The next call retries a failure."""
         settings = self._current_settings()
         # Until a node is ready, its web.url may be outdated. If `name` is None, Caddy keeps its current site.
         name = served_name(settings.web.url) if why_not_ready(status) is None else None
         former_urls = list(self._pushes().former_urls)
-        wanted = status.members, name, former_urls
-        # A new node replays configurations from before it joined.
-        if not settings.cluster.managed or wanted == self._written or not status.member(status.node_id):
+        inputs = status.members, name, former_urls
+        if not settings.cluster.managed or inputs == self._written_inputs:
             return
+        if not status.member(status.node_id):  # a new node replays configurations from before it joined
+            return
+
         data_dir = Path(settings.storage.data_dir)
         try:
             replace_file(Disk(), data_dir / MEMBERS_FILE, msgspec.json.encode(status.members))
@@ -58,7 +60,7 @@ class ManagedFiles:
         except (OSError, StorageError, DiskFullError) as error:
             self._quiet_log.warning("managed", str(data_dir), str(error))
         else:
-            self._written = wanted
+            self._written_inputs = inputs
 
     def problems(self, status: NodeStatus) -> list[Problem]:
         """Return a problem if `update-caddy` has failed to pass this node's site to the system's Caddy."""

@@ -26,8 +26,8 @@ from super_node.web.ingress_watch import IngressWatch
 
 log = logging.getLogger(__name__)
 
-LIST_FILES_S = 60  # how often the certificate files are checked
-MOST_FILES = 5  # that are reported, because each pong carries their problems
+CERTIFICATE_CHECK_S = 60  # how often the certificate files are checked for expiry
+MAX_EXPIRING_CERTIFICATES = 5  # only this many are reported, because every pong carries the node's problems
 
 
 class Monitor:
@@ -59,8 +59,8 @@ class Monitor:
         self._watches = ingress, heartbeat, successors, backups
         self._backups = backups
         self._managed_files = managed_files
-        self._expiring: list[Problem] = []
-        self._list_files_at_s = 0.0
+        self._expiring_certificates: list[Problem] = []
+        self._next_certificate_check_s = 0.0
         self._samples_until_lost = 0
         self._samples_without_quorum = 0
         self._advice: str | None = None  # why no leader can be elected, as of the previous sample
@@ -78,7 +78,10 @@ class Monitor:
         if not self._samples_without_quorum:
             # A quorum counts as lost once it has been missing for longer than an election takes.
             self._samples_until_lost = 2 + int(2 * status.timing.request_deadline_ms / 1000 / LOOK_S)
-        meter, state, limit = self._meter, self._parts.core.state, self._samples_until_lost
+
+        meter = self._meter
+        state = self._parts.core.state
+        limit = self._samples_until_lost
         reason = None if status.role == "removed" else why_no_quorum(status)
         if reason is None and self._samples_without_quorum >= limit:
             log.info("the quorum is restored: node %s leads term %d", status.leader_id, status.term)
@@ -106,19 +109,27 @@ class Monitor:
             database_state=status.database_state,
             backup_at=self._backups.newest.at_s if self._backups.newest else 0,
             problems=self._own_problems(status),
-            problem_starts=tuple((each.key, each.since) for each in self._meter.problems),
+            problem_starts=tuple((problem.key, problem.since) for problem in self._meter.problems),
         )
 
     def _own_problems(self, status: NodeStatus) -> tuple[Problem, ...]:
         """Return the problems that only this node can detect. Its pongs carry them to the peers."""
-        if time.monotonic() >= self._list_files_at_s:
-            self._list_files_at_s = time.monotonic() + LIST_FILES_S
-            self._expiring = expiring_certificates(self._node.settings, time.time())[:MOST_FILES]
+        if time.monotonic() >= self._next_certificate_check_s:
+            self._next_certificate_check_s = time.monotonic() + CERTIFICATE_CHECK_S
+            self._expiring_certificates = expiring_certificates(self._node.settings, time.time())[
+                :MAX_EXPIRING_CERTIFICATES
+            ]
 
-        full = [disk_full(status.sites, status.node_id)] if self._parts.core.state.log.low else []
-        watched = (problem for each in self._watches for problem in each.problems())
-        caddy = self._managed_files.problems(status)
-        return (*full, *self._certificate_watch.problems(status.sites), *watched, *caddy, *self._expiring)
+        disk_problems = [disk_full(status.sites, status.node_id)] if self._parts.core.state.log.low else []
+        watch_problems = (problem for watch in self._watches for problem in watch.problems())
+        caddy_problems = self._managed_files.problems(status)
+        return (
+            *disk_problems,
+            *self._certificate_watch.problems(status.sites),
+            *watch_problems,
+            *caddy_problems,
+            *self._expiring_certificates,
+        )
 
 
 def alert_ban(meter: Meter, ban: BanEvent) -> None:

@@ -47,12 +47,13 @@ log = logging.getLogger(__name__)
 
 COMMAND = (sys.executable, "-P", "-m", "super_node.notify.embedded")
 CACHE = "notifier.json"
-POLL_S = 2.0
-UNRENEWED_S = 10.0  # a lease that has not changed for so long is about to end
-HANGS_S = 30.0  # without a request
-LONGEST_PAUSE_S = 120.0  # between restarts; longer than a lease, so that another node takes over
-RETRY_S = 3.0  # of a command: longer than an election
-STOP_S = 4.0  # for the messages in flight, and to release the lease
+POLL_S = 2.0  # how often the thread checks whether a child is needed
+UNRENEWED_S = 10.0  # a lease that has not been renewed for this long is about to expire
+HANGS_S = 30.0  # a child that sends no request for this long counts as hanging
+# The longest pause before a failed child is restarted. It outlasts a lease, so that another node takes over.
+MAX_BACKOFF_S = 120.0
+RETRY_S = 3.0  # how long a command of the child is retried; longer than an election takes
+STOP_S = 4.0  # how long a stopping child has to send the messages in flight, and to release the lease
 _decode = msgspec.json.Decoder(Ask | LogLine | Poll).decode
 
 
@@ -89,7 +90,10 @@ class NotifierSupervisor:
         asker_for: AskerFor,
         problems: Callable[[], Iterable[Problem]],
     ) -> None:
-        self._node, self._asker_for, self._problems = node, asker_for, problems
+        self._node = node
+        self._asker_for = asker_for
+        self._problems = problems
+
         self._file = directory / CACHE
         self._cached: _Cached | None = None
         with suppress(OSError, ValueError):
@@ -128,8 +132,8 @@ class NotifierSupervisor:
                     self._run_child()
                 pause_s = POLL_S
             except Exception as error:  # noqa: BLE001  # a failing notifier must not stop the node
-                ran_long = time.monotonic() - began_at > LONGEST_PAUSE_S
-                pause_s = POLL_S if ran_long else min(2 * pause_s, LONGEST_PAUSE_S)
+                ran_long = time.monotonic() - began_at > MAX_BACKOFF_S
+                pause_s = POLL_S if ran_long else min(2 * pause_s, MAX_BACKOFF_S)
                 if not self._stopping.is_set():
                     log.warning("the notifier has failed: %s. It restarts in %.0f s", error, pause_s)
 
@@ -137,18 +141,20 @@ class NotifierSupervisor:
         """Return the notifier's newest setup, and update notifier.json if the file is outdated.
 
         The setup comes from the cache while the applied log is older than the cache."""
-        machine, cached = self._node.machine, self._cached
+        machine = self._node.machine
+        cached = self._cached
         if cached is not None and machine.applied_index < cached.index:
             return cached.setup
 
         settings = self._node.current_settings()
-        invited = machine.ledger.logins.operator_emails() if settings.notify.embedded else []
-        setup = NotifierSetup.of(settings, self._node.member, invited)
+        operator_emails = machine.ledger.logins.operator_emails() if settings.notify.embedded else []
+        setup = NotifierSetup.of(settings, self._node.member, operator_emails)
         sites = machine.ledger.sites.copy()
 
-        is_outdated = (
-            settings.notify.embedded if cached is None else (cached.setup, cached.sites) != (setup, sites)
-        )
+        if cached is None:
+            is_outdated = settings.notify.embedded
+        else:
+            is_outdated = (cached.setup, cached.sites) != (setup, sites)
         if is_outdated:
             cached = _Cached(machine.applied_index, setup, sites)
             try:
@@ -161,7 +167,7 @@ class NotifierSupervisor:
     def _is_enabled(self, setup: NotifierSetup) -> bool:
         """Return whether this node may run a notifier.
 
-        A node that the cluster has removed or rejected may not, because it would report a lost quorum
+        A removed or rejected node runs no notifier, because the notifier would report a lost quorum
         forever."""
         status = self._node.status()
         is_member = status.role != "removed" and not status.refusal
@@ -172,10 +178,14 @@ class NotifierSupervisor:
 
         A node without a quorum, or with a full disk, sees no renewals of the lease. It therefore runs its own
         notifier."""
-        machine, now = self._node.machine, time.monotonic()
-        lease, rank = machine.ledger.notices.lease, machine.ledger.notices.rank
+        machine = self._node.machine
+        now = time.monotonic()
+        lease = machine.ledger.notices.lease
+        rank = machine.ledger.notices.rank
         if lease != self._lease:
-            self._lease, self._renewed_at = lease, now
+            self._lease = lease
+            self._renewed_at = now
+
         if lease is None or lease.run == self._run_id or lease.until <= machine.at_ms:
             return True
 
@@ -198,30 +208,32 @@ class NotifierSupervisor:
         environment = {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}
         environment["PYTHONPATH"] = os.pathsep.join(sys.path)
 
-        ours, theirs = socket.socketpair()
-        with ours:
-            with theirs:
-                child = self._child = subprocess.Popen(
+        parent_socket, child_socket = socket.socketpair()
+        with parent_socket:
+            with child_socket:
+                child = subprocess.Popen(
                     [*COMMAND, str(os.getpid()), self._run_id, str(notifications.ALERT_AFTER_S)],
-                    stdin=theirs.fileno(),
+                    stdin=child_socket.fileno(),
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.PIPE,
                     env=environment,
                     process_group=0,  # a separate group, so that Ctrl-C reaches only the node
                 )
+                self._child = child
+
             try:
                 with suppress(ConnectionError):
-                    self._serve(ours)
+                    self._serve(parent_socket)
                 child.wait(STOP_S)
             except (TimeoutError, subprocess.TimeoutExpired):
                 raise ChildProcessError("it hangs") from None
             finally:
                 child.kill()
-                _, errors = child.communicate()
+                _, stderr = child.communicate()
                 self._child = None
 
         if child.returncode:
-            last_line = errors.decode(errors="replace").strip().rpartition("\n")[2]
+            last_line = stderr.decode(errors="replace").strip().rpartition("\n")[2]
             raise ChildProcessError(f"exit code {child.returncode} {last_line[:200]}".strip())
 
     def _serve(self, child: socket.socket) -> None:
@@ -229,9 +241,11 @@ class NotifierSupervisor:
         child.settimeout(HANGS_S)
 
         # The child may run the NOTICE commands, and the reads that it needs to report amounts of pay.
-        allowed = (f"+{each.shown_name}" for each in COMMANDS.values() if each.container == b"NOTICE")
-        for_amounts = "+period|list +period|shares +period|page +plan|show +owner|list +reward|payouts"
-        user = User(["embedded-notifier", "on", "~*", *allowed, *for_amounts.split()])
+        notice_permissions = (
+            f"+{command.shown_name}" for command in COMMANDS.values() if command.container == b"NOTICE"
+        )
+        pay_permissions = "+period|list +period|shares +period|page +plan|show +owner|list +reward|payouts"
+        user = User(["embedded-notifier", "on", "~*", *notice_permissions, *pay_permissions.split()])
 
         with child.makefile("rb") as requests, self._asker_for(user, "notifier", RETRY_S) as cluster:
             for line in requests:

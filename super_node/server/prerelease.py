@@ -17,7 +17,7 @@ from super_node.raft.storage.record import HEADER_SIZE, decode_header, decode_re
 from super_node.raft.storage.snapshots import SnapshotFile
 
 LOST_ENTRIES = "lost-entries"  # 74e8c6b made this file when it missed entries that it had acknowledged
-BEGINNING = 1 << 20  # bytes of the log: they contain the first leader's first entry
+LOG_PREFIX_BYTES = 1 << 20  # how much of the log is read; enough to contain the first leader's first entry
 
 
 def refuse_prerelease(directory: Path, disk: Disk) -> None:
@@ -39,16 +39,18 @@ def refuse_prerelease(directory: Path, disk: Disk) -> None:
                 raise PrereleaseError(directory)
             return  # the log before this snapshot no longer matters
 
-    first = segments.segment_name(1)
-    if first in names and _wrote_log(directory / first, disk):
+    first_segment = segments.segment_name(1)
+    if first_segment in names and _wrote_log(directory / first_segment, disk):
         raise PrereleaseError(directory)
 
 
 def _wrote_log(path: Path, disk: Disk) -> bool:
     """Return whether 74e8c6b wrote the log whose first segment is at `path`."""
     with suppress(OSError, ValueError):
-        blob = read_part(disk, path, BEGINNING)
-        first, _ = decode_header(blob)
-        entries = decode_records(blob, HEADER_SIZE, len(scan_segment(blob, first, 0).offsets), first)
+        blob = read_part(disk, path, LOG_PREFIX_BYTES)
+        first_index, _ = decode_header(blob)
+        entries = decode_records(
+            blob, HEADER_SIZE, len(scan_segment(blob, first_index, 0).offsets), first_index
+        )
         return any(entry.kind == EntryKind.COMMANDS and wrote_entry(entry.data) for entry in entries)
     return False

@@ -31,45 +31,48 @@ class ProblemList:
         self,
         status: Callable[[], NodeStatus],
         settings: Callable[[], Settings],
-        more: Callable[[int], Iterable[Problem]] = lambda _now_ms: (),
+        ledger_problems: Callable[[int], Iterable[Problem]] = lambda _now_ms: (),
         wall: Callable[[], float] = time.time,
     ) -> None:
         self._status = status
         self._settings = settings
-        self._more = more
+        self._ledger_problems = ledger_problems
         self._wall = wall
         self._from_ledger: list[Problem] = []  # the ledger's problems when the ledger was last up to date
         self._lock = threading.Lock()
-        self._seen: dict[tuple[str, str], tuple[int, int]] = {}  # first and last time, by Problem.key
+        # When each problem began and when it was last detected, in epoch milliseconds, by Problem.key.
+        self._times: dict[tuple[str, str], tuple[int, int]] = {}
 
     def current(self) -> tuple[Problem, ...]:
         """Return the problems that exist now."""
         with self._lock:
             now_ms = int(self._wall() * 1000)
             status = self._status()
-            starts = self._starts(status)
-            found = tuple(
-                replace(each, since=starts.get(each.key) or each.since or now_ms)
-                for each in self._find(status, now_ms)
+            start_times = self._start_times(status)
+            problems = tuple(
+                replace(problem, since=start_times.get(problem.key) or problem.since or now_ms)
+                for problem in self._find(status, now_ms)
             )
-            self._seen = {
-                key: (first, last)
-                for key, (first, last) in self._seen.items()
-                if key[0] in _FOUND_BY_LEADER and now_ms < last + HANDOVER_MS
-            }
-            self._seen.update({each.key: (each.since, now_ms) for each in found})
-            return found
 
-    def _starts(self, status: NodeStatus) -> dict[tuple[str, str], int]:
+            recent_leader_times = {}
+            for key, (first, last) in self._times.items():
+                code, _ = key
+                if code in _FOUND_BY_LEADER and now_ms < last + HANDOVER_MS:
+                    recent_leader_times[key] = (first, last)
+            self._times = recent_leader_times
+            self._times.update({problem.key: (problem.since, now_ms) for problem in problems})
+            return problems
+
+    def _start_times(self, status: NodeStatus) -> dict[tuple[str, str], int]:
         """Return the earliest start time that any reachable node has for each problem, by Problem.key.
 
         All nodes thus report the same time, even after a node restarts."""
-        starts = {key: first for key, (first, _) in self._seen.items()}
-        for heard in status.heard:
-            if heard.peer not in status.silent:
-                for key, since in heard.figures.problem_starts:
-                    starts[key] = min(since, starts.get(key, since))
-        return starts
+        start_times = {key: first for key, (first, _) in self._times.items()}
+        for pong in status.heard:
+            if pong.peer not in status.silent:
+                for key, since in pong.figures.problem_starts:
+                    start_times[key] = min(since, start_times.get(key, since))
+        return start_times
 
     def _find(self, status: NodeStatus, now_ms: int) -> list[Problem]:
         """Return the current problems. current() then fills in their start times."""
@@ -79,33 +82,36 @@ class ProblemList:
         if status.role == "removed":
             return [removed(status.sites, status.node_id)]
 
-        figures = {each.peer: each.figures for each in status.heard if each.peer not in status.silent}
-        figures[status.node_id] = status.figures
-        facts = _cluster_facts(status, figures, self._settings())
+        metrics_by_node = {pong.peer: pong.figures for pong in status.heard if pong.peer not in status.silent}
+        metrics_by_node[status.node_id] = status.figures
+        facts = _cluster_facts(status, metrics_by_node, self._settings())
 
-        found = diagnose(facts, now_ms / 1000)
-        for node in sorted(figures):
-            found += figures[node].problems
+        problems = diagnose(facts, now_ms / 1000)
+        for node_id in sorted(metrics_by_node):
+            problems += metrics_by_node[node_id].problems
 
-        is_full = any(each.code == Code.DISK_FULL for each in status.figures.problems)
-        if facts.no_leader is None and not is_recovering(status) and not is_full:  # so the ledger is current
+        is_disk_full = any(problem.code == Code.DISK_FULL for problem in status.figures.problems)
+        # Keep the ledger's previous problems while this node's ledger may be outdated.
+        if facts.no_leader is None and not is_recovering(status) and not is_disk_full:
             ahead_ms = 1000 * facts.clocks_ahead_s.get(status.node_id, 0)
-            self._from_ledger = list(self._more(now_ms - ahead_ms))
-        return distinct([*found, *self._from_ledger])
+            self._from_ledger = list(self._ledger_problems(now_ms - ahead_ms))
+        return distinct([*problems, *self._from_ledger])
 
 
-def _cluster_facts(status: NodeStatus, figures: dict[int, Figures], settings: Settings) -> ClusterFacts:
+def _cluster_facts(
+    status: NodeStatus, metrics_by_node: dict[int, Figures], settings: Settings
+) -> ClusterFacts:
     """Return the input for diagnose(), from this node's status and the metrics of the reachable nodes."""
     no_leader = why_no_quorum(status)
     if no_leader is None and status.leader_id in status.silent:
         no_leader = f"{status.label(status.leader_id)} leads term {status.term}, but is unreachable"
 
-    leader = figures.get(status.leader_id or 0, Figures())
+    leader_metrics = metrics_by_node.get(status.leader_id or 0, Figures())
     return ClusterFacts(
-        nodes=[_node_facts(status, each.id, figures.get(each.id)) for each in status.members],
+        nodes=[_node_facts(status, member.id, metrics_by_node.get(member.id)) for member in status.members],
         no_leader=no_leader,
         rules=status.rules,
-        database_state=leader.database_state if settings.database.enabled else "disabled",
+        database_state=leader_metrics.database_state if settings.database.enabled else "disabled",
         database_lag=status.database_lag,
         unmeasured=status.unmeasured,
         excused_intervals=status.excused_intervals,
@@ -117,15 +123,15 @@ def _cluster_facts(status: NodeStatus, figures: dict[int, Figures], settings: Se
     )
 
 
-def _node_facts(status: NodeStatus, node: int, figures: Figures | None) -> NodeFacts:
-    if node in status.silent:
-        return NodeFacts(id=node, unreachable=f"it does not respond to {status.label(status.node_id)}")
-    if figures is None or figures == Figures():  # not measured yet
-        return NodeFacts(id=node)
+def _node_facts(status: NodeStatus, node_id: int, metrics: Figures | None) -> NodeFacts:
+    if node_id in status.silent:
+        return NodeFacts(id=node_id, unreachable=f"it does not respond to {status.label(status.node_id)}")
+    if metrics is None or metrics == Figures():  # the node has not reported a sample yet
+        return NodeFacts(id=node_id)
     return NodeFacts(
-        id=node,
-        disk_free_bytes=figures.disk_free_bytes,
-        certificate_expires=figures.certificate_expires,
-        users_digest=figures.users_digest,
-        newest_rules=figures.newest_rules or status.rules,
+        id=node_id,
+        disk_free_bytes=metrics.disk_free_bytes,
+        certificate_expires=metrics.certificate_expires,
+        users_digest=metrics.users_digest,
+        newest_rules=metrics.newest_rules or status.rules,
     )

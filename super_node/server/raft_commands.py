@@ -30,9 +30,13 @@ _admin = partial(command, reach=Reach.NOTHING, admin=True, group="cluster")
     help="Transfers the leadership, optionally to the given member",
 )
 def transfer(transfers: Transfers, request: Request, now: float) -> None:
-    """Begin a transfer of the leadership. Without an id, the Raft chooses the new leader."""
-    words = request.commands[0]
-    target = _number(words[2], "id") if len(words) == 3 else None
+    """Begin a transfer of the leadership. The default target is the most up-to-date voter."""
+    arguments = request.commands[0]
+    target = None
+    if len(arguments) == 3:
+        node_id = arguments[2]
+        target = _parse_number(node_id, "id")
+
     transfers.begin(target, request, now)
 
 
@@ -50,14 +54,17 @@ def backup(streams: SnapshotStreams, request: Request, now: float) -> None:
     OPEN replies with [index, term, size] of the newest snapshot. READ replies with at most PIECE_BYTES of the
     snapshot's file, or with an empty string at the end of the file. The client verifies the checksums that
     the file contains."""
-    words = request.commands[0]
-    action = words[2].upper()
-    if action == b"OPEN" and len(words) == 3:
+    arguments = request.commands[0]
+    action = arguments[2].upper()
+
+    if action == b"OPEN" and len(arguments) == 3:
         reply = streams.open_newest(now)
-    elif action == b"READ" and len(words) == 5:
-        reply = streams.read(_offset(words[3]), _offset(words[4]), now)
-    elif action == b"CLOSE" and len(words) == 4:
-        reply = streams.close_one(_offset(words[3]))
+    elif action == b"READ" and len(arguments) == 5:
+        index, offset = arguments[3:]
+        reply = streams.read(_parse_position(index), _parse_position(offset), now)
+    elif action == b"CLOSE" and len(arguments) == 4:
+        index = arguments[3]
+        reply = streams.close_one(_parse_position(index))
     else:
         reply = wrong_use(COMMANDS[b"RAFT BACKUP"])
     request.answer([reply])
@@ -72,21 +79,28 @@ def backup(streams: SnapshotStreams, request: Request, now: float) -> None:
 )
 def add(membership: Membership, request: Request, now: float) -> None:
     """Add a node as a learner, which copies the log but does not vote."""
-    words = request.commands[0]
-    has_option = len(words) == 8
-    if has_option and words[7].upper() != b"AUTO":
-        raise RefusedError(wrong_use(COMMANDS[b"RAFT ADD"]))
-    membership.add(_server(words), request, now, promote=has_option)
+    arguments = request.commands[0]
+    has_option = len(arguments) == 8
+    if has_option:
+        option = arguments[7]
+        if option.upper() != b"AUTO":
+            raise RefusedError(wrong_use(COMMANDS[b"RAFT ADD"]))
+
+    membership.add(_parse_server(arguments), request, now, promote=has_option)
 
 
 @_admin("RAFT PROMOTE id", LEADER, on=Membership, arity=3, help="Promotes a learner to a voter")
 def promote(membership: Membership, request: Request, now: float) -> None:
-    membership.promote(_number(request.commands[0][2], "id"), request, now)
+    arguments = request.commands[0]
+    node_id = arguments[2]
+    membership.promote(_parse_number(node_id, "id"), request, now)
 
 
 @_admin("RAFT REMOVE id", LEADER, on=Membership, arity=3, help="Removes a node from the cluster")
 def remove(membership: Membership, request: Request, now: float) -> None:
-    membership.remove(_number(request.commands[0][2], "id"), request, now)
+    arguments = request.commands[0]
+    node_id = arguments[2]
+    membership.remove(_parse_number(node_id, "id"), request, now)
 
 
 @_admin("RAFT SNAPSHOT", NODE, on=Snapshots, arity=2, help="Takes a snapshot on this node now")
@@ -94,18 +108,20 @@ def snapshot(snapshots: Snapshots, request: Request, _now: float) -> None:
     snapshots.take(request)
 
 
-def _server(words: Arguments) -> Server:
+def _parse_server(arguments: Arguments) -> Server:
     """Return the node that the arguments of RAFT ADD describe.
 
     The node is validated like an entry of `cluster.nodes` in config.yaml. Raise RefusedError if it is
     invalid."""
+    node_id, host, raft_port, client_port, http_port = arguments[2:7]
     fields = {
-        "id": _number(words[2], "id"),
-        "raft_port": _number(words[4], "raft_port"),
-        "client_port": _number(words[5], "client_port"),
-        "http_port": _number(words[6], "http_port"),
-        "host": words[3].decode("utf-8", "replace"),
+        "id": _parse_number(node_id, "id"),
+        "raft_port": _parse_number(raft_port, "raft_port"),
+        "client_port": _parse_number(client_port, "client_port"),
+        "http_port": _parse_number(http_port, "http_port"),
+        "host": host.decode("utf-8", "replace"),
     }
+
     try:
         member = msgspec.convert(fields, Member)
     except msgspec.ValidationError as error:
@@ -113,15 +129,15 @@ def _server(words: Arguments) -> Server:
     return Server(member.id, member.host, member.raft_port, member.client_port, member.http_port)
 
 
-def _number(word: bytes, name: str) -> int:
-    """Return a node id or a port. Raise RefusedError, which mentions `name`, if the argument is no number."""
-    if not word.isdigit() or len(word) > 10:
+def _parse_number(argument: bytes, name: str) -> int:
+    """Return a node id or a port. Raise RefusedError, which mentions `name`, if the argument is invalid."""
+    if not argument.isdigit() or len(argument) > 10:
         raise RefusedError(f"ERR {name} is not a number")
-    return int(word)
+    return int(argument)
 
 
-def _offset(word: bytes) -> int:
+def _parse_position(argument: bytes) -> int:
     """Return a log index or a file offset. Raise RefusedError if the argument is not a valid number."""
-    if not word.isdigit() or len(word) > 18:
+    if not argument.isdigit() or len(argument) > 18:
         raise RefusedError("ERR value is not an integer or out of range")
-    return int(word)
+    return int(argument)

@@ -87,8 +87,9 @@ class Relay:
         self._first_position = first_position
         self._monotonic_ms = monotonic_ms
         self._windows: dict[int, _Window] = {}
-        self._incoming = 0  # the weight of the parcels that the handler has
-        self._connected_by_ms = state.now + PATIENCE_MS  # a node that has just started still dials
+        self._incoming_weight = 0  # the total weight of the received parcels that are not delivered yet
+        # A node that has just started is still connecting, so it waits for unconnected peers until this time.
+        self._connected_by_ms = state.now + PATIENCE_MS
         self._quiet_log = QuietLog(logging.getLogger(__name__))
 
     def advance(self, now: float) -> None:
@@ -96,7 +97,7 @@ class Relay:
         mailbox = self._mailbox
         while mailbox.delivered:
             parcel = mailbox.delivered.popleft()
-            self._incoming -= parcel.weight
+            self._incoming_weight -= parcel.weight
             self._network.send(parcel.sender, Delivered(parcel.position))
 
         for _ in range(WINDOW // PARCEL):
@@ -109,23 +110,23 @@ class Relay:
         if not self._mailbox.outgoing:
             return NEVER
 
-        due = 0.0
+        due_ms = 0.0
         options = self._state.options
         patience_ms = max(PATIENCE_MS + 4 * options.round_trip_ms, options.election_timeout_max_ms)
 
         for peer in self._state.configuration.peers(self._state.node_id):
-            if not self._reaches(peer):
-                due = max(due, self._connected_by_ms)
+            if not self._can_send_to(peer):
+                due_ms = max(due_ms, self._connected_by_ms)
             elif (window := self._window(peer)).full:
-                due = max(due, window.since_ms + patience_ms)
-        return due
+                due_ms = max(due_ms, window.since_ms + patience_ms)
+        return due_ms
 
     def _send_parcel(self) -> None:
         """Send the next batch of messages to every peer. A peer that cannot receive the batch loses it."""
         messages, size = self._mailbox.take(PARCEL)
         for peer in self._state.configuration.peers(self._state.node_id):
             window = self._window(peer)
-            has_room = self._reaches(peer) and not window.full
+            has_room = self._can_send_to(peer) and not window.full
             if has_room and self._network.send(peer, Published(window.sent + size, messages)):
                 if window.sent == window.confirmed:
                     # Read the clock, because the iteration's `now` was taken before the log's fsync.
@@ -133,10 +134,10 @@ class Relay:
                 window.sent += size
             else:
                 self._mailbox.lost += len(messages)
-                why = "does not accept them in time" if self._reaches(peer) else "is not connected"
-                self._quiet_log.warning("lost", f"node {peer}", f"misses published messages: it {why}")
+                reason = "does not accept them in time" if self._can_send_to(peer) else "is not connected"
+                self._quiet_log.warning("lost", f"node {peer}", f"misses published messages: it {reason}")
 
-    def _reaches(self, peer: int) -> bool:
+    def _can_send_to(self, peer: int) -> bool:
         """Return whether the peer is connected, and runs a release that can decode Published.
 
         The release is checked here too, because the peer may have connected after PUBLISH was accepted."""
@@ -159,12 +160,12 @@ class Relay:
         if (window := self._windows.get(peer)) is not None:
             window.confirmed = window.sent
 
-    def ask_again(self, peer: int) -> None:
+    def request_confirmation(self, peer: int) -> None:
         """Send an empty Published if the peer has unconfirmed messages. Call this after each pong.
 
         The peer's earlier confirmation may have been lost while the peer was still connecting."""
         window = self._windows.get(peer)
-        if window is not None and window.confirmed < window.sent and self._reaches(peer):
+        if window is not None and window.confirmed < window.sent and self._can_send_to(peer):
             self._network.send(peer, Published(window.sent, []))
 
     def on_published(self, sender: int, message: Published) -> None:
@@ -175,7 +176,7 @@ class Relay:
             if (error := why_unfit(channel, payload)) is not None:
                 raise ProtocolViolation(f"it passes on what no client may publish ({error})")
 
-        if self._incoming >= MAX_INCOMING:
+        if self._incoming_weight >= MAX_INCOMING:
             self._mailbox.lost += len(message.messages)
             self._quiet_log.warning(
                 "behind", f"node {sender}", "its published messages are lost: too many are queued"
@@ -184,6 +185,6 @@ class Relay:
 
         # An empty batch has the weight of one empty message, so that it counts towards MAX_INCOMING too.
         size = max(sum(map(weight, message.messages)), weight((b"", b"", False)))
-        self._incoming += size
+        self._incoming_weight += size
         self._mailbox.incoming.append(Parcel(sender, message.position, size, deque(message.messages)))
         self._mailbox.work.set()

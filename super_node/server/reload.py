@@ -48,16 +48,17 @@ class CertificateWatch:
         self._failure = self._renew()
         self.certificates.refresh()
 
-        node, left_days = self._node, int((self.certificates.expires_s - time.time()) / DAY_S)
+        node = self._node
+        days_left = int((self.certificates.expires_s - time.time()) / DAY_S)
         now = node.clock.monotonic_ms()
         if now < self._next_alert_ms:
             return
 
         problems = [*self.problems(), *expiring_certificates(node.settings, time.time())]
-        alerts = [each.sentence() for each in problems]
-        if left_days < ENDS_SOON_DAYS and self._failure is None:
+        alerts = [problem.sentence() for problem in problems]
+        if days_left < ENDS_SOON_DAYS and self._failure is None:
             fix = f"`{PROGRAM} certs node {node.node_id}` issues a new one"
-            alerts.append(f"this node's certificate expires in {left_days} days: {fix}")
+            alerts.append(f"this node's certificate expires in {days_left} days: {fix}")
         for alert in alerts:
             self._next_alert_ms = now + DAY_S * 1000
             node.meter.tell(CERTIFICATE, alert)
@@ -78,8 +79,9 @@ class CertificateWatch:
         return [problem]
 
     def _renew(self) -> RenewalError | None:
-        """Renew a managed node's certificates if they are due. Return the error, or None if nothing failed."""
-        settings, node_id = self._node.settings, self._node.node_id
+        """Renew a managed node's certificates if they are due. Return the error, or None on success."""
+        settings = self._node.settings
+        node_id = self._node.node_id
         if not settings.cluster.managed or settings.security.tls.cert is None:
             return None
 
@@ -105,6 +107,8 @@ def reload_users(settings: Settings, users: Users) -> None:
         log.error("the changed users file is rejected, and the previous one remains in use: %s", error)
         return
 
-    more = len(changed) - MAX_LOGGED_USERS
-    names = ", ".join(changed[:MAX_LOGGED_USERS]) + (f" and {more} more" if more > 0 else "")
+    names = ", ".join(changed[:MAX_LOGGED_USERS])
+    omitted = len(changed) - MAX_LOGGED_USERS
+    if omitted > 0:
+        names += f" and {omitted} more"
     log.info("the users file is loaded; added, changed or removed users: %s", names or "nobody")

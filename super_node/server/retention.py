@@ -19,7 +19,10 @@ from super_node.raft.storage.disk import ReadOnlyDisk
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotFile
 
-DAILY, EXTRA = ".backup", ".extra.backup"  # the kinds of backups, as their names end
+# The two kinds of backups. Each value is the suffix of the file names.
+DAILY = ".backup"
+EXTRA = ".extra.backup"
+
 _DATE = r"\d{4}-\d\d-\d\dT\d{6}\.\d{6}Z"
 _DATE_FORMAT = "%Y-%m-%dT%H%M%S.%fZ"
 ABANDONED_S = 86_400  # a partial file that is unmodified for this long was left by a killed process
@@ -32,7 +35,7 @@ class Origin(NamedTuple):
     cluster_id: str
 
 
-class Dated(NamedTuple):
+class DatedBackup(NamedTuple):
     """A backup whose file name contains its time."""
 
     at_s: int  # the time in seconds since the epoch
@@ -57,18 +60,18 @@ def new_name(now_s: float, kind: str = DAILY) -> str:
 def _dated_files(directory: Path, kind: str = DAILY) -> list[Path]:
     """Return the regular files that have a name from new_name(), newest first. Partial files are included."""
     pattern = re.compile(rf"{_DATE}{re.escape(kind)}(\.partial)?")
-    named = (file for file in directory.iterdir() if pattern.fullmatch(file.name))
-    return sorted((file for file in named if file.is_file() and not file.is_symlink()), reverse=True)
+    matching = (file for file in directory.iterdir() if pattern.fullmatch(file.name))
+    return sorted((file for file in matching if file.is_file() and not file.is_symlink()), reverse=True)
 
 
-def of_other_clusters(new: Path) -> tuple[str, ...]:
+def backups_of_other_clusters(new: Path) -> tuple[str, ...]:
     """Return the dated backups in the directory of `new` that belong to other clusters, newest first.
 
     Raise OSError if the directory cannot be read."""
-    own = origin_of(new)
+    origin = origin_of(new)
     dated = sorted([*_dated_files(new.parent), *_dated_files(new.parent, EXTRA)], reverse=True)
     complete = (file for file in dated if file.suffix != ".partial")
-    return tuple(str(file) for file in complete if origin_of(file) not in (own, None))
+    return tuple(str(file) for file in complete if origin_of(file) not in (origin, None))
 
 
 def drop_oldest(new: Path, keep: int) -> tuple[str, ...]:
@@ -78,10 +81,11 @@ def drop_oldest(new: Path, keep: int) -> tuple[str, ...]:
 
     Files with a later date than `new` are kept. Otherwise two concurrent runs could delete each other's
     backups."""
-    own = origin_of(new)
-    backups, abandoned = [], []
+    origin = origin_of(new)
+    backups = []
+    abandoned = []
     for file in _dated_files(new.parent):
-        if own is None or file >= new or origin_of(file) != own:
+        if origin is None or file >= new or origin_of(file) != origin:
             continue
         with suppress(StorageError, FileNotFoundError):
             if file.suffix != ".partial":
@@ -102,39 +106,45 @@ def drop_extras(daily: Path, keep: int) -> None:
     """Delete the cluster's extra backups beyond the newest `keep`, and any before its oldest daily backup.
 
     `daily` is any daily backup of the cluster. Raise OSError on failure."""
-    own = origin_of(daily)
-    if own is None:
+    origin = origin_of(daily)
+    if origin is None:
         return
 
-    oldest = min((file for file in _dated_files(daily.parent) if origin_of(file) == own), default=daily)
-    extras = [file for file in _dated_files(daily.parent, EXTRA) if origin_of(file) == own]
+    oldest_daily = min(
+        (file for file in _dated_files(daily.parent) if origin_of(file) == origin), default=daily
+    )
+    extras = [file for file in _dated_files(daily.parent, EXTRA) if origin_of(file) == origin]
     # Sort by log index instead of by time, because the clock may have been wrong.
     extras.sort(key=lambda file: SnapshotFile(ReadOnlyDisk(), file).header.index, reverse=True)
 
-    for place, file in enumerate(extras):
-        if place >= keep or file < oldest:
+    for rank, file in enumerate(extras):
+        if rank >= keep or file < oldest_daily:
             file.unlink(missing_ok=True)
 
 
-def newest_intact(directory: Path, own: Origin, kind: str, now_s: float) -> Dated | None:
+def newest_intact(directory: Path, origin: Origin, kind: str, now_s: float) -> DatedBackup | None:
     """Return the cluster's newest backup of this kind that passes verification, or None if there is none.
 
     A backup that is dated after `now_s` is ignored. Raise OSError if the directory cannot be read."""
     for file in _dated_files(directory, kind):
         with suppress(StorageError, ValueError):
             at_s = datetime.strptime(file.name, _DATE_FORMAT + kind).replace(tzinfo=UTC).timestamp()
-            if at_s <= now_s and origin_of(file) == own:
-                return Dated(int(at_s), SnapshotFile(ReadOnlyDisk(), file).verify().index, file)
+            if at_s <= now_s and origin_of(file) == origin:
+                return DatedBackup(int(at_s), SnapshotFile(ReadOnlyDisk(), file).verify().index, file)
     return None
 
 
 def set_aside(old: Path, new: Path) -> tuple[str, ...]:
-    """Rename the backup `old` if it belongs to another cluster that has the same name as the cluster of `new`.
+    """Rename the backup `old` if it and `new` belong to different clusters that have the same name.
 
-    Call this before `new` overwrites `old`. Return a tuple with the new path, or an empty tuple if nothing was
-    renamed. Raise OSError on failure."""
-    other = origin_of(old) if old.is_file() else None
-    own = origin_of(new)
-    if other is None or own is None or other == own or other.name != own.name:
+    Call this before `new` overwrites `old`. Return a tuple with the new path, or an empty tuple if nothing
+    was renamed. Raise OSError on failure."""
+    old_origin = origin_of(old) if old.is_file() else None
+    new_origin = origin_of(new)
+    if old_origin is None or new_origin is None:
         return ()
-    return (str(old.replace(old.with_name(f"{old.name}.cluster-{other.cluster_id[:8]}"))),)
+    if old_origin == new_origin or old_origin.name != new_origin.name:
+        return ()
+
+    renamed = old.replace(old.with_name(f"{old.name}.cluster-{old_origin.cluster_id[:8]}"))
+    return (str(renamed),)

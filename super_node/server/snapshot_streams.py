@@ -1,4 +1,4 @@
-"""Keeps a snapshot's file open while clients read it with RAFT BACKUP, even if a newer snapshot replaces it."""
+"""Keeps a snapshot open while clients read it with RAFT BACKUP, even if a newer snapshot replaces it."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from super_node.raft.storage.snapshots import PIECE_BYTES, RawReader, SnapshotSt
 MAX_OPEN = 4  # the limit for open snapshots, because an open file occupies disk space even after its deletion
 FORGET_MS = 60_000.0  # a snapshot is closed once no client has read it for this long
 
-_NONE = Error("ERR this node has no snapshot yet: RAFT SNAPSHOT takes one")
-_FULL = Error(f"BUSY {MAX_OPEN} backups are being read from this node: try again later, or another node")
+_NO_SNAPSHOT = Error("ERR this node has no snapshot yet: RAFT SNAPSHOT takes one")
+_TOO_MANY_OPEN = Error(
+    f"BUSY {MAX_OPEN} backups are being read from this node: try again later, or another node"
+)
 
 
 @dataclass(slots=True)
@@ -19,8 +21,8 @@ class _Stream:
     """An open snapshot file."""
 
     reader: RawReader
-    clients: int = 0  # that have opened it
-    until: float = 0.0  # monotonic ms
+    clients: int = 0  # how many clients have opened the snapshot and not closed it
+    expires_ms: float = 0.0  # the monotonic time at which the file is closed, unless it is read again
 
 
 class SnapshotStreams:
@@ -39,24 +41,24 @@ class SnapshotStreams:
         """Open the newest snapshot. Return its index, term and size, or an error reply."""
         info = self._store.latest()
         if info is None:
-            return _NONE
+            return _NO_SNAPSHOT
 
         stream = self.open.get(info.index)
         if stream is None:
             self.expire(now)
             if len(self.open) >= MAX_OPEN:
-                return _FULL
+                return _TOO_MANY_OPEN
             stream = _Stream(self._store.reader(info))
             self.open[info.index] = stream
 
         stream.clients += 1
-        stream.until = now + FORGET_MS
+        stream.expires_ms = now + FORGET_MS
         return [info.index, info.term, info.bytes]
 
     def read(self, index: int, offset: int, now: float) -> Reply:
         """Return the piece of a snapshot that starts at `offset`. Raise RefusedError if it is not open."""
         stream = self._find(index)
-        stream.until = now + FORGET_MS
+        stream.expires_ms = now + FORGET_MS
         return stream.reader.read_at(offset, PIECE_BYTES)
 
     def close_one(self, index: int) -> Reply:
@@ -72,7 +74,7 @@ class SnapshotStreams:
     def expire(self, now: float) -> None:
         """Close the snapshots that no client has read for FORGET_MS."""
         for index, stream in list(self.open.items()):
-            if stream.until <= now:
+            if stream.expires_ms <= now:
                 self.open.pop(index).reader.close()
 
     def close(self) -> None:

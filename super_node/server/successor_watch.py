@@ -46,8 +46,8 @@ log = logging.getLogger(__name__)
 
 CACHE = "lineage.json"
 POLL_S = 0.5
-PAUSE_S = 20.0  # between two looks
-FIRST_LOOK_S = 2.0  # for how long a server that does not respond may delay a node's first election
+PAUSE_S = 20.0  # the time between two searches
+FIRST_SEARCH_S = 2.0  # how long an unresponsive server may delay a node's first election
 
 
 class _Facts(msgspec.Struct, frozen=True):
@@ -68,8 +68,9 @@ class _Facts(msgspec.Struct, frozen=True):
 
 
 class SuccessorWatch:
-    """Searches for a successor, on the successor thread. Any thread may call the public methods, except for
-    run() and step().
+    """Searches for a successor. The successor thread calls run() and step().
+
+    Any thread may call the other public methods.
 
     The callbacks return what the leader's other threads have detected:
 
@@ -100,22 +101,24 @@ class SuccessorWatch:
         with suppress(OSError, ValueError):
             self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Facts)
 
-        self._successor: Successor | None = None  # that this node has found
-        self._history: StoredHistory | None = None  # that this node has read while it had no leader
-        self._has_looked = threading.Event()
-        self._ask_at = 0.0
-        self._handshake_at = 0.0  # after a handshake has hung, a node without a leader waits until then
+        self._successor: Successor | None = None  # found by this node, but not yet recorded in the ledger
+        self._history: StoredHistory | None = None  # the history that this node read while it had no leader
+        self._has_searched = threading.Event()
+        self._next_search_at = 0.0
+        # After a TLS handshake with web.url has hung, a node without a leader does not retry until this time.
+        # Each handshake may make the proxy request a certificate, which is rate limited (web/url_probe.py).
+        self._next_handshake_at = 0.0
         self._warnings = QuietLog(log, interval_s=600)
 
     def run(self, stopping: threading.Event) -> None:
         """Search for a successor until the node stops."""
         while True:
             self.step(time.monotonic())
-            self._has_looked.set()
+            self._has_searched.set()
             if stopping.wait(POLL_S):
                 return
 
-    def wait_for_first_look(self) -> None:
+    def wait_for_first_search(self) -> None:
         """Block until the first search has finished, or for at most FIRST_SEARCH_S.
 
         This delays a starting node's first election. Otherwise a payout that is waiting for the node could
@@ -124,7 +127,7 @@ class SuccessorWatch:
             # Importing the MongoDB driver takes seconds on a booting machine, so it precedes the timed wait.
             with suppress(ImportError, OSError):  # the projector reports these errors
                 driver.load()
-        self._has_looked.wait(FIRST_LOOK_S)
+        self._has_searched.wait(FIRST_SEARCH_S)
 
     def step(self, now: float) -> None:
         """Search for a successor if there is a reason to. Propose any result that the ledger lacks."""
@@ -135,14 +138,14 @@ class SuccessorWatch:
             return
 
         if self._successor is None or not facts.is_successor(self._successor.cluster_id):
-            self._successor = self._look(facts, now)
+            self._successor = self._search(facts, now)
             if self._successor is not None:
                 log.error("%s", self._problem(self._successor, 0).sentence())
 
         if not why_no_quorum(self._node.status()):
             for command in self.due_commands():
                 with suppress(RefusedError):  # the next step retries the command
-                    self._cluster.ask(*(word.decode() for word in command))
+                    self._cluster.ask(*(argument.decode() for argument in command))
 
     def due_commands(self) -> list[Arguments]:
         """Return the commands that record this node's search results in the Raft log.
@@ -185,26 +188,31 @@ class SuccessorWatch:
             return behind_database(successor, since, settings, node_id, unprojected_payouts(ledger))
         return restored_elsewhere(successor, since, settings, list(ledger.payout_records.values()))
 
-    def _look(self, facts: _Facts, now: float) -> Successor | None:
+    def _search(self, facts: _Facts, now: float) -> Successor | None:
         """Return a successor, or None if none is found or the next search is not due yet.
 
         The searches at web.url and in MongoDB run in parallel, and the first successor found is returned."""
         if facts.is_successor(cluster_id := self._in_mongodb()):
             return Successor(cluster_id, 0, IN_MONGODB)
-        if now < self._ask_at:
+        if now < self._next_search_at:
             return None
 
-        is_cut_off = bool(why_no_quorum(self._node.status()))
-        looks = []
-        if self._is_answered_by_another() or (is_cut_off and now >= self._handshake_at):
-            looks.append(DaemonThreads().submit(self._look_at_url, facts, now))
-        if is_cut_off and facts.has_database:
-            looks.append(DaemonThreads().submit(self._look_in_mongodb, facts))
-        if looks:
-            self._ask_at = now + PAUSE_S
-        return next(filter(None, (look.result() for look in as_completed(looks))), None)
+        lacks_quorum = bool(why_no_quorum(self._node.status()))
+        searches = []
+        if self._is_answered_by_another() or (lacks_quorum and now >= self._next_handshake_at):
+            searches.append(DaemonThreads().submit(self._search_at_url, facts, now))
+        if lacks_quorum and facts.has_database:
+            searches.append(DaemonThreads().submit(self._search_in_mongodb, facts))
+        if searches:
+            self._next_search_at = now + PAUSE_S
 
-    def _look_at_url(self, facts: _Facts, now: float) -> Successor | None:
+        for search in as_completed(searches):
+            successor = search.result()
+            if successor is not None:
+                return successor
+        return None
+
+    def _search_at_url(self, facts: _Facts, now: float) -> Successor | None:
         """Return the cluster at web.url if it shares this cluster's secret and was restored later."""
         if not facts.url or not facts.lineage.secret:
             return None
@@ -213,7 +221,7 @@ class SuccessorWatch:
             relative = find_relative(facts.url, facts.lineage.secret)
         except OSError as error:
             if isinstance(error, HangingHandshakeError):
-                self._handshake_at = now + LONGEST_PAUSE_S
+                self._next_handshake_at = now + LONGEST_PAUSE_S
             return None
 
         if relative is None or not facts.is_successor(relative.cluster_id):
@@ -222,7 +230,7 @@ class SuccessorWatch:
             return None
         return Successor(relative.cluster_id, relative.restored_at, AT_WEB_URL)
 
-    def _look_in_mongodb(self, facts: _Facts) -> Successor | None:
+    def _search_in_mongodb(self, facts: _Facts) -> Successor | None:
         """Return the cluster that has written to MongoDB, if it was restored from this cluster.
 
         If MongoDB has this cluster's own history, keep that history for due_commands()."""

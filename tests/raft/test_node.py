@@ -59,7 +59,7 @@ def test_no_thread_starts_an_election_during_the_look_for_a_successor(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     has_looked = threading.Event()
-    monkeypatch.setattr(SuccessorWatch, "wait_for_first_look", lambda _: has_looked.wait())
+    monkeypatch.setattr(SuccessorWatch, "wait_for_first_search", lambda _: has_looked.wait())
     alone = Nodes(tmp_path, 1)
     node = alone.by_id[1]
     alone.start()

@@ -93,7 +93,7 @@ def test_all_interfaces_show_what_single_nodes_have_found(
     def all_nodes_list(wanted: set[tuple[str, str]]) -> bool:
         return all({each.key for each in node.meter.problems} == wanted for node in net.nodes.by_id.values())
 
-    for name in ("CHECK_S", "LONGEST_GAP_S"):
+    for name in ("CHECK_S", "MAX_GAP_S"):
         monkeypatch.setattr(f"super_node.server.backups.{name}", 0.2)
     (tmp_path / "backups").mkdir()
     (tmp_path / "backups/node-2").touch()

@@ -226,5 +226,5 @@ def test_importing_pymongo_does_not_use_up_the_time_of_the_first_look(
     with monkeypatch.context() as patch:
         patch.setattr("super_node.database.driver.load", lambda: calls.append("import"))
         patch.setattr("threading.Event.wait", lambda *_: calls.append("wait"))
-        old.watch.wait_for_first_look()
+        old.watch.wait_for_first_search()
     assert calls == ["import", "wait"]

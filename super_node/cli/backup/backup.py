@@ -44,7 +44,7 @@ from super_node.runtime.asking import TRY_AGAIN, parse_info
 from super_node.runtime.formatting import counted
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.progress import Advance, DoneSoFar, Stage
-from super_node.server.retention import drop_oldest, new_name, of_other_clusters, origin_of, set_aside
+from super_node.server.retention import backups_of_other_clusters, drop_oldest, new_name, origin_of, set_aside
 from super_node.settings import SecuritySettings
 from super_node.status.problems import Code
 
@@ -306,7 +306,9 @@ def _rotate(backup: Backup, keep: int | None) -> Backup:
     new = Path(backup.file)
     try:
         dropped = () if keep is None else drop_oldest(new, keep)
-        return msgspec.structs.replace(backup, dropped=dropped, of_other_clusters=of_other_clusters(new))
+        return msgspec.structs.replace(
+            backup, dropped=dropped, of_other_clusters=backups_of_other_clusters(new)
+        )
     except OSError as error:
         raise BackupError(f"{backup.file} is intact, but older backups cannot be rotated: {error}") from error
 

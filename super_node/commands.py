@@ -56,7 +56,7 @@ CONNECTION, READ, WRITE, LEADER, NODE = Kind
 
 
 class Reach(Enum):
-    """What a user must have a right to, besides the command itself: see security/users.py."""
+    """What a user must have a right to, besides the command itself: see security/permissions.py."""
 
     KEYS = auto()  # the keys that `keys` names
     FOLLOWER = auto()  # the follower whose id is the third word

@@ -6,7 +6,7 @@ import super_node.server.assembly  # noqa: F401  # a node imports every module t
 from docs.generate.fields import DATA, Tree, field_table, of_entry
 from docs.generate.markdown import Blocks, anchor, code, code_block, escaped, link, listed, sentence, table
 from super_node.commands import COMMANDS, NO_KEY, Command, Reach
-from super_node.security.users import categories
+from super_node.security.acl_rules import categories
 
 USERS_PAGE = "commands.md"
 INTERNAL_PAGE = "internal-commands.md"

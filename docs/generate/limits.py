@@ -60,7 +60,7 @@ from super_node.pay.bank_replies import MAX_BYTES
 from super_node.raft import sessions
 from super_node.raft.worker import forwarded, membership
 from super_node.restore.from_mongodb import reading
-from super_node.security import pem, rights
+from super_node.security import acl_rules, pem, permissions, rights
 from super_node.security import users as users_file
 from super_node.server import relay, snapshot_streams
 from super_node.settings import files
@@ -446,13 +446,13 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
     "Users": [
         ("Cluster users", users.MAX_USERS, "A new user is rejected"),
         ("User name, of letters, digits and `_ . @ -`", _longest(rights.NAME, "a"), _REJECTED),
-        ("Password", f"At least {users_file.SHORTEST_SECRET} characters", _REJECTED),
+        ("Password", f"At least {acl_rules.SHORTEST_SECRET} characters", _REJECTED),
         ("Rules of a cluster user, as `ACL LIST` prints them", _size(users.MAX_USER_BYTES), _REJECTED),
         ("Rules in one `ACL SETUSER`; names in one `ACL DELUSER`", users.MAX_ACL_ARGUMENTS, _REJECTED),
         ("Reply of `ACL LIST`", _size(connection.MAX_UNREAD_BYTES), "Rejected. Use `ACL USERS`"),
         ("Users file", _size(users_file.MAX_FILE_BYTES), "The file is rejected"),
         ("Line of the users file", f"{users_file.MAX_LINE:,} characters", "The file is rejected"),
-        ("Mistakes reported for the users file", users_file._MOST_PROBLEMS, "The node stops reading"),
+        ("Mistakes reported for the users file", permissions.MOST_PROBLEMS, "The node stops reading"),
         ("Time to log in", _time(connection.GRACE_S), "The client is disconnected"),
         (
             "Request before the login",

@@ -36,7 +36,7 @@ from super_node.runtime.asking import TRY_AGAIN, is_unknown_command
 from super_node.runtime.formatting import counted, printable, shown_address
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl, read_certificates
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.settings import Settings
 from super_node.settings.shared import keys_in
 

@@ -37,7 +37,7 @@ from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import end_with_parent, try_port
 from super_node.runtime.threads import DaemonThreads
 from super_node.security.pem import UnfitFileError
-from super_node.security.users import UsersError
+from super_node.security.permissions import UsersError
 from super_node.settings import (
     ConfigError,
     DatabaseSettings,

@@ -1,7 +1,7 @@
 """The ACL commands that show users, their permissions and the log of rejected commands.
 
-security/users.py defines users and permissions. ACL SETUSER and ACL DELUSER go through the Raft log:
-prepare_for_log validates them here, and machine/users.py executes them.
+security/users.py holds a node's users, and security/permissions.py checks their permissions. ACL SETUSER and
+ACL DELUSER go through the Raft log: prepare_for_log validates them here, and machine/users.py executes them.
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ from functools import partial
 from super_node.clients.connection import MAX_UNREAD_BYTES, Connection
 from super_node.commands import ANY, CONNECTION, OK, Arguments, Error, Reply, command, integer, shown
 from super_node.machine.users import MAX_ACL_ARGUMENTS, TOO_LONG, wrong_rule
-from super_node.security.users import Denied, User, Users, categories, checked_rule, permitted
+from super_node.security.acl_rules import categories, checked_rule
+from super_node.security.permissions import Denied, User, permitted
+from super_node.security.users import Users
 
 _acl = partial(command, kind=CONNECTION, group="server")
 _admin = partial(_acl, admin=True)

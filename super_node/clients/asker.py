@@ -19,7 +19,7 @@ import hiredis
 from super_node.clients.resp import encode_reply
 from super_node.commands import Error
 from super_node.runtime.asking import TRY_AGAIN, ClusterError, NoPermissionError, cluster_error
-from super_node.security.users import User
+from super_node.security.permissions import User
 
 # The worker (the thread that runs the Raft loop) has shorter deadlines, so this expires only if it stalls.
 _REPLY_TIMEOUT_S = 60.0

@@ -18,7 +18,7 @@ from super_node.ledger.state import ADMIN, IN_BROWSER, OWNER, USER, Ledger
 from super_node.machine.logins import Directory
 from super_node.machine.users import UserTable
 from super_node.runtime.rules import Rules
-from super_node.security.users import User
+from super_node.security.permissions import User
 
 
 def concerns_ledger(connection: Connection, command: Command, arguments: Arguments) -> bool:

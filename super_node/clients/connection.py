@@ -33,8 +33,9 @@ from super_node.raft.request import Request
 from super_node.runtime.formatting import shown_address
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Poller, Stream, send, send_waiting
+from super_node.security.permissions import User
 from super_node.security.tls import TlsSocket
-from super_node.security.users import User, Users
+from super_node.security.users import Users
 from super_node.settings import Settings
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter

@@ -35,7 +35,8 @@ from super_node.machine import script_table
 from super_node.machine.arguments import SYNTAX_ERROR
 from super_node.raft.meter import SLOW_S
 from super_node.runtime.ports import most_clients
-from super_node.security.users import WRONG_PASS, User
+from super_node.security.permissions import User
+from super_node.security.users import WRONG_PASS
 from super_node.status.meter import KEPT_COMMANDS
 
 _connection = partial(command, kind=CONNECTION, group="connection")

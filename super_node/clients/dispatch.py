@@ -3,7 +3,7 @@
 The dispatcher serves the clients of the Redis port, and code inside the node that acts for a user
 (clients/asker.py). Each command passes these steps:
 
-1. permissions (security/users.py), after catching up with the log if necessary (clients/catching_up.py);
+1. permissions (security/permissions.py), after catching up with the log if needed (clients/catching_up.py);
 2. validation (clients/validation.py) and the limit on its cost (clients/costs.py);
 3. attribution, which adds the user's name for the ledger (clients/attribution.py).
 
@@ -53,7 +53,7 @@ from super_node.commands import (
 )
 from super_node.machine.users import CHANGED, UserTable
 from super_node.raft.request import Request
-from super_node.security.users import permitted
+from super_node.security.permissions import permitted
 
 MAX_PLANNED: Final = 256  # the most commands in a _Plan; it is low because ledger commands take longer
 

@@ -11,7 +11,7 @@ from super_node.clients.connection import Connection
 from super_node.clients.resp import array_items, encode_reply
 from super_node.commands import Arguments
 from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
-from super_node.security.users import Denied, permitted
+from super_node.security.permissions import Denied, permitted
 
 
 def _is_follower_info(arguments: Arguments) -> bool:

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from super_node.clients.resp import encode_push
 from super_node.commands import LONGEST_PATTERN, Glob, RefusedError, Reply, compile_glob
-from super_node.security.users import User
+from super_node.security.permissions import User
 
 MAX_SUBSCRIPTIONS = 10_000  # per connection
 MAX_NAME_BYTES = LONGEST_PATTERN  # limits the name of a channel or a pattern, because names stay in memory

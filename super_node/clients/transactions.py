@@ -37,7 +37,7 @@ from super_node.commands import (
 from super_node.machine.sessions import ONCE_WITH_USER, ONCE_WITHOUT_USER
 from super_node.machine.transactions import encode_transaction
 from super_node.raft.sessions import MAX_NAME_BYTES
-from super_node.security.users import Denied, User
+from super_node.security.permissions import Denied, User
 
 _transactions = partial(command, kind=CONNECTION, group="transactions", quick=True)
 

@@ -29,7 +29,7 @@ from super_node.ledger.settings_commands import MAX_VALUE_BYTES
 from super_node.ledger.versioned import rules_needed
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
-from super_node.security.users import checked_rule
+from super_node.security.acl_rules import checked_rule
 from super_node.settings import ConfigError
 from super_node.settings.shared import to_json, valid_value
 

@@ -16,7 +16,7 @@ from super_node.ledger.money.journal import HASH_DIGITS, ID_LENGTH, MAX_EXPORTS,
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.pay import sepa
-from super_node.pay.bank_replies import BankReport
+from super_node.pay.bank_reports import BankReport
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 
 _LONGEST_WHOLE_NAME = ID_LENGTH - HASH_DIGITS - 3  # a longer start of an id may have been cut

@@ -30,7 +30,7 @@ from super_node.operations.bank_advice import (
 from super_node.operations.bank_ids import BankIds
 from super_node.operations.books import noon_of, zone_of_books
 from super_node.pay import sepa
-from super_node.pay.bank_replies import BankOutcome, BankReport
+from super_node.pay.bank_reports import BankOutcome, BankReport
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.wording import worded
 

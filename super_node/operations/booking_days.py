@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from super_node.ledger.money.journal import Booking
 from super_node.ledger.money.transfer_count import PaymentEvent
 from super_node.operations.books import zone_of_books
-from super_node.pay.bank_replies import BankReport
+from super_node.pay.bank_reports import BankReport
 from super_node.runtime.asking import Asker
 
 _Key = tuple[str, int]  # a booking's written day and number

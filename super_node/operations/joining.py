@@ -29,7 +29,7 @@ from msgspec import Meta
 from super_node.ledger_client import LedgerClient
 from super_node.runtime.asking import Asker
 from super_node.runtime.threads import DaemonThreads
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.settings import DatabaseSettings, Member
 from super_node.settings.keys import Host, Port
 

@@ -22,7 +22,7 @@ from super_node.runtime.asking import (
 )
 from super_node.runtime.formatting import shown_address
 from super_node.runtime.progress import Progress, begin_step, quiet
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.settings import Member, Settings
 
 STAFF_RULES: dict[LoginRole, str] = {

@@ -14,7 +14,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.people import site_needs_ca, site_url
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import utc_minute
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.settings import Settings
 
 CA_FILE = "super-node-ca.pem"  # cron runs a job in its user's home directory

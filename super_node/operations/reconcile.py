@@ -49,7 +49,8 @@ from super_node.operations.booking_days import LocalDays, StatementBookings
 from super_node.operations.listed_bookings import BookingKey, ListedBookings
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
-from super_node.pay.bank_replies import MAX_BYTES, BankOutcome, BankReply, BankReport
+from super_node.pay.bank_replies import MAX_BYTES
+from super_node.pay.bank_reports import BankOutcome, BankReply, BankReport
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded

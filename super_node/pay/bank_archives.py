@@ -12,7 +12,8 @@ from itertools import accumulate
 from super_node.pay import bank_replies
 from super_node.pay.bank_encodings import repair
 from super_node.pay.bank_outline import estimate_records
-from super_node.pay.bank_replies import MAX_BYTES, BankReply, BankReplyError
+from super_node.pay.bank_replies import MAX_BYTES
+from super_node.pay.bank_reports import BankReply, BankReplyError
 
 MAX_FILES = 2000  # of an archive: five years of daily statements
 MAX_REPORTS = 500_000  # of an archive

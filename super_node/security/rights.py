@@ -94,6 +94,11 @@ def rights_of(line: str) -> Rights:
     return rights
 
 
+def hash_of(secret: str) -> str:
+    """What is kept of a secret."""
+    return hashlib.sha256(secret.encode("utf-8", "surrogateescape")).hexdigest()
+
+
 def mark_of(line: str) -> bytes:
     """Eight bytes that tell a user with this line from the same user with another."""
     return hashlib.blake2b(line.encode(), digest_size=8).digest()

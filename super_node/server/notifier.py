@@ -38,7 +38,7 @@ from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.runtime.asking import Asker, ClusterError, OldRulesError
 from super_node.runtime.quiet_log import QuietLog
-from super_node.security.users import User
+from super_node.security.permissions import User
 from super_node.settings import PREFIX, Member, Settings
 from super_node.status import NodeStatus
 from super_node.status.problems import Problem

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, TypeVar
 from super_node.clients import acl_commands, cluster_commands  # noqa: F401  # they describe commands
 from super_node.commands import COMMANDS, Error, Reach
 from super_node.machine import machine  # noqa: F401  # likewise
-from super_node.security.users import NO_AUTH, User
+from super_node.security.permissions import NO_AUTH, User
 
 _View = TypeVar("_View", bound=Callable[..., Any])
 NOT_OWN = Error("NOPERM this login has access only to its owner's pages")

@@ -25,8 +25,9 @@ from wtforms import ValidationError
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.logins import TicketKind
 from super_node.runtime.asking import TRY_AGAIN, OldRulesError
-from super_node.security.rights import NAME, mark_of
-from super_node.security.users import WRONG_PASS, User, hash_of
+from super_node.security.permissions import User
+from super_node.security.rights import NAME, hash_of, mark_of
+from super_node.security.users import WRONG_PASS
 from super_node.status import why_no_quorum
 from super_node.web.lanes import aside
 from super_node.web.pages import PageError, refusal

@@ -18,7 +18,7 @@ from super_node.clients.asker import UserAsker
 from super_node.clients.attribution import wrapped
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.runtime.zones import zone_named
-from super_node.security.users import User
+from super_node.security.permissions import User
 from super_node.web.jobs import PageJob
 from super_node.web.pages import HttpRequest
 from super_node.web.proxy import is_proxied

@@ -11,7 +11,7 @@ from super_node.ledger.measurement import push_commands, pushes
 from super_node.restore.from_mongodb.history import apply_history
 from super_node.restore.from_mongodb.later import LaterRows
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from tests.ledger.test_pushes import Fleet
 
 OLD, NEW, THIRD, TYPO = "https://old.test", "https://new.test", "https://third.test", "https://nwe.test"

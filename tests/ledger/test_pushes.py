@@ -20,7 +20,7 @@ from super_node.notify.network import NetworkFacts
 from super_node.restore.from_mongodb.history import apply_history
 from super_node.restore.from_mongodb.later import LaterRows
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from tests.ledger.findings_support import allow_maintenance, check, judge
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import START_MS

@@ -9,8 +9,7 @@ from super_node.machine.revocations import after_restore
 from super_node.operations.requests import read_requests
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.security.rights import rights_of
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of, rights_of
 from tests.notify.test_logins import USER, Office
 
 OLD, NEW = hash_of("old"), hash_of("new")

@@ -9,7 +9,7 @@ from super_node.commands import COMMANDS, Error, Reply
 from super_node.machine.machine import Machine
 from super_node.raft.sessions import IDLE_MS
 from super_node.runtime.rules import NEWEST
-from super_node.security.users import User
+from super_node.security.permissions import User
 from tests.machine.machine_support import Driver
 
 NO_FILE, DEFAULT, ALICE = User(["default"]), User(["default"], b"default:"), User(["alice"], b"alice:")

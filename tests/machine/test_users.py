@@ -14,8 +14,9 @@ from super_node.clients.loggable import may_be_logged
 from super_node.commands import COMMANDS, Error
 from super_node.machine.machine import Machine
 from super_node.machine.users import CHANGED, MAX_ACL_ARGUMENTS, MAX_USER_BYTES, TOO_LARGE, TOO_LONG
-from super_node.security.rights import mark_of
-from super_node.security.users import User, checked_rule, hash_of, permitted
+from super_node.security.acl_rules import checked_rule
+from super_node.security.permissions import User, permitted
+from super_node.security.rights import hash_of, mark_of
 from tests.machine.machine_support import Driver, RealRedis
 from tests.support.examples import examples
 

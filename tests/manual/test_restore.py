@@ -8,7 +8,7 @@ from pathlib import Path
 from unittest import mock
 from xml.etree import ElementTree
 
-from super_node.pay.bank_replies import BankReply, BankReport
+from super_node.pay.bank_reports import BankReply, BankReport
 from tests.cli.backup.backup_support import run_backup, start_restored_node
 from tests.manual.example import Example, close_november
 from tests.support.local_cluster import Result

@@ -21,7 +21,7 @@ from super_node.notify.marks import LEASE_S
 from super_node.operations import people
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from tests.notify.test_notifier import World
 from tests.support.inboxes import MailServer, inbox
 

@@ -19,7 +19,7 @@ from super_node.notify.marks import LEASE_S, Marks
 from super_node.notify.notifier import Notifier
 from super_node.remote.cluster import ClusterClient, ClusterError
 from super_node.remote.link import OPEN
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.settings import NotifySettings
 from tests.ledger.findings_support import judge
 from tests.ledger.ledger_driver import Driver

@@ -17,7 +17,7 @@ from super_node.operations.payouts import runs
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import set_plan
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.security.users import User
+from super_node.security.permissions import User
 from super_node.settings import NotifySettings, PayoutSettings
 from tests.notify.test_notifier import World
 from tests.operations.books_cluster import FragileCluster

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from super_node.ledger.node_invitations import MAX_INVITATIONS
 from super_node.operations.joining import PREFIX, Token, invitation_key, parse_token
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from tests.ledger.ledger_driver import Driver
 
 TOKEN = Token(bytes(range(16)), bytes(range(20)), (("10.0.0.1", 7301), ("fd00::2", 7301)), 1_800_000_000)

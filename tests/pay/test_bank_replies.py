@@ -13,7 +13,8 @@ import pytest
 from msgspec.structs import astuple, replace
 
 from super_node.pay import bank_archives, bank_replies, sepa
-from super_node.pay.bank_replies import BankReplyError, BankReport, parse
+from super_node.pay.bank_replies import parse
+from super_node.pay.bank_reports import BankReplyError, BankReport
 from super_node.pay.transfers import PaymentOrder, Transfer
 from tests.pay.payments import BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN
 from tests.support.examples import all_in_ci

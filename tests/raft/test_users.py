@@ -17,7 +17,7 @@ import pytest
 import super_node.clients.connection
 from super_node.raft import RaftNode
 from super_node.runtime.rules import NEWEST
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.settings.keys import LimitSettings
 from tests.support.asking import Arguments, connect, pack, read_replies, word
 from tests.support.nodes import Nodes, through

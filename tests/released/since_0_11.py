@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 import hiredis
 
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from tests.support.asking import Arguments
 from tests.support.visitors import Visitor
 

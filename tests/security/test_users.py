@@ -14,17 +14,10 @@ from redis.lock import Lock
 import super_node.server.assembly  # noqa: F401  # all commands are known
 from super_node.commands import COMMANDS, CONNECTION, PLAIN, Command, Error, Reach, compile_glob
 from super_node.machine.script_table import sha_of
-from super_node.security.users import (
-    NO_AUTH,
-    Denied,
-    Refusals,
-    User,
-    Users,
-    categories,
-    checked_rule,
-    permitted,
-    read_users,
-)
+from super_node.security.acl_log import Refusals
+from super_node.security.acl_rules import categories, checked_rule
+from super_node.security.permissions import NO_AUTH, Denied, User, permitted
+from super_node.security.users import Users, read_users
 from tests.machine.machine_support import RealRedis
 from tests.saved_files import SAVED
 

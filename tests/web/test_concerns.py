@@ -23,7 +23,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns import payees
 from super_node.operations.reconcile import reconcile
-from super_node.pay.bank_replies import BankReply, BankReport
+from super_node.pay.bank_reports import BankReply, BankReport
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
 from tests.pay import test_bank_replies as bank

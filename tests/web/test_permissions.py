@@ -13,7 +13,7 @@ from super_node.commands import COMMANDS, READ
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.raft.request import Request
-from super_node.security.users import User
+from super_node.security.permissions import User
 from super_node.settings import Settings, WebSettings
 from super_node.web import app
 from super_node.web.pages import HttpRequest

@@ -31,7 +31,8 @@ from super_node.operations import books
 from super_node.operations.reconcile import Reconciliation, reconcile
 from super_node.operations.settings import read_if_possible
 from super_node.operations.undo_entries import entry_with_id, undo_entry
-from super_node.pay.bank_replies import MAX_BYTES, TOO_LARGE, BankReplyError
+from super_node.pay.bank_replies import MAX_BYTES, TOO_LARGE
+from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.currency_units import display
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings

@@ -32,7 +32,7 @@ from super_node.raft.core.reconfiguration import is_promotion_due
 from super_node.remote.cluster import connect
 from super_node.remote.reports import NodeReport, ask_node
 from super_node.runtime.private_files import write_private
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.settings import ConfigError, Member, Settings, settings_from
 from super_node.settings.managed import COPIED_FILES, MEMBERS_FILE
 

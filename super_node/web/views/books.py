@@ -29,7 +29,7 @@ from super_node.operations.reconcile import PaymentChange, Reconciliation, recon
 from super_node.operations.repayments import Repayments
 from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry, undo_warnings
 from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
-from super_node.pay.bank_replies import BankReplyError
+from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.currency_units import display
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import owner_label

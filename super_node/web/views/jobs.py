@@ -6,7 +6,7 @@ from flask import redirect, request, url_for
 from werkzeug import Response
 
 from super_node.commands import RefusedError
-from super_node.security.users import NO_AUTH
+from super_node.security.permissions import NO_AUTH
 from super_node.web import sessions
 from super_node.web.forms import show
 from super_node.web.pages import Page

@@ -9,7 +9,7 @@ from wtforms.validators import DataRequired, InputRequired
 
 from super_node.ledger.enrollment.account_syntax import parse_email
 from super_node.ledger.enrollment.logins import LINK_S
-from super_node.security.users import User
+from super_node.security.permissions import User
 from super_node.web import sessions
 from super_node.web.forms import Form, done, refusals, refuse, show
 from super_node.web.pages import PageError

@@ -18,7 +18,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations import pushes
 from super_node.runtime.asking import OldRulesError
 from super_node.runtime.rules import Rules
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.web import sessions
 from super_node.web.forms import Form, done, refusals, refuse, show
 from super_node.web.ingress_watch import TEST_PATH

@@ -23,7 +23,7 @@ from super_node.restore.errors import RestoreError
 from super_node.restore.new_cluster import restore
 from super_node.restore.restored import Restored
 from super_node.runtime.rules import NEWEST
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from super_node.settings import Settings
 from super_node.settings.shared import with_values
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.machine.machine import Machine
-from super_node.pay.bank_replies import BankReport
+from super_node.pay.bank_reports import BankReport
 from super_node.runtime.rules import Rules
 from tests.cli.payouts import test_own_ids as own_ids
 from tests.cli.payouts.test_books import payments, shown

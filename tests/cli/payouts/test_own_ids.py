@@ -20,7 +20,7 @@ from super_node.ledger.money.journal import ID_LENGTH, Booking, hash_in, identif
 from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.owed_payout import pay_owed
-from super_node.pay.bank_replies import BankReport
+from super_node.pay.bank_reports import BankReport
 from super_node.restore.roll_forward import _add_lists
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import Settings

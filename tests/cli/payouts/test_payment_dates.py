@@ -18,7 +18,7 @@ from super_node.operations import books
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.yearly_statement import read_year
-from super_node.pay.bank_replies import BankReport
+from super_node.pay.bank_reports import BankReport
 from super_node.runtime.progress import quiet
 from super_node.runtime.rules import NEWEST
 from tests.cli.payouts.test_books import in_the_folder as in_the_folder

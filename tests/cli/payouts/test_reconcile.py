@@ -19,7 +19,7 @@ from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.concerns.bank import overpayments, unsettled
-from super_node.pay.bank_replies import BankReply, BankReport
+from super_node.pay.bank_reports import BankReply, BankReport
 from tests.cli.payouts.test_books import balances, payments, shown
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office

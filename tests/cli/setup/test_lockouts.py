@@ -7,7 +7,7 @@ import pytest
 from super_node.ledger.measurement import unmeasured
 from super_node.restore.new_cluster import restore
 from super_node.restore.restored import Restored
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from tests.cli.backup.backup_support import run_backup, start_restored_node
 from tests.support.local_network import LocalNetwork
 

@@ -8,7 +8,8 @@ from pathlib import Path
 import msgspec
 import yaml
 
-from super_node.security.users import permitted, read_users
+from super_node.security.permissions import permitted
+from super_node.security.users import read_users
 from super_node.settings import ConfigError, Settings, load_settings, parse_yaml, settings_from
 from tests.proof.fuzz.target import Target, check
 

@@ -19,6 +19,7 @@ from super_node.ledger.money.plans import Plan, PlanFile
 from super_node.ledger.settings_commands import Update
 from super_node.machine.machine import Machine
 from super_node.pay import bank_archives, bank_encodings, bank_replies, record
+from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import file_of, in_words, plan_of
 from super_node.runtime.rules import NEWEST
@@ -274,8 +275,8 @@ def _command_seeds() -> Iterator[bytes]:
 
 
 TARGETS = (
-    Target("bank-reply", bank_reply, (bank_replies.BankReplyError,), _bank_seeds),
-    Target("bank-archive", bank_reply, (bank_replies.BankReplyError,), _archive_seeds),
+    Target("bank-reply", bank_reply, (BankReplyError,), _bank_seeds),
+    Target("bank-archive", bank_reply, (BankReplyError,), _archive_seeds),
     Target(
         "pay-plan",
         pay_plan,

@@ -18,7 +18,7 @@ import pytest
 
 from super_node.cli.main import main
 from super_node.database.client import new_client
-from super_node.security.users import hash_of
+from super_node.security.rights import hash_of
 from tests.conftest import require_tool
 from tests.proof.nodes.test_uptime import api, follower, program
 from tests.support.cluster import Cluster, running

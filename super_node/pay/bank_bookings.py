@@ -1,0 +1,201 @@
+"""Turns the bookings of a camt.052, camt.053 or camt.054 into reports."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import date, datetime
+
+from super_node.pay.bank_records import (
+    BOOKED,
+    INSTRUCTED,
+    RETURN,
+    SUBFAMILY,
+    Record,
+    iban_of,
+    line,
+    money,
+    reason_of,
+    reference,
+)
+from super_node.pay.bank_reports import DUPLICATE, BankOutcome, BankReport
+
+_OWN_ID = re.compile(r"-[0-9A-F]{16}", re.IGNORECASE)  # the end of a payment's id
+_RETURN_CODES = {"RRTN", "RPCR", "ARET", "AREV"}  # sub-families of bank transaction codes
+_ENTRY_STATUSES = {"BOOK", "PDNG", "INFO", "FUTR"}
+_CHARGE_CODES = {"CHRG", "FEES", "COMM"}
+
+
+def entry_reports(account: Record, entry: Record, statement: int, place: int) -> Iterator[BankReport]:
+    """Yield a report for each transfer of a booking, and for each batch that lists no transfers."""
+    batches = entry.parts or [Record("NtryDtls")]
+    entry_direction = entry.code("CdtDbtInd")
+    booked_on = _booking_date(entry)
+    booked_at = _booking_time(entry)
+    # A booking can net debits and credits. If none has the booking's direction, their indicators are wrong.
+    is_netted = _has_transfer_in_direction(batches, entry_direction)
+
+    for batch in batches:
+        batch_id = reference(batch, "Btch/PmtInfId")
+        message_id = reference(batch, "Btch/MsgId")
+        is_alone = len(batch.parts) <= 1
+
+        for transfer in batch.parts or [Record("TxDtls")]:
+            direction = entry_direction
+            if is_netted:
+                direction = transfer.code("CdtDbtInd") or entry_direction
+            outcome = _entry_outcome(entry, transfer, direction)
+
+            payment_id = reference(transfer, "Refs/EndToEndId")
+            file_id = reference(transfer, "Refs/PmtInfId") or batch_id
+            if not file_id:
+                file_id = reference(transfer, "Refs/MsgId") or message_id
+            iban, name = _other_party(account, transfer, outcome, direction)
+            names_batch = bool(file_id or batch.fields)
+            names_payment = bool(payment_id or iban or name)
+            whole_file = is_alone and names_batch and not names_payment
+
+            # The totals of the batch and the booking are this report's only if it covers all of them.
+            is_only_transfer = is_alone and batch.first("Btch/NbOfTxs").lstrip("0") in ("", "1")
+            covered_batch = None
+            covered_entry = None
+            if whole_file or is_only_transfer:
+                covered_batch = batch
+                if len(batches) == 1:
+                    covered_entry = entry
+            amount, currency = _amount(transfer, covered_batch, covered_entry)
+
+            reason = reason_of(transfer, "RtrInf")
+            if outcome == BankOutcome.RETURNED and not reason:
+                reason = line(transfer.first("AddtlTxInf") or entry.first("AddtlNtryInf"))
+
+            yield BankReport(
+                outcome=outcome,
+                payment_id=payment_id,
+                file_id=file_id,
+                whole_file=whole_file,
+                amount=amount,
+                currency=currency,
+                account=iban,
+                name=name,
+                reason=reason,
+                date=booked_on,
+                time=booked_at,
+                reference=reference(entry, "AcctSvcrRef") or reference(transfer, "Refs/AcctSvcrRef"),
+                mentioned=_mentioned(entry, transfer),
+                statement=statement,
+                entry=place,
+                statement_account=iban_of(account, "Acct/Id/IBAN") if outcome == BankOutcome.OTHER else "",
+            )
+
+
+def _has_transfer_in_direction(batches: list[Record], direction: str) -> bool:
+    for batch in batches:
+        for transfer in batch.parts:
+            if transfer.code("CdtDbtInd") == direction:
+                return True
+    return False
+
+
+def _entry_outcome(entry: Record, transfer: Record, direction: str) -> BankOutcome:
+    """Return the outcome of one transfer of a booking. direction: DBIT or CRDT."""
+    status = entry.code("Sts", "Sts/Cd")
+    if status not in _ENTRY_STATUSES:
+        return BankOutcome.UNKNOWN
+    if status == "INFO" and transfer.first(*RETURN):  # it has failed before it was booked
+        if DUPLICATE.search(reason_of(transfer, "RtrInf")):
+            return BankOutcome.DUPLICATE
+        return BankOutcome.REJECTED
+    if status != "BOOK":
+        return BankOutcome.PENDING
+
+    code = transfer.code(SUBFAMILY) or entry.code(SUBFAMILY)
+    if code in _CHARGE_CODES:  # a charge may repeat the references of its transfer
+        return BankOutcome.OTHER
+
+    is_reversed = (
+        entry.code("RvslInd") in ("TRUE", "1")
+        or bool(transfer.first(*RETURN))
+        or not _RETURN_CODES.isdisjoint((code, entry.code(SUBFAMILY)))
+    )
+    if direction == "CRDT" and is_reversed:
+        return BankOutcome.RETURNED
+    # A reversing debit takes back a credit, and pays nobody.
+    if direction == "DBIT" and not is_reversed:
+        return BankOutcome.DEBITED
+    return BankOutcome.OTHER
+
+
+def _amount(transfer: Record, batch: Record | None, entry: Record | None) -> tuple[str, str]:
+    """Return the instructed amount, or else the booked amount, which may include charges or a conversion.
+
+    The currency is returned with it. batch, entry: None if their totals may include other transfers."""
+    if instructed := money(transfer, INSTRUCTED):
+        return instructed
+    if entry and (instructed := money(entry, INSTRUCTED)):
+        return instructed
+
+    if booked := money(transfer, *BOOKED):
+        return booked
+    if batch and (booked := money(batch, "Btch/TtlAmt")):
+        return booked
+    if entry and (booked := money(entry, *BOOKED)):
+        return booked
+    return "", ""
+
+
+def _other_party(account: Record, transfer: Record, outcome: BankOutcome, direction: str) -> tuple[str, str]:
+    """Return the IBAN and the name of the party that is not the account's owner; empty if that is unclear."""
+    creditor = _party(transfer, "Cdtr")
+    debtor = _party(transfer, "Dbtr")
+    if outcome not in (BankOutcome.RETURNED, BankOutcome.REJECTED):
+        return creditor if direction == "DBIT" else debtor
+
+    # In a return, some banks keep the roles of the original transfer, and others swap them.
+    own_iban = iban_of(account, "Acct/Id/IBAN")
+    own_name = line(account.first("Acct/Ownr/Nm"))
+    others_by_iban = []
+    others_by_name = []
+    for iban, name in (creditor, debtor):
+        if iban not in ("", own_iban):
+            others_by_iban.append((iban, name))
+        elif not iban and name not in ("", own_name):
+            others_by_name.append((iban, name))
+
+    others = others_by_iban or others_by_name
+    return others[0] if len(others) == 1 else ("", "")
+
+
+def _party(transfer: Record, role: str) -> tuple[str, str]:
+    """Return the IBAN and the name of a transfer's creditor (Cdtr) or debtor (Dbtr)."""
+    iban = iban_of(transfer, f"RltdPties/{role}Acct/Id/IBAN")
+    name = line(transfer.first(f"RltdPties/{role}/Nm"))
+    return iban, name
+
+
+def _booking_date(entry: Record) -> str:
+    try:
+        day = date.fromisoformat(entry.first("BookgDt/Dt", "BookgDt/DtTm")[:10])
+    except ValueError:
+        return ""
+    return day.isoformat() if 1970 < day.year < 3000 else ""
+
+
+def _booking_time(entry: Record) -> str:
+    """Return the booking's time, unless it is the bank's local time or the bank also gives a plain day."""
+    text = entry.first("BookgDt/DtTm").upper()
+    if "T" not in text or entry.first("BookgDt/Dt") or not _booking_date(entry):
+        return ""
+    try:
+        # In ISO 20022, 24:00:00 is the end of the day.
+        moment = datetime.fromisoformat(text.replace("T24:00:00", "T23:59:59"))
+    except ValueError:
+        return ""
+    return moment.isoformat() if moment.tzinfo else ""
+
+
+def _mentioned(entry: Record, transfer: Record) -> str:
+    """Return what looks like the end of a payment's id in the texts. Banks wrap a text at any place."""
+    text = "".join(transfer.all("RmtInf/Ustrd", "AddtlTxInf")) + entry.first("AddtlNtryInf")
+    id_match = _OWN_ID.search(text.replace(" ", ""))
+    return id_match[0] if id_match else ""

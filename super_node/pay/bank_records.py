@@ -1,0 +1,127 @@
+"""The records of a bank's reply: which fields are kept, and how their texts are converted."""
+
+from __future__ import annotations
+
+import re
+from decimal import Decimal
+
+import msgspec
+
+from super_node.pay.bank_reports import BankReplyError
+
+MAX_TEXT = 500  # characters of a field; no field that is read may have more
+_LINE_BYTES = 200
+
+_AMOUNT = re.compile(r"\+?([0-9]{1,18}(\.[0-9]{0,18})?|\.[0-9]{1,18})")
+_PLACEHOLDERS = {"NOTPROVIDED", "NONREF"}
+_REASONS = {
+    "AC01": "incorrect account number",
+    "AC03": "invalid recipient's account number",
+    "AC04": "closed account",
+    "AC06": "blocked account",
+    "AG01": "transfer forbidden on this account",
+    "AG02": "invalid bank operation code",
+    "AM04": "insufficient funds",
+    "AM05": "duplicate payment",
+    "BE01": "name does not match the account",
+    "BE04": "recipient's address is missing or incorrect",
+    "CNOR": "recipient's bank is not reachable",
+    "DT01": "invalid date",
+    "DU01": "duplicate message id",
+    "DU02": "duplicate batch id",
+    "DU03": "duplicate transaction",
+    "DU04": "duplicate end-to-end id",
+    "DU05": "duplicate instruction id",
+    "DUPL": "duplicate payment",
+    "FF01": "invalid file format",
+    "FOCR": "returned after a cancellation request",
+    "MD07": "recipient is deceased",
+    "MS02": "refused by the customer",
+    "MS03": "no reason given by the bank",
+    "RC01": "incorrect bank identifier",
+    "RF01": "reference is not unique",
+    "RR01": "payer's account or id is missing",
+    "RR02": "payer's name or address is missing",
+    "RR03": "recipient's name or address is missing",
+    "RR04": "regulatory reason",
+    "TM01": "received after the cut-off time",
+}
+
+SUBFAMILY = "BkTxCd/Domn/Fmly/SubFmlyCd"
+INSTRUCTED = "AmtDtls/InstdAmt/Amt"
+BOOKED = ("AmtDtls/TxAmt/Amt", "Amt")
+RETURN = ("RtrInf/Rsn/Cd", "RtrInf/Rsn/Prtry", "RtrInf/AddtlInf", "RtrInf/OrgnlBkTxCd/Domn/Cd")
+# The paths that are read below a record. Later versions put Pty around a party's name; it is left out here.
+FIELDS = (
+    *("OrgnlMsgId", "OrgnlPmtInfId", "OrgnlEndToEndId", "OrgnlNbOfTxs", "OrgnlCtrlSum"),
+    *("GrpSts", "PmtInfSts", "TxSts", "NbOfTxsPerSts/DtldSts", "NbOfTxsPerSts/DtldNbOfTxs"),
+    *("StsRsnInf/Rsn/Cd", "StsRsnInf/Rsn/Prtry", "StsRsnInf/AddtlInf"),
+    *("OrgnlTxRef/Amt/InstdAmt", "OrgnlTxRef/Cdtr/Nm", "OrgnlTxRef/CdtrAcct/Id/IBAN"),
+    *("Acct/Id/IBAN", "Acct/Ownr/Nm", "CdtDbtInd", "RvslInd", "Sts/Cd", "BookgDt/Dt", "BookgDt/DtTm"),
+    *("Btch/MsgId", "Btch/PmtInfId", "Btch/NbOfTxs", "Btch/TtlAmt", "AddtlNtryInf", "AddtlTxInf"),
+    *("Refs/MsgId", "Refs/PmtInfId", "Refs/EndToEndId", SUBFAMILY, INSTRUCTED, *BOOKED, *RETURN),
+    *("AcctSvcrRef", "Refs/AcctSvcrRef", "RmtInf/Ustrd"),
+    *("RltdPties/Cdtr/Nm", "RltdPties/CdtrAcct/Id/IBAN", "RltdPties/Dbtr/Nm", "RltdPties/DbtrAcct/Id/IBAN"),
+)
+
+
+class Record(msgspec.Struct, gc=False):
+    """An element of PARTS or a message: the texts of its fields by path, and the records inside it."""
+
+    tag: str
+    fields: dict[str, list[str]] = {}
+    parts: list[Record] = []
+
+    def all(self, *paths: str) -> list[str]:
+        return [text for path in paths for text in self.fields.get(path, ())]
+
+    def first(self, *paths: str) -> str:
+        for path in paths:
+            if path in self.fields:
+                return self.fields[path][0]
+        return ""
+
+    def code(self, *paths: str) -> str:
+        return self.first(*paths).upper()
+
+
+def line(text: str) -> str:
+    """Return a bank's text as one short line without control characters."""
+    if not text.isprintable():
+        text = "".join(character if character.isprintable() else " " for character in text[:MAX_TEXT])
+    line = " ".join(text.split())
+    return line.encode()[:_LINE_BYTES].decode(errors="ignore").rstrip()
+
+
+def reference(record: Record, *paths: str) -> str:
+    """Return the first of these ids that is not a placeholder."""
+    for reference in record.all(*paths):
+        if reference.upper() not in _PLACEHOLDERS:
+            return line(reference)
+    return ""
+
+
+def iban_of(record: Record, path: str) -> str:
+    return line(record.first(path)).replace(" ", "").upper()
+
+
+def money(record: Record, *paths: str) -> tuple[str, str] | None:
+    """Return the first of these amounts as a plain decimal, and its currency; None if the record has none."""
+    for path in paths:
+        text = record.first(path)
+        if not text:
+            continue
+        if not _AMOUNT.fullmatch(text):
+            raise BankReplyError(f"has the invalid amount {text[:40]!r}: download it again")
+
+        amount = f"{Decimal(text):f}"
+        currency = line(record.first(f"{path}@Ccy"))
+        return amount, currency
+    return None
+
+
+def reason_of(record: Record, element: str) -> str:
+    """Return the codes with their meanings, and then the bank's own text."""
+    codes = record.all(f"{element}/Rsn/Cd", f"{element}/Rsn/Prtry")
+    named = ", ".join(f"{code} {_REASONS.get(code.upper(), '')}".rstrip() for code in dict.fromkeys(codes))
+    return line(": ".join(filter(None, (named, " ".join(record.all(f"{element}/AddtlInf"))))))

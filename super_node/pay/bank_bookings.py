@@ -1,4 +1,8 @@
-"""Turns the bookings of a camt.052, camt.053 or camt.054 into reports."""
+"""Turns the bookings on a bank account (camt.052, camt.053 or camt.054) into BankReports.
+
+A booking, which ISO 20022 calls an entry, is one debit or credit. It can contain batches, and a batch can
+contain transfers. A bank may omit either level.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +31,15 @@ _CHARGE_CODES = {"CHRG", "FEES", "COMM"}
 
 
 def entry_reports(account: Record, entry: Record, statement: int, place: int) -> Iterator[BankReport]:
-    """Yield a report for each transfer of a booking, and for each batch that lists no transfers."""
+    """Yield a report for each transfer of a booking, and for each batch that lists no transfers.
+
+    `statement` and `position` are the positions of the statement and of the booking in the file."""
     batches = entry.parts or [Record("NtryDtls")]
     entry_direction = entry.code("CdtDbtInd")
     booked_on = _booking_date(entry)
     booked_at = _booking_time(entry)
-    # A booking can net debits and credits. If none has the booking's direction, their indicators are wrong.
+    # A booking can net debits and credits, so each transfer may have its own direction. If no transfer has
+    # the booking's direction, the transfers' directions are wrong and are ignored.
     is_netted = _has_transfer_in_direction(batches, entry_direction)
 
     for batch in batches:
@@ -55,7 +62,7 @@ def entry_reports(account: Record, entry: Record, statement: int, place: int) ->
             names_payment = bool(payment_id or iban or name)
             whole_file = is_alone and names_batch and not names_payment
 
-            # The totals of the batch and the booking are this report's only if it covers all of them.
+            # The total of the batch or the booking applies only if this report covers all of its transfers.
             is_only_transfer = is_alone and batch.first("Btch/NbOfTxs").lstrip("0") in ("", "1")
             covered_batch = None
             covered_entry = None
@@ -98,11 +105,11 @@ def _has_transfer_in_direction(batches: list[Record], direction: str) -> bool:
 
 
 def _entry_outcome(entry: Record, transfer: Record, direction: str) -> BankOutcome:
-    """Return the outcome of one transfer of a booking. direction: DBIT or CRDT."""
+    """Return the outcome of one transfer of a booking. `direction` is DBIT or CRDT."""
     status = entry.code("Sts", "Sts/Cd")
     if status not in _ENTRY_STATUSES:
         return BankOutcome.UNKNOWN
-    if status == "INFO" and transfer.first(*RETURN):  # it has failed before it was booked
+    if status == "INFO" and transfer.first(*RETURN):  # the transfer failed before it was booked
         if DUPLICATE.search(reason_of(transfer, "RtrInf")):
             return BankOutcome.DUPLICATE
         return BankOutcome.REJECTED
@@ -127,9 +134,10 @@ def _entry_outcome(entry: Record, transfer: Record, direction: str) -> BankOutco
 
 
 def _amount(transfer: Record, batch: Record | None, entry: Record | None) -> tuple[str, str]:
-    """Return the instructed amount, or else the booked amount, which may include charges or a conversion.
+    """Return a transfer's amount and currency.
 
-    The currency is returned with it. batch, entry: None if their totals may include other transfers."""
+    The instructed amount is preferred, because the booked amount may include charges or a conversion. `batch`
+    and `entry` are None if their totals may include other transfers."""
     if instructed := money(transfer, INSTRUCTED):
         return instructed
     if entry and (instructed := money(entry, INSTRUCTED)):
@@ -145,7 +153,7 @@ def _amount(transfer: Record, batch: Record | None, entry: Record | None) -> tup
 
 
 def _other_party(account: Record, transfer: Record, outcome: BankOutcome, direction: str) -> tuple[str, str]:
-    """Return the IBAN and the name of the party that is not the account's owner; empty if that is unclear."""
+    """Return the IBAN and the name of the party that does not own the account. Both are empty if unclear."""
     creditor = _party(transfer, "Cdtr")
     debtor = _party(transfer, "Dbtr")
     if outcome not in (BankOutcome.RETURNED, BankOutcome.REJECTED):
@@ -174,6 +182,7 @@ def _party(transfer: Record, role: str) -> tuple[str, str]:
 
 
 def _booking_date(entry: Record) -> str:
+    """Return the booking's date as YYYY-MM-DD, or "" if it is missing or implausible."""
     try:
         day = date.fromisoformat(entry.first("BookgDt/Dt", "BookgDt/DtTm")[:10])
     except ValueError:
@@ -182,10 +191,11 @@ def _booking_date(entry: Record) -> str:
 
 
 def _booking_time(entry: Record) -> str:
-    """Return the booking's time, unless it is the bank's local time or the bank also gives a plain day."""
+    """Return the booking's time, or "" if it has no offset from UTC or the bank also states a plain date."""
     text = entry.first("BookgDt/DtTm").upper()
     if "T" not in text or entry.first("BookgDt/Dt") or not _booking_date(entry):
         return ""
+
     try:
         # In ISO 20022, 24:00:00 is the end of the day.
         moment = datetime.fromisoformat(text.replace("T24:00:00", "T23:59:59"))
@@ -195,7 +205,9 @@ def _booking_time(entry: Record) -> str:
 
 
 def _mentioned(entry: Record, transfer: Record) -> str:
-    """Return what looks like the end of a payment's id in the texts. Banks wrap a text at any place."""
+    """Return the part of the free text that looks like the end of a payment's id, or "" if there is none.
+
+    Spaces are ignored, because banks wrap a text at any position."""
     text = "".join(transfer.all("RmtInf/Ustrd", "AddtlTxInf")) + entry.first("AddtlNtryInf")
     id_match = _OWN_ID.search(text.replace(" ", ""))
     return id_match[0] if id_match else ""

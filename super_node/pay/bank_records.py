@@ -1,4 +1,9 @@
-"""The records of a bank's reply: which fields are kept, and how their texts are converted."""
+"""The records that the parser (pay/bank_replies.py) collects from a bank's reply, and their fields.
+
+A record is an XML element that stands for a message, an account, a booking, a batch or a transfer. A field is
+an element inside a record, and is identified by its path from that record. The functions here convert fields
+into the values of a BankReport.
+"""
 
 from __future__ import annotations
 
@@ -9,11 +14,11 @@ import msgspec
 
 from super_node.pay.bank_reports import BankReplyError
 
-MAX_TEXT = 500  # characters of a field; no field that is read may have more
-_LINE_BYTES = 200
+MAX_TEXT = 500  # the characters that are kept of a field; no field in FIELDS may be longer
+_LINE_BYTES = 200  # the limit for a text in a report
 
 _AMOUNT = re.compile(r"\+?([0-9]{1,18}(\.[0-9]{0,18})?|\.[0-9]{1,18})")
-_PLACEHOLDERS = {"NOTPROVIDED", "NONREF"}
+_PLACEHOLDERS = {"NOTPROVIDED", "NONREF"}  # values that banks write instead of a missing id
 _REASONS = {
     "AC01": "incorrect account number",
     "AC03": "invalid recipient's account number",
@@ -51,7 +56,7 @@ SUBFAMILY = "BkTxCd/Domn/Fmly/SubFmlyCd"
 INSTRUCTED = "AmtDtls/InstdAmt/Amt"
 BOOKED = ("AmtDtls/TxAmt/Amt", "Amt")
 RETURN = ("RtrInf/Rsn/Cd", "RtrInf/Rsn/Prtry", "RtrInf/AddtlInf", "RtrInf/OrgnlBkTxCd/Domn/Cd")
-# The paths that are read below a record. Later versions put Pty around a party's name; it is left out here.
+# The paths of the fields that are kept. They omit the Pty element that later versions put around a name.
 FIELDS = (
     *("OrgnlMsgId", "OrgnlPmtInfId", "OrgnlEndToEndId", "OrgnlNbOfTxs", "OrgnlCtrlSum"),
     *("GrpSts", "PmtInfSts", "TxSts", "NbOfTxsPerSts/DtldSts", "NbOfTxsPerSts/DtldNbOfTxs"),
@@ -66,22 +71,25 @@ FIELDS = (
 
 
 class Record(msgspec.Struct, gc=False):
-    """An element of PARTS or a message: the texts of its fields by path, and the records inside it."""
+    """A message, or an element that PARTS in pay/bank_outline.py lists."""
 
     tag: str
-    fields: dict[str, list[str]] = {}
-    parts: list[Record] = []
+    fields: dict[str, list[str]] = {}  # the texts by path; an amount's currency is under "<path>@Ccy"
+    parts: list[Record] = []  # the records inside this record
 
     def all(self, *paths: str) -> list[str]:
+        """Return all texts at these paths."""
         return [text for path in paths for text in self.fields.get(path, ())]
 
     def first(self, *paths: str) -> str:
+        """Return the first text at any of these paths, or "" if there is none."""
         for path in paths:
             if path in self.fields:
                 return self.fields[path][0]
         return ""
 
     def code(self, *paths: str) -> str:
+        """Return the first text at any of these paths, in upper case."""
         return self.first(*paths).upper()
 
 
@@ -94,7 +102,7 @@ def line(text: str) -> str:
 
 
 def reference(record: Record, *paths: str) -> str:
-    """Return the first of these ids that is not a placeholder."""
+    """Return the first id at these paths that is not a placeholder, or "" if there is none."""
     for reference in record.all(*paths):
         if reference.upper() not in _PLACEHOLDERS:
             return line(reference)
@@ -102,11 +110,12 @@ def reference(record: Record, *paths: str) -> str:
 
 
 def iban_of(record: Record, path: str) -> str:
+    """Return the IBAN at this path, in upper case and without spaces."""
     return line(record.first(path)).replace(" ", "").upper()
 
 
 def money(record: Record, *paths: str) -> tuple[str, str] | None:
-    """Return the first of these amounts as a plain decimal, and its currency; None if the record has none."""
+    """Return the first amount at these paths as a plain decimal with its currency, or None without one."""
     for path in paths:
         text = record.first(path)
         if not text:
@@ -121,7 +130,7 @@ def money(record: Record, *paths: str) -> tuple[str, str] | None:
 
 
 def reason_of(record: Record, element: str) -> str:
-    """Return the codes with their meanings, and then the bank's own text."""
+    """Return the reason codes in `element` with their meanings, followed by the bank's free text."""
     codes = record.all(f"{element}/Rsn/Cd", f"{element}/Rsn/Prtry")
     named = ", ".join(f"{code} {_REASONS.get(code.upper(), '')}".rstrip() for code in dict.fromkeys(codes))
     return line(": ".join(filter(None, (named, " ".join(record.all(f"{element}/AddtlInf"))))))

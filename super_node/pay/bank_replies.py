@@ -1,12 +1,16 @@
-"""Reads a bank's reply in ISO 20022: a status report (pain.002), an account report (camt.052), a statement
-(camt.053) or a notification (camt.054). The result has one BankReport for each transfer, or for a batch
-whose transfers the bank omits.
+"""Parses a bank's reply in ISO 20022 XML, within limits on its size.
+
+A reply is a status report (pain.002), an account report (camt.052), a statement (camt.053) or a notification
+(camt.054). The parser collects the following elements as records (pay/bank_records.py):
 
     pain.002  OrgnlGrpInfAndSts (the file), OrgnlPmtInfAndSts (a batch) > TxInfAndSts (a transfer)
     camt      Rpt, Stmt or Ntfctn (an account) > Ntry (a booking) > NtryDtls (a batch) > TxDtls (a transfer)
 
+pay/bank_statuses.py interprets the records of a pain.002, and pay/bank_bookings.py those of a camt message.
+The result has one BankReport for each transfer, or for a batch whose transfers the bank omits.
+
 Elements are found by their local names, which the versions and the national variants share. The file is not
-validated against a schema, and no element tree is built: only the fields in _FIELDS are kept.
+validated against a schema, and no element tree is built: only the fields in FIELDS are kept.
 """
 
 from __future__ import annotations
@@ -25,9 +29,9 @@ from super_node.pay.bank_statuses import status_reports
 
 _MB = 1024 * 1024
 MAX_BYTES = 400 * _MB  # a transfer with all details takes up to 4 kB in an indented statement
-MAX_RECORDS = 1_000_000  # a transfer takes up to three
+MAX_RECORDS = 1_000_000  # a transfer takes up to three records
 _MAX_DEPTH = 64
-_MAX_OUTSIDE = 10_000  # elements of an envelope
+_MAX_OUTSIDE = 10_000  # the limit for elements outside a message, such as those of an envelope
 
 _KIND = re.compile(r"\b(pain|camt|pacs)\.[0-9]{3}(\.[0-9]{3}\.[0-9]{2})?")
 _DOWNLOAD = "download the bank's pain.002, camt.052, camt.053 or camt.054 as XML"
@@ -41,7 +45,7 @@ _OTHER_FORMATS = {
 
 
 def parse(content: bytes) -> BankReply:
-    """Return the reports in a bank's reply. Raises BankReplyError."""
+    """Return the reports in a bank's reply. Raise BankReplyError if the file cannot be read."""
     if len(content) > MAX_BYTES:
         raise BankReplyError(TOO_LARGE)
     for magic, problem in _OTHER_FORMATS.items():
@@ -61,9 +65,10 @@ def parse(content: bytes) -> BankReply:
 
 
 def count_reports(repaired: bytes, most: int) -> int:
-    """Return how many reports a file has at least, without parsing it. The count ends once it exceeds `most`.
+    """Return a lower bound for the number of a file's reports, without parsing the file.
 
-    Raises BankReplyError if the file has too many records."""
+    `repaired` is the content that bank_encodings.repair returns. Counting stops once the number exceeds
+    `limit`. Raise BankReplyError if the file has too many records."""
     outline = count_records(repaired, Outline(records=MAX_RECORDS, reports=most))
     _check_records(outline.records)
     return outline.reports
@@ -80,7 +85,7 @@ def _check_records(count: int) -> None:
 
 
 def _steps() -> dict[tuple[str, str], str]:
-    """Return the path of each element on the way to a field, by its parent's path and its own name."""
+    """Return the path of each element on the way to a field, keyed by its parent's path and its own name."""
     steps = {}
     for names in (field.split("/") for field in FIELDS):
         paths = ["/".join(names[:length]) for length in range(len(names) + 1)]
@@ -93,19 +98,22 @@ _STEPS = _steps()
 
 
 class _Reader:
-    """Collects records from expat's events. Namespace processing is off, because it would copy a namespace,
-    however long, into the name of every element."""
+    """A handler of expat's events, which collects records and turns them into reports.
+
+    Namespace processing is off, because it would copy a namespace, however long, into the name of every
+    element."""
 
     def __init__(self) -> None:
-        self._kind = ""
+        self._kind = ""  # the type and version of the first message
         self._reports: list[BankReport] = []
-        self._namespaces: dict[str, str] = {}  # by prefix
-        self._records: list[Record] = []  # that are open
-        self._paths: list[str | None] = []  # of the open elements: "" for a record, None if it is not read
-        self._text = ""
-        self._currency = ""
+        self._namespaces: dict[str, str] = {}  # the declared namespaces, by prefix
+        self._records: list[Record] = []  # the open records, outermost first
+        # The path of each open element within its record: "" for a record, None for a skipped element.
+        self._paths: list[str | None] = []
+        self._text = ""  # the current field's text so far
+        self._currency = ""  # the current field's Ccy attribute
         self._record_count = self._outside_count = 0
-        self._ended: Counter[str] = Counter()  # records, by tag
+        self._ended: Counter[str] = Counter()  # the number of completed records, by tag
 
     def read(self, content: bytes, encoding: str | None) -> BankReply:
         parser = expat.ParserCreate(encoding, intern=None)
@@ -114,6 +122,7 @@ class _Reader:
         parser.StartElementHandler = self._start
         parser.EndElementHandler = self._end
         parser.CharacterDataHandler = self._characters
+
         try:
             for begin in range(0, len(content), _MB):
                 parser.Parse(content[begin : begin + _MB], False)
@@ -124,6 +133,7 @@ class _Reader:
             raise BankReplyError(f"is damaged or incomplete XML ({error}): download it again") from None
         except (LookupError, ValueError):
             raise BankReplyError("declares an encoding that is not supported: download it as UTF-8") from None
+
         if not self._kind:
             raise BankReplyError(_NOT_A_REPLY)
         return BankReply(self._kind, self._reports)
@@ -179,6 +189,7 @@ class _Reader:
             self._text = (self._text + text).lstrip()[:MAX_TEXT]
 
     def _end(self, _tag: str) -> None:
+        """Store the text of the field that ends, or complete the record that ends."""
         path = self._paths.pop()
         if path and self._text:
             fields = self._records[-1].fields

@@ -1,4 +1,8 @@
-"""Turns the records of a status report (pain.002) into reports."""
+"""Turns a bank's status report (pain.002) into BankReports.
+
+A status report tells whether the bank has accepted a payment file. It can have a status at three levels: the
+file, a batch in the file, and a transfer in a batch. A level without a status inherits the enclosing level's.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,8 @@ _OUTCOMES: dict[str, BankOutcome] = {
     **dict.fromkeys(
         ("RCVD", "PDNG", "ACTC", "PATC", "ACCP", "ACFC", "ACSP", "ACWC", "ACWP"), BankOutcome.PENDING
     ),
-    # Verification of payee: a match; a close match, no match, no result, and a file with any of these.
+    # Verification of payee. RCVC is a match. The others are a close match, no match, no result, and a file
+    # with any of these three.
     "RCVC": BankOutcome.PENDING,
     **dict.fromkeys(("RVMC", "RVNM", "RVNA", "RVCM"), BankOutcome.UNVERIFIED),
 }
@@ -36,12 +41,15 @@ class _Status(NamedTuple):
     is_duplicate: bool = False
 
     def of_part(self, record: Record) -> _Status:
+        """Return the status of `record`, which is one level below this status."""
         code = record.code("GrpSts", "PmtInfSts", "TxSts") or self.code
         inherits = code == self.code or _OUTCOMES.get(code) == BankOutcome.REJECTED
         reason = reason_of(record, "StsRsnInf")
+
         texts = record.all("StsRsnInf/Rsn/Cd", "StsRsnInf/Rsn/Prtry", "StsRsnInf/AddtlInf")
         if any(map(DUPLICATE.search, texts)):
             return _Status(code, reason, is_duplicate=True)
+
         if inherits and (self.is_duplicate or not reason):
             reason = self.reason
         return _Status(code, reason, self.is_duplicate)
@@ -55,10 +63,12 @@ class _Status(NamedTuple):
 
     @property
     def in_full(self) -> str:
+        """The status code and the reason, as one line."""
         return line(f"status {self.code or 'missing'}: {self.reason}".removesuffix(": "))
 
     @property
     def explained(self) -> str:
+        """The text for a report's reason. It includes the status code if the outcome is too unspecific."""
         if self.outcome in (BankOutcome.OTHER, BankOutcome.UNVERIFIED):
             return self.in_full
         return self.reason or ("cancelled" if self.code == "CANC" else "")
@@ -69,6 +79,7 @@ def status_reports(message: Record) -> Iterator[BankReport]:
     file = next((part for part in message.parts if part.tag == "OrgnlGrpInfAndSts"), None)
     if file is None:
         raise BankReplyError("is a pain.002 that does not name the original file: download it again")
+
     file_status = _Status().of_part(file)
     file_counts = _counted_outcomes(file)
     message_id = reference(file, "OrgnlMsgId")
@@ -110,11 +121,12 @@ def _transfer_status(transfer: Record, status: _Status, file_id: str) -> BankRep
 
 
 def _count(text: str) -> int:
+    """Return the number in `text`, or 0 if it is missing or invalid."""
     return int(text) if re.fullmatch("[0-9]{1,15}", text) else 0
 
 
 def _counted_outcomes(record: Record) -> Counter[BankOutcome]:
-    """Return how many transfers of each outcome a file or a batch counts, without the counts of zero."""
+    """Return the bank's count of transfers for each outcome in a file or a batch. Omit counts of zero."""
     codes = record.all("NbOfTxsPerSts/DtldSts")
     count_texts = record.all("NbOfTxsPerSts/DtldNbOfTxs")
 
@@ -130,16 +142,16 @@ def _batch_status(
 ) -> tuple[BankOutcome, str] | None:
     """Return the outcome and the reason for a whole batch, or None if only the listed transfers have one.
 
-    Beside a list of transfers, the batch's status may only summarize that list. It then counts for all
-    transfers only if the batch has a reason of its own, or if the bank's counts confirm it.
-    size: the number of transfers in the batch; 0 if the bank omits it."""
+    If the bank lists transfers, the batch's status may be a mere summary of that list. The status then
+    applies to all transfers only if the batch has a reason of its own, or if the bank's counts confirm it.
+    `size` is the number of transfers in the batch, or 0 if the bank omits it."""
     outcome = _outcome_of(status.code)
     if outcome == BankOutcome.UNVERIFIED:
         return None if listed else (outcome, status.in_full)
 
     transfer_outcomes = {report.outcome for report in listed} | counts.keys()
     duplicate = None
-    if BankOutcome.DUPLICATE in transfer_outcomes:  # its status code is that of a rejection
+    if BankOutcome.DUPLICATE in transfer_outcomes:  # a duplicate has the status code of a rejection
         duplicate = next(report for report in listed if report.outcome == BankOutcome.DUPLICATE)
         transfer_outcomes.remove(BankOutcome.DUPLICATE)
         transfer_outcomes.add(BankOutcome.REJECTED)

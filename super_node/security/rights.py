@@ -95,7 +95,7 @@ def rights_of(line: str) -> Rights:
 
 
 def hash_of(secret: str) -> str:
-    """What is kept of a secret."""
+    """Return the SHA-256 of a password or token, which is stored instead of the secret itself."""
     return hashlib.sha256(secret.encode("utf-8", "surrogateescape")).hexdigest()
 
 

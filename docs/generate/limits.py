@@ -446,13 +446,13 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
     "Users": [
         ("Cluster users", users.MAX_USERS, "A new user is rejected"),
         ("User name, of letters, digits and `_ . @ -`", _longest(rights.NAME, "a"), _REJECTED),
-        ("Password", f"At least {acl_rules.SHORTEST_SECRET} characters", _REJECTED),
+        ("Password", f"At least {acl_rules.MIN_SECRET_LENGTH} characters", _REJECTED),
         ("Rules of a cluster user, as `ACL LIST` prints them", _size(users.MAX_USER_BYTES), _REJECTED),
         ("Rules in one `ACL SETUSER`; names in one `ACL DELUSER`", users.MAX_ACL_ARGUMENTS, _REJECTED),
         ("Reply of `ACL LIST`", _size(connection.MAX_UNREAD_BYTES), "Rejected. Use `ACL USERS`"),
         ("Users file", _size(users_file.MAX_FILE_BYTES), "The file is rejected"),
         ("Line of the users file", f"{users_file.MAX_LINE:,} characters", "The file is rejected"),
-        ("Mistakes reported for the users file", permissions.MOST_PROBLEMS, "The node stops reading"),
+        ("Mistakes reported for the users file", permissions.MAX_PROBLEMS, "The node stops reading"),
         ("Time to log in", _time(connection.GRACE_S), "The client is disconnected"),
         (
             "Request before the login",

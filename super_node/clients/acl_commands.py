@@ -31,7 +31,7 @@ def prepare_for_log(users: Users, arguments: Arguments) -> Error | None:
     """Validate ACL SETUSER or ACL DELUSER, and replace each password in `arguments` with its hash.
 
     Return the error if this node rejects the command, or else None."""
-    if users.of_cluster is None:
+    if users.replicated_in_force is None:
         return _NO_FILE
     if len(arguments) > 3 + MAX_ACL_ARGUMENTS:
         return TOO_LONG
@@ -83,14 +83,15 @@ def _generate(_connection: Connection, arguments: Arguments) -> Reply:
 @_admin("ACL USERS", arity=2, bulk=True, help="Lists the user names")
 def _users(connection: Connection, _arguments: Arguments) -> Reply:
     users = connection.server.users
-    replicated = [name for name in list(users.of_cluster or ()) if name not in users.by_name]
+    replicated = [name for name in list(users.replicated_in_force or ()) if name not in users.by_name]
     return [*users.by_name, *replicated]
 
 
 @_admin("ACL LIST", arity=2, bulk=True, help="Lists the users and their permissions in ACL file format")
 def _list(connection: Connection, _arguments: Arguments) -> Reply:
     users = connection.server.users
-    replicated = dict(users.of_cluster or {})  # copied in one step, because the worker thread may change it
+    # The mapping is copied in one step, because the worker thread may change it.
+    replicated = dict(users.replicated_in_force or {})
     lines = [user.acl for user in users.by_name.values()]
     lines += [f"user {name} {rules}" for name, rules in replicated.items() if name not in users.by_name]
 

@@ -36,7 +36,7 @@ def need_of(connection: Connection, command: Command, arguments: Arguments) -> N
     queued = connection.queue is not None
     if command.reach is Reach.MESSAGE:
         # A replicated user may have changed. Inside MULTI, the transaction's log entry checks that.
-        return Need.MUST if connection.user.mark and not queued else None
+        return Need.MUST if connection.user.rules_hash and not queued else None
     if command.name == b"INFO":
         return Need.BRIEFLY if not queued and counts_keys(arguments) else None
     if command.name in _TOPOLOGY_COMMANDS:
@@ -49,7 +49,9 @@ def need_of(connection: Connection, command: Command, arguments: Arguments) -> N
         return Need.MUST
     if not logins.depends_on_users(connection, command, arguments):
         return None
-    return Need.TRY if command.name in logins.ABOUT_ALL_USERS and not connection.user.mark else Need.MUST
+    if command.name in logins.ABOUT_ALL_USERS and not connection.user.rules_hash:
+        return Need.TRY
+    return Need.MUST
 
 
 def request(connection: Connection, briefly: bool) -> Request:

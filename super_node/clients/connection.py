@@ -106,9 +106,9 @@ class Connection:
         users = self.server.users
         # The replicated user that the client's certificate names. It is set only until the node has caught up
         # with the log and looked the user up (clients/logins.py).
-        self.certificate_user = name if users.is_up_to_cluster(name) else ""
+        self.certificate_user = name if users.may_be_replicated(name) else ""
         self.lookup_error: Error | None = None  # set if that lookup has failed
-        self.user: User = users.default if self.certificate_user else users.at_first(name)
+        self.user: User = users.default if self.certificate_user else users.initial_user(name)
 
         self.protocol = 2
         self.name = b""

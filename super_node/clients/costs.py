@@ -174,7 +174,7 @@ class _Data:
 
     def users(self) -> float:
         """Return how many users there are."""
-        return self.rows(len(self.server.users.by_name) + len(self.server.users.of_cluster or ()))
+        return self.rows(len(self.server.users.by_name) + len(self.server.users.replicated_in_force or ()))
 
     def matching(self, arguments: Arguments) -> float:
         """Return the cost of KEYS, SCAN or PUBSUB CHANNELS. Raise RefusedError for invalid arguments."""

@@ -161,13 +161,13 @@ class _Plan:
 
         request = ClientRequest(self._request_commands, self._writes, connection.protocol, self._on_replies)
         connection.request = request
-        # Only a replicated user has a mark, a hash of the user's rules. clients/logins.py explains this.
-        if self._user.mark and not self._writes:
+        # Only a replicated user has a rules_hash. clients/logins.py explains these two cases.
+        if self._user.rules_hash and not self._writes:
             request.stays = True
             request.on_done = self._on_replies_unless_revoked
-        elif self._user.mark and not self._bypasses_log:
+        elif self._user.rules_hash and not self._bypasses_log:
             request.commands = [
-                [b"~AS", self._user.name.encode(), self._user.mark, *inner]
+                [b"~AS", self._user.name.encode(), self._user.rules_hash, *inner]
                 for inner in self._request_commands
             ]
 

@@ -28,7 +28,7 @@ _ABOUT_ONE_USER = (b"ACL GETUSER", b"ACL DRYRUN")
 
 def depends_on_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether the command depends on the replicated users, so that the node must catch up first."""
-    if command.kind is READ or command.kind is WRITE or connection.server.users.of_cluster is None:
+    if command.kind is READ or command.kind is WRITE or connection.server.users.replicated_in_force is None:
         return False
 
     queue = connection.queue
@@ -41,14 +41,14 @@ def depends_on_users(connection: Connection, command: Command, arguments: Argume
 
 def _needs_latest_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
     if command.name in _LOGINS:
-        return any(map(connection.server.users.is_up_to_cluster, _names_in(arguments)))
-    if connection.user.mark and (command.admin or command.kind is not CONNECTION):
+        return any(map(connection.server.users.may_be_replicated, _names_in(arguments)))
+    if connection.user.rules_hash and (command.admin or command.kind is not CONNECTION):
         # RAFT REMOVE, RAFT BACKUP, SLOWLOG and similar commands are neither logged nor linearizable reads, so
         # nothing else would notice that the user has changed.
         return True
     if command.name in _ABOUT_ONE_USER:
         name = arguments[2].decode("latin-1")
-        return connection.server.users.is_up_to_cluster(name)
+        return connection.server.users.may_be_replicated(name)
     return command.name in ABOUT_ALL_USERS
 
 
@@ -73,9 +73,9 @@ def look_up_certificate(connection: Connection) -> Request:
         connection.certificate_user = ""
 
         if failure is None:
-            connection.user = users.at_first(name)
-        elif not users.is_default_anyway(name):
-            connection.user = users.stranger
+            connection.user = users.initial_user(name)
+        elif not users.may_fall_back_to_default(name):
+            connection.user = users.unauthenticated
             connection.lookup_error = failure
 
     return read_version(connection, log_in)

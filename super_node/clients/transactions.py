@@ -215,7 +215,7 @@ def refused(connection: Connection, error: Error, arguments: Arguments) -> Error
     if isinstance(error, Denied):
         context = "toplevel" if connection.queue is None else "multi"
         log = connection.server.users.log
-        log.add(error.reason, error.what, connection.user.name, describe(connection), context)
+        log.add(error.reason, error.object_name, connection.user.name, describe(connection), context)
 
     if arguments[:1] and arguments[0].upper() == b"EXEC":
         _end(connection)

@@ -17,10 +17,10 @@ from super_node.pay.bank_records import (
     SUBFAMILY,
     Record,
     iban_of,
-    line,
-    money,
+    money_of,
+    one_line,
     reason_of,
-    reference,
+    reference_of,
 )
 from super_node.pay.bank_reports import DUPLICATE, BankOutcome, BankReport
 
@@ -30,7 +30,7 @@ _ENTRY_STATUSES = {"BOOK", "PDNG", "INFO", "FUTR"}
 _CHARGE_CODES = {"CHRG", "FEES", "COMM"}
 
 
-def entry_reports(account: Record, entry: Record, statement: int, place: int) -> Iterator[BankReport]:
+def entry_reports(account: Record, entry: Record, statement: int, position: int) -> Iterator[BankReport]:
     """Yield a report for each transfer of a booking, and for each batch that lists no transfers.
 
     `statement` and `position` are the positions of the statement and of the booking in the file."""
@@ -43,8 +43,8 @@ def entry_reports(account: Record, entry: Record, statement: int, place: int) ->
     is_netted = _has_transfer_in_direction(batches, entry_direction)
 
     for batch in batches:
-        batch_id = reference(batch, "Btch/PmtInfId")
-        message_id = reference(batch, "Btch/MsgId")
+        batch_id = reference_of(batch, "Btch/PmtInfId")
+        message_id = reference_of(batch, "Btch/MsgId")
         is_alone = len(batch.parts) <= 1
 
         for transfer in batch.parts or [Record("TxDtls")]:
@@ -53,10 +53,10 @@ def entry_reports(account: Record, entry: Record, statement: int, place: int) ->
                 direction = transfer.code("CdtDbtInd") or entry_direction
             outcome = _entry_outcome(entry, transfer, direction)
 
-            payment_id = reference(transfer, "Refs/EndToEndId")
-            file_id = reference(transfer, "Refs/PmtInfId") or batch_id
+            payment_id = reference_of(transfer, "Refs/EndToEndId")
+            file_id = reference_of(transfer, "Refs/PmtInfId") or batch_id
             if not file_id:
-                file_id = reference(transfer, "Refs/MsgId") or message_id
+                file_id = reference_of(transfer, "Refs/MsgId") or message_id
             iban, name = _other_party(account, transfer, outcome, direction)
             names_batch = bool(file_id or batch.fields)
             names_payment = bool(payment_id or iban or name)
@@ -74,7 +74,7 @@ def entry_reports(account: Record, entry: Record, statement: int, place: int) ->
 
             reason = reason_of(transfer, "RtrInf")
             if outcome == BankOutcome.RETURNED and not reason:
-                reason = line(transfer.first("AddtlTxInf") or entry.first("AddtlNtryInf"))
+                reason = one_line(transfer.first("AddtlTxInf") or entry.first("AddtlNtryInf"))
 
             yield BankReport(
                 outcome=outcome,
@@ -88,10 +88,10 @@ def entry_reports(account: Record, entry: Record, statement: int, place: int) ->
                 reason=reason,
                 date=booked_on,
                 time=booked_at,
-                reference=reference(entry, "AcctSvcrRef") or reference(transfer, "Refs/AcctSvcrRef"),
-                mentioned=_mentioned(entry, transfer),
+                reference=reference_of(entry, "AcctSvcrRef") or reference_of(transfer, "Refs/AcctSvcrRef"),
+                mentioned=_mentioned_id(entry, transfer),
                 statement=statement,
-                entry=place,
+                entry=position,
                 statement_account=iban_of(account, "Acct/Id/IBAN") if outcome == BankOutcome.OTHER else "",
             )
 
@@ -138,16 +138,16 @@ def _amount(transfer: Record, batch: Record | None, entry: Record | None) -> tup
 
     The instructed amount is preferred, because the booked amount may include charges or a conversion. `batch`
     and `entry` are None if their totals may include other transfers."""
-    if instructed := money(transfer, INSTRUCTED):
+    if instructed := money_of(transfer, INSTRUCTED):
         return instructed
-    if entry and (instructed := money(entry, INSTRUCTED)):
+    if entry and (instructed := money_of(entry, INSTRUCTED)):
         return instructed
 
-    if booked := money(transfer, *BOOKED):
+    if booked := money_of(transfer, *BOOKED):
         return booked
-    if batch and (booked := money(batch, "Btch/TtlAmt")):
+    if batch and (booked := money_of(batch, "Btch/TtlAmt")):
         return booked
-    if entry and (booked := money(entry, *BOOKED)):
+    if entry and (booked := money_of(entry, *BOOKED)):
         return booked
     return "", ""
 
@@ -161,7 +161,7 @@ def _other_party(account: Record, transfer: Record, outcome: BankOutcome, direct
 
     # In a return, some banks keep the roles of the original transfer, and others swap them.
     own_iban = iban_of(account, "Acct/Id/IBAN")
-    own_name = line(account.first("Acct/Ownr/Nm"))
+    own_name = one_line(account.first("Acct/Ownr/Nm"))
     others_by_iban = []
     others_by_name = []
     for iban, name in (creditor, debtor):
@@ -177,7 +177,7 @@ def _other_party(account: Record, transfer: Record, outcome: BankOutcome, direct
 def _party(transfer: Record, role: str) -> tuple[str, str]:
     """Return the IBAN and the name of a transfer's creditor (Cdtr) or debtor (Dbtr)."""
     iban = iban_of(transfer, f"RltdPties/{role}Acct/Id/IBAN")
-    name = line(transfer.first(f"RltdPties/{role}/Nm"))
+    name = one_line(transfer.first(f"RltdPties/{role}/Nm"))
     return iban, name
 
 
@@ -204,7 +204,7 @@ def _booking_time(entry: Record) -> str:
     return moment.isoformat() if moment.tzinfo else ""
 
 
-def _mentioned(entry: Record, transfer: Record) -> str:
+def _mentioned_id(entry: Record, transfer: Record) -> str:
     """Return the part of the free text that looks like the end of a payment's id, or "" if there is none.
 
     Spaces are ignored, because banks wrap a text at any position."""

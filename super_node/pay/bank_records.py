@@ -93,7 +93,7 @@ class Record(msgspec.Struct, gc=False):
         return self.first(*paths).upper()
 
 
-def line(text: str) -> str:
+def one_line(text: str) -> str:
     """Return a bank's text as one short line without control characters."""
     if not text.isprintable():
         text = "".join(character if character.isprintable() else " " for character in text[:MAX_TEXT])
@@ -101,20 +101,20 @@ def line(text: str) -> str:
     return line.encode()[:_LINE_BYTES].decode(errors="ignore").rstrip()
 
 
-def reference(record: Record, *paths: str) -> str:
+def reference_of(record: Record, *paths: str) -> str:
     """Return the first id at these paths that is not a placeholder, or "" if there is none."""
     for reference in record.all(*paths):
         if reference.upper() not in _PLACEHOLDERS:
-            return line(reference)
+            return one_line(reference)
     return ""
 
 
 def iban_of(record: Record, path: str) -> str:
     """Return the IBAN at this path, in upper case and without spaces."""
-    return line(record.first(path)).replace(" ", "").upper()
+    return one_line(record.first(path)).replace(" ", "").upper()
 
 
-def money(record: Record, *paths: str) -> tuple[str, str] | None:
+def money_of(record: Record, *paths: str) -> tuple[str, str] | None:
     """Return the first amount at these paths as a plain decimal with its currency, or None without one."""
     for path in paths:
         text = record.first(path)
@@ -124,7 +124,7 @@ def money(record: Record, *paths: str) -> tuple[str, str] | None:
             raise BankReplyError(f"has the invalid amount {text[:40]!r}: download it again")
 
         amount = f"{Decimal(text):f}"
-        currency = line(record.first(f"{path}@Ccy"))
+        currency = one_line(record.first(f"{path}@Ccy"))
         return amount, currency
     return None
 
@@ -132,5 +132,6 @@ def money(record: Record, *paths: str) -> tuple[str, str] | None:
 def reason_of(record: Record, element: str) -> str:
     """Return the reason codes in `element` with their meanings, followed by the bank's free text."""
     codes = record.all(f"{element}/Rsn/Cd", f"{element}/Rsn/Prtry")
-    named = ", ".join(f"{code} {_REASONS.get(code.upper(), '')}".rstrip() for code in dict.fromkeys(codes))
-    return line(": ".join(filter(None, (named, " ".join(record.all(f"{element}/AddtlInf"))))))
+    explained_codes = [f"{code} {_REASONS.get(code.upper(), '')}".rstrip() for code in dict.fromkeys(codes)]
+    free_text = " ".join(record.all(f"{element}/AddtlInf"))
+    return one_line(": ".join(filter(None, (", ".join(explained_codes), free_text))))

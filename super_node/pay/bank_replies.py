@@ -64,12 +64,12 @@ def parse(content: bytes) -> BankReply:
     return _Reader().read(xml.content, xml.encoding)
 
 
-def count_reports(repaired: bytes, most: int) -> int:
+def count_reports(repaired: bytes, limit: int) -> int:
     """Return a lower bound for the number of a file's reports, without parsing the file.
 
     `repaired` is the content that bank_encodings.repair returns. Counting stops once the number exceeds
     `limit`. Raise BankReplyError if the file has too many records."""
-    outline = count_records(repaired, Outline(records=MAX_RECORDS, reports=most))
+    outline = count_records(repaired, Outline(records=MAX_RECORDS, reports=limit))
     _check_records(outline.records)
     return outline.reports
 
@@ -90,7 +90,8 @@ def _steps() -> dict[tuple[str, str], str]:
     for names in (field.split("/") for field in FIELDS):
         paths = ["/".join(names[:length]) for length in range(len(names) + 1)]
         for name, (parent, path) in zip(names, pairwise(paths), strict=True):
-            steps[parent, name] = steps[path, "Pty"] = path
+            steps[parent, name] = path
+            steps[path, "Pty"] = path  # a Pty element adds nothing to the path
     return steps
 
 
@@ -112,7 +113,8 @@ class _Reader:
         self._paths: list[str | None] = []
         self._text = ""  # the current field's text so far
         self._currency = ""  # the current field's Ccy attribute
-        self._record_count = self._outside_count = 0
+        self._record_count = 0
+        self._outside_count = 0
         self._ended: Counter[str] = Counter()  # the number of completed records, by tag
 
     def read(self, content: bytes, encoding: str | None) -> BankReply:

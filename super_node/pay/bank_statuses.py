@@ -1,6 +1,6 @@
 """Turns a bank's status report (pain.002) into BankReports.
 
-A status report tells whether the bank has accepted a payment file. It can have a status at three levels: the
+A status report states whether the bank has accepted a payment file. It can have a status at three levels: the
 file, a batch in the file, and a transfer in a batch. A level without a status inherits the enclosing level's.
 """
 
@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from super_node.pay.bank_records import Record, iban_of, line, money, reason_of, reference
+from super_node.pay.bank_records import Record, iban_of, money_of, one_line, reason_of, reference_of
 from super_node.pay.bank_reports import DUPLICATE, BankOutcome, BankReplyError, BankReport
 
 _OUTCOMES: dict[str, BankOutcome] = {
@@ -62,16 +62,18 @@ class _Status(NamedTuple):
         return outcome
 
     @property
-    def in_full(self) -> str:
+    def code_and_reason(self) -> str:
         """The status code and the reason, as one line."""
-        return line(f"status {self.code or 'missing'}: {self.reason}".removesuffix(": "))
+        return one_line(f"status {self.code or 'missing'}: {self.reason}".removesuffix(": "))
 
     @property
-    def explained(self) -> str:
+    def explanation(self) -> str:
         """The text for a report's reason. It includes the status code if the outcome is too unspecific."""
         if self.outcome in (BankOutcome.OTHER, BankOutcome.UNVERIFIED):
-            return self.in_full
-        return self.reason or ("cancelled" if self.code == "CANC" else "")
+            return self.code_and_reason
+        if not self.reason and self.code == "CANC":
+            return "cancelled"
+        return self.reason
 
 
 def status_reports(message: Record) -> Iterator[BankReport]:
@@ -82,13 +84,13 @@ def status_reports(message: Record) -> Iterator[BankReport]:
 
     file_status = _Status().of_part(file)
     file_counts = _counted_outcomes(file)
-    message_id = reference(file, "OrgnlMsgId")
+    message_id = reference_of(file, "OrgnlMsgId")
 
     batches = [part for part in message.parts if part.tag == "OrgnlPmtInfAndSts"]
     for batch in batches or [Record("OrgnlPmtInfAndSts")]:
         status = file_status.of_part(batch)
-        file_id = reference(batch, "OrgnlPmtInfId") or message_id
-        listed = [_transfer_status(transfer, status.of_part(transfer), file_id) for transfer in batch.parts]
+        file_id = reference_of(batch, "OrgnlPmtInfId") or message_id
+        listed = [_transfer_report(transfer, status.of_part(transfer), file_id) for transfer in batch.parts]
         yield from listed
 
         counts = _counted_outcomes(batch)
@@ -101,22 +103,22 @@ def status_reports(message: Record) -> Iterator[BankReport]:
 
         if batch_status := _batch_status(status, listed, counts, size):
             outcome, reason = batch_status
-            amount, _ = money(totals, "OrgnlCtrlSum") or ("", "")
+            amount, _ = money_of(totals, "OrgnlCtrlSum") or ("", "")
             yield BankReport(outcome=outcome, file_id=file_id, whole_file=True, amount=amount, reason=reason)
 
 
-def _transfer_status(transfer: Record, status: _Status, file_id: str) -> BankReport:
+def _transfer_report(transfer: Record, status: _Status, file_id: str) -> BankReport:
     """Return the report of a transfer that a pain.002 lists."""
-    amount, currency = money(transfer, "OrgnlTxRef/Amt/InstdAmt") or ("", "")
+    amount, currency = money_of(transfer, "OrgnlTxRef/Amt/InstdAmt") or ("", "")
     return BankReport(
         outcome=status.outcome,
-        payment_id=reference(transfer, "OrgnlEndToEndId"),
+        payment_id=reference_of(transfer, "OrgnlEndToEndId"),
         file_id=file_id,
         amount=amount,
         currency=currency,
         account=iban_of(transfer, "OrgnlTxRef/CdtrAcct/Id/IBAN"),
-        name=line(transfer.first("OrgnlTxRef/Cdtr/Nm")),
-        reason=status.explained,
+        name=one_line(transfer.first("OrgnlTxRef/Cdtr/Nm")),
+        reason=status.explanation,
     )
 
 
@@ -147,7 +149,7 @@ def _batch_status(
     `size` is the number of transfers in the batch, or 0 if the bank omits it."""
     outcome = _outcome_of(status.code)
     if outcome == BankOutcome.UNVERIFIED:
-        return None if listed else (outcome, status.in_full)
+        return None if listed else (outcome, status.code_and_reason)
 
     transfer_outcomes = {report.outcome for report in listed} | counts.keys()
     duplicate = None
@@ -159,12 +161,12 @@ def _batch_status(
     is_mixed = bool(transfer_outcomes - {outcome})
     is_partly_counted = 0 < counts.total() < size
     if outcome == BankOutcome.OTHER or is_mixed or is_partly_counted:
-        return None if listed else (BankOutcome.OTHER, status.in_full)
+        return None if listed else (BankOutcome.OTHER, status.code_and_reason)
 
     if not listed or status.reason or counts.total() > len(listed):
         if duplicate:
             return duplicate.outcome, duplicate.reason
-        return status.outcome, status.explained
+        return status.outcome, status.explanation
 
     if size <= len(listed) or outcome == BankOutcome.PENDING:
         return None

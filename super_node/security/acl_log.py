@@ -1,4 +1,4 @@
-"""The log of refused commands and logins, which ACL LOG returns."""
+"""The log of rejected commands and failed logins, which ACL LOG returns. Each node has its own, in memory."""
 
 from __future__ import annotations
 
@@ -7,67 +7,75 @@ import time
 from collections import deque
 from itertools import count
 
-from super_node.commands import (
-    Reply,
-)
+from super_node.commands import Reply
 
-_KEPT = 128
-_SAME_S = 60.0  # the same again within this time is counted, not noted anew
+_MAX_ENTRIES = 128
+_GROUPING_S = 60.0  # a refusal that repeats within this time increments its entry's count
 
 
 class _Refusal:
     """One entry of ACL LOG."""
 
-    __slots__ = ("client", "count", "created_ms", "number", "updated_ms", "what")
+    __slots__ = ("client", "count", "created_ms", "key", "number", "updated_ms")
 
-    def __init__(self, number: int, what: tuple[str, str, str, str], client: str, now_ms: int) -> None:
+    def __init__(self, number: int, key: tuple[str, str, str, str], client: str, now_ms: int) -> None:
         self.number = number
-        self.what = what
-        self.client = client
+        self.key = key  # the reason, the context, the object's name and the user's name
+        self.client = client  # the client that was refused last
         self.count = 1
-        self.created_ms = self.updated_ms = now_ms
+        self.created_ms = now_ms
+        self.updated_ms = now_ms
 
 
 class Refusals:
-    """The last refused commands and logins, as ACL LOG answers them. Any thread."""
+    """The latest rejected commands and failed logins. Any thread may use this class."""
 
     def __init__(self) -> None:
-        self.logins = 0  # refused since the start
+        self.logins = 0  # the number of failed logins since the node started
         self._numbers = count()
-        self._entries: deque[_Refusal] = deque(maxlen=_KEPT)  # the newest first
+        self._entries: deque[_Refusal] = deque(maxlen=_MAX_ENTRIES)  # newest first
         self._lock = threading.Lock()
 
-    def add(self, reason: str, what: str, user: str, client: str, context: str = "toplevel") -> None:
-        """reason: "auth" for a login, else that of a Denied. client: who it was, as in CLIENT LIST."""
-        key, now_ms = (reason, context, what, user[:64]), time.time_ns() // 1_000_000
+    def add(self, reason: str, object_name: str, user: str, client: str, context: str = "toplevel") -> None:
+        """Record a refusal.
+
+        For a command, `reason` and `object_name` come from Denied (security/permissions.py). For a login,
+        both are "auth". `client` describes the client as CLIENT LIST does."""
+        key = (reason, context, object_name, user[:64])
+        now_ms = time.time_ns() // 1_000_000
+
         with self._lock:
-            self.logins += reason == "auth"
+            if reason == "auth":
+                self.logins += 1
+
             for entry in self._entries:
-                if entry.what == key and now_ms - entry.updated_ms < _SAME_S * 1000:
+                if entry.key == key and now_ms - entry.updated_ms < _GROUPING_S * 1000:
                     entry.count += 1
-                    entry.updated_ms, entry.client = now_ms, client
+                    entry.updated_ms = now_ms
+                    entry.client = client
                     return
             self._entries.appendleft(_Refusal(next(self._numbers), key, client, now_ms))
 
     def clear(self) -> None:
-        """Forgets all entries."""
+        """Delete all entries."""
         with self._lock:
             self._entries.clear()
 
-    def latest(self, most: int) -> list[Reply]:
-        """At most so many, the newest first."""
+    def latest(self, limit: int) -> list[Reply]:
+        """Return up to `limit` entries in the format of ACL LOG, newest first."""
         now_ms = time.time_ns() // 1_000_000
         with self._lock:
-            entries = list(self._entries)[:most]
+            entries = list(self._entries)[:limit]
+
         return [
             {
-                "count": each.count,
-                **dict(zip(("reason", "context", "object", "username"), each.what, strict=True)),
-                "age-seconds": f"{(now_ms - each.created_ms) / 1000:.3f}",
-                "client-info": each.client,
-                "entry-id": each.number,
-                "timestamp-created": each.created_ms,
-                "timestamp-last-updated": each.updated_ms,
+                "count": entry.count,
+                **dict(zip(("reason", "context", "object", "username"), entry.key, strict=True)),
+                "age-seconds": f"{(now_ms - entry.created_ms) / 1000:.3f}",
+                "client-info": entry.client,
+                "entry-id": entry.number,
+                "timestamp-created": entry.created_ms,
+                "timestamp-last-updated": entry.updated_ms,
             }
-            for each in entries
+            for entry in entries
         ]

@@ -58,7 +58,7 @@ def admit(route: Route, arguments: Mapping[str, Any]) -> None:
 
 def _turn_visitor_away() -> None:
     if visit.must_log_in:
-        visit.user = visit.site.users.stranger
+        visit.user = visit.site.users.unauthenticated
         raise RefusedError(NO_AUTH)
 
 

@@ -161,14 +161,14 @@ def identify(route: Route | None = None) -> None:
     try:
         _catch_up(name)
     except RefusedError:
-        if not users.is_default_anyway(name):
+        if not users.may_fall_back_to_default(name):
             raise
-    visit.user = users.at_first(name)
+    visit.user = users.initial_user(name)
     visit.is_logged_in = visit.user is not users.default
 
 
 def _catch_up(name: str) -> None:
-    if visit.site.users.is_up_to_cluster(name):
+    if visit.site.users.may_be_replicated(name):
         visit.site.reader.ask("~VERSION")
 
 

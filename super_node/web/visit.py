@@ -36,7 +36,7 @@ class Visit:
 
     def __init__(self, site: Site, http: HttpRequest, job: PageJob) -> None:
         self.site, self.settings, self.http, self.job = site, site.settings, http, job
-        self.user = site.users.stranger
+        self.user = site.users.unauthenticated
         self.is_logged_in = self.has_session = False
         self.token = ""
         self.listed_owners: list[ListedOwner] | None = None  # see web/wording.py

@@ -174,9 +174,9 @@ def test_a_new_connection_may_say_nothing_unless_default_needs_no_secret(
 
 def test_a_certificate_logs_in_a_user_who_is_on(tmp_path: Path) -> None:
     found = users(tmp_path, f"user ann on #{HASH}", "user bob off nopass")
-    assert found.at_first("ann") is found.named("ann")
+    assert found.initial_user("ann") is found.named("ann")
     for name in ("bob", "nobody", "", "default"):
-        assert found.at_first(name) is found.default
+        assert found.initial_user(name) is found.default
 
 
 def test_a_secret_logs_in_and_its_hash_does_not(tmp_path: Path) -> None:

@@ -1,9 +1,9 @@
 """The sessions of `ONCE session seq COMMAND …`, which are stored in the table of raft/sessions.py.
 
 ONCE executes a command if its session and sequence number are new. Otherwise it returns the first reply
-again, even if that reply was an error. A client's newest number may be up to KEPT - 1 ahead of the oldest
-number whose reply is still outstanding. A reply larger than MAX_ANSWER_BYTES is returned only once, and a
-retry gets an error. raft/sessions.py defines both limits.
+again, even if that reply was an error. A client's newest number may be up to KEPT_REPLIES - 1 ahead of the
+oldest number whose reply is still outstanding. A reply larger than MAX_STORED_REPLY_BYTES is returned only
+once, and a retry gets an error. raft/sessions.py defines both limits.
 
 A node with a users file logs `ONCE user:session …`, and a node without a users file logs `Once session …`.
 Every release executes both spellings as the same command. The spelling distinguishes the session "a:b" on a

@@ -76,7 +76,7 @@ def why_no_election(
     """Return why no leader is elected although a majority of the voters runs, or None if no cause is known.
 
     Once the cluster is founded, a node does not vote until a leader has recorded the identity of the node's
-    data directory. See keeps_its_promises in raft/core/election.py.
+    data directory. See identity_allows_vote in raft/core/election.py.
 
     `silent` contains the peers that do not reply to pings. `founded` is whether a peer has reported that the
     cluster already exists."""

@@ -177,7 +177,7 @@ def test_a_server_whose_identity_is_not_recorded_gets_no_vote() -> None:
 
 def test_auto_promotes_once_the_identity_is_recorded() -> None:
     """It has caught up before its ADD is committed, so nothing could be recorded yet. A voter that gives no
-    vote (election.keeps_its_promises) only makes the quorum larger."""
+    vote (election.identity_allows_vote) only makes the quorum larger."""
     bench = leader()
     ask(bench, add(4, "AUTO"))
     for _ in range(4):

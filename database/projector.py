@@ -524,7 +524,7 @@ class Projector:
         now_s = self._monotonic_s()
         if self.state != state or (state != "away" and now_s - self._reminded_s >= REMINDER_S):
             level = logging.WARNING if state == "away" else logging.ERROR
-            self._meter.tell(DATABASE, line, level, logger)
+            self._meter.alert(DATABASE, line, level, logger)
             self._reminded_s = now_s
 
         if self._outage_since_s is None:

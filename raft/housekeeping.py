@@ -43,7 +43,7 @@ class Housekeeping:
         """Do the work that can produce effects, so that this iteration executes them."""
         parts = self._parts
         state = self._state
-        if parts.network.peers.cluster_heard:
+        if parts.network.peers.cluster_exists:
             state.founded = True
 
         parts.digests.poll(now)
@@ -55,7 +55,7 @@ class Housekeeping:
         self._router.membership.advance(now)
 
         if state.role is Role.LEADER and state.transfer_target is None:
-            can_commit = state.quorum_is_near() and not parts.full_disk.blocked
+            can_commit = state.has_recent_quorum() and not parts.full_disk.blocked
             is_up_to_date = self._application.leader_tick(now, at_ms)
             if can_commit and is_up_to_date and parts.digests.due(now):
                 self._router.proposals.add_system([b"~DIGEST"])
@@ -76,7 +76,7 @@ class Housekeeping:
         if parts.snapshots.busy and not parts.snapshot_receiver.loading:
             parts.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
-        parts.network.keep_house(state.leader_id, leaderless, parts.machine.rules)
+        parts.network.update_admission(state.leader_id, leaderless, parts.machine.rules)
         self._publish_status()
         parts.snapshots.deliver()  # after publishing, because a client may read the status after its reply
 
@@ -132,7 +132,7 @@ class Housekeeping:
         return (
             state.log.last_index == self._last_run_index
             and state.leader_is_alive()
-            and not (parts.board.current.pending_requests or state.log.low or parts.snapshots.busy)
+            and not (parts.board.current.pending_requests or state.log.is_nearly_full or parts.snapshots.busy)
             and parts.snapshot_receiver.incoming is None
             and state.transfer_target is None
         )

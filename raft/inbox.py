@@ -93,7 +93,7 @@ class Inbox:
         parts = self._parts
         state = self._core.state
         is_unfit_to_lead = (
-            state.log.low or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
+            state.log.is_nearly_full or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
         )
         pong = Pong(
             ping.nonce,

@@ -14,9 +14,9 @@ from typing import Final, NamedTuple
 
 from super_node.runtime.figures import Figures
 
-LOOK_S = 1.0  # how often the meter thread samples the metrics
+SAMPLE_INTERVAL_S = 1.0  # how often the meter thread samples the metrics
 SLOW_S: Final = 0.1  # an fsync or a command that takes longer raises an alert
-QUIET_S = 60.0  # tell_seldom logs at most one alert of a kind within this time
+QUIET_S = 60.0  # alert_rate_limited logs at most one alert of a kind within this time
 KEPT_ALERTS = 50  # the number of recent alerts that are kept
 
 # Kinds of alerts, as /metrics names them.
@@ -66,22 +66,22 @@ class RaftMeter:
         self.alerts: deque[RaisedAlert] = deque(maxlen=KEPT_ALERTS)  # the recent alerts, newest last
         self.alert_counts: dict[str, int] = dict.fromkeys((SLOW_FSYNC, FULL_DISK, CLOCK), 0)  # by kind
         self._clock = clock
-        # By kind: when tell_seldom last logged an alert, and the alert count at that time.
+        # By kind: when alert_rate_limited last logged an alert, and the alert count at that time.
         self._last_logged: dict[str, tuple[float, int]] = {}
 
     def fsync(self, took_s: float) -> None:
         """Count an fsync of the log."""
         self.fsyncs.add(took_s)
         if took_s >= SLOW_S:
-            self.tell_seldom(SLOW_FSYNC, f"slow fsync: the disk took {took_s:.2f} s to keep the log")
+            self.alert_rate_limited(SLOW_FSYNC, f"slow fsync: the disk took {took_s:.2f} s to keep the log")
 
-    def tell(self, kind: str, text: str, level: int = logging.WARNING, logger: logging.Logger = log) -> None:
+    def alert(self, kind: str, text: str, level: int = logging.WARNING, logger: logging.Logger = log) -> None:
         """Raise an alert: log it, count it and keep its text."""
         self.alert_counts[kind] += 1
         self.alerts.append(RaisedAlert(time.time_ns() // 1_000_000, text))
         logger.log(level, "%s", text)
 
-    def tell_seldom(self, kind: str, text: str) -> None:
+    def alert_rate_limited(self, kind: str, text: str) -> None:
         """Raise a rate-limited alert. If an alert of this kind was logged within QUIET_S, only count it."""
         logged_s, logged_count = self._last_logged.get(kind, (-QUIET_S, 0))
         now_s = self._clock()
@@ -90,5 +90,5 @@ class RaftMeter:
             return
 
         suppressed = self.alert_counts[kind] - logged_count
-        self.tell(kind, f"{text} ({suppressed} more before it)" if suppressed else text)
+        self.alert(kind, f"{text} ({suppressed} more before it)" if suppressed else text)
         self._last_logged[kind] = (now_s, self.alert_counts[kind])

@@ -75,7 +75,7 @@ from super_node.raft.core.state import Role
 from super_node.raft.failures import STOPPING
 from super_node.raft.housekeeping import Housekeeping
 from super_node.raft.inbox import Inbox
-from super_node.raft.meter import LOOK_S
+from super_node.raft.meter import SAMPLE_INTERVAL_S
 from super_node.raft.opening import new_network, open_storage
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import peer_addresses
@@ -335,7 +335,7 @@ class RaftNode:
             if effects.log and state.role is Role.FOLLOWER:
                 os.sched_yield()  # a leader on the same core would otherwise wait while this node applies
 
-            if effects.news or effects.configuration_changed or effects.hard_state is not None:
+            if effects.log_lines or effects.configuration_changed or effects.hard_state is not None:
                 self._announce(effects)
             if effects.reads_ready or effects.reads_failed:
                 self.router.reads.take_indexes(effects.reads_ready, effects.reads_failed)
@@ -360,7 +360,7 @@ class RaftNode:
     def _apply_and_reply(self) -> None:
         """Apply the committed entries and reply to their writes. Then serve the confirmed reads."""
         applier = self.parts.applier
-        self._unfinished = applier.advance()  # calls machine.apply_commands, and then request.answer
+        self._unfinished = applier.advance()  # calls machine.apply_commands, and then request.reply
         self._notice_role()  # a leader that has removed itself must not serve reads
 
         # Reads and housekeeping can take long too, so they get their own iteration after a slow entry.
@@ -443,7 +443,7 @@ class RaftNode:
     def _announce(self, effects: Effects) -> None:
         """Log and publish a change of term, vote, role or members."""
         state = self.core.state
-        for message in effects.news:
+        for message in effects.log_lines:
             log.info("%s", message)
         if effects.configuration_changed:
             self.router.membership.reply_if_committed()  # before a removed node is disconnected
@@ -677,14 +677,14 @@ class RaftNode:
         """Run the meter thread: sample the node's metrics until the node stops."""
         while True:
             self._services.measure()
-            is_stopping = self._stopping.wait(LOOK_S)
+            is_stopping = self._stopping.wait(SAMPLE_INTERVAL_S)
             self._confirmed.save(self.confirmations.marks, self.parts.board.current.cluster_id)
             if is_stopping:
                 return
 
     def watch_disk(self) -> None:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
-        watch = DiskWatch(self._disk.under_way, limit_ms(self.settings.raft.election_timeout_ms[1]))
+        watch = DiskWatch(self._disk.calls_in_progress, limit_ms(self.settings.raft.election_timeout_ms[1]))
         while not self._stopping.wait(watch.pause_ms / 1000):
             hang_error = watch.check(time.monotonic() * 1000, self._owner, self.now)
             if hang_error is not None:

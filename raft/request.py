@@ -79,7 +79,7 @@ class Request:
         """Return whether every node that supports this rules version can apply the commands."""
         return True
 
-    def answer(self, replies: list[Reply]) -> None:
+    def reply(self, replies: list[Reply]) -> None:
         """End the request with one reply for each command."""
         self.end(self.encode(replies))
 
@@ -91,7 +91,7 @@ class Request:
 
     def fail(self, error: Error) -> None:
         """End the request with this error as the reply to every command."""
-        self.answer([error] * len(self.commands))
+        self.reply([error] * len(self.commands))
 
     def give_up(self, refusal: Error) -> None:
         """Fail with INDETERMINATE if the commands may have been executed, and otherwise with `refusal`."""

@@ -9,8 +9,8 @@ replies are stored. Replies beyond MAX_FORWARDED_BYTES are returned the first ti
 in their place.
 
 An application may offer sessions with other names to its clients, through recall() and keep(). Such a session
-stores the replies for its KEPT highest sequence numbers, each up to MAX_ANSWER_BYTES. A lower number is
-refused.
+stores the replies for its KEPT_REPLIES highest sequence numbers, each up to MAX_STORED_REPLY_BYTES. A lower
+number is refused.
 
 These rules hold for all sessions. They use *log time*, the leader's timestamp in each entry, so every node
 makes the same decisions:
@@ -39,11 +39,11 @@ import msgspec
 from super_node.raft.batch import decode_commands
 from super_node.runtime.replies import OK, Error, RefusedError, Reply, Simple
 
-KEPT = 64  # the number of replies that a client's session stores
-MAX_ANSWER_BYTES = 4096  # the largest reply that a client's session stores
+KEPT_REPLIES = 64  # the number of replies that a client's session stores
+MAX_STORED_REPLY_BYTES = 4096  # the largest reply that a client's session stores
 MAX_FORWARDED_BYTES = 64 * 1024
 MAX_SESSIONS = 100_000
-MAX_TABLE_BYTES = 256 * 1024 * 1024  # as counted with SESSION_COST and ANSWER_COST
+MAX_TABLE_BYTES = 256 * 1024 * 1024  # as counted with SESSION_COST and REPLY_COST
 IDLE_MS = 60 * 60 * 1000
 MAX_TOMBSTONES = 1_000_000  # at most about 100 MB
 TOMBSTONE_MS = 30 * 24 * 60 * 60 * 1000
@@ -51,8 +51,8 @@ MAX_NAME_BYTES = 128
 
 # The memory overhead of Python's objects for one session and for one stored reply, in bytes.
 SESSION_COST = 500
-ANSWER_COST = 160
-PRINT_BYTES = 8  # the length of a command's fingerprint
+REPLY_COST = 160
+FINGERPRINT_BYTES = 8  # the length of a command's fingerprint
 _HOUR_MS = 60 * 60 * 1000
 _EXPIRY_BATCH = 16  # the limit for one cleanup, so that a mass expiry does not stall the worker
 
@@ -62,7 +62,8 @@ _EXPIRED = Error(
 _OTHER_COMMAND = Error("ERR this sequence number of the session was used for another command")
 _NOT_KEPT = Error("ERR the command was carried out before, but its answer was too large to be kept")
 _TOO_OLD = Error(
-    f"ERR this sequence number is below the last {KEPT} of the session: the command is not carried out"
+    f"ERR this sequence number is below the last {KEPT_REPLIES} of the session: "
+    "the command is not carried out"
 )
 
 
@@ -102,7 +103,7 @@ def is_node_session(name: bytes) -> bool:
 
 def batch_fingerprint(encoded_commands: bytes) -> bytes:
     """Return a hash of the commands, to detect that a number is reused for different commands."""
-    return hashlib.blake2b(encoded_commands, digest_size=PRINT_BYTES).digest()
+    return hashlib.blake2b(encoded_commands, digest_size=FINGERPRINT_BYTES).digest()
 
 
 class SessionTable:
@@ -160,11 +161,11 @@ class SessionTable:
             if len(session.answers) >= _max_replies(name) and number < min(session.answers):
                 raise RefusedError(_TOO_OLD)
             return None
-        if kept[:PRINT_BYTES] != fingerprint:
+        if kept[:FINGERPRINT_BYTES] != fingerprint:
             raise RefusedError(_OTHER_COMMAND)
-        if len(kept) == PRINT_BYTES:
+        if len(kept) == FINGERPRINT_BYTES:
             raise RefusedError(_NOT_KEPT)
-        return (unpack(kept[PRINT_BYTES:]),)
+        return (unpack(kept[FINGERPRINT_BYTES:]),)
 
     def keep(self, name: bytes, number: int, fingerprint: bytes, reply: Reply, at_ms: int) -> None:
         """Store a reply after recall() has returned None. Other sessions may expire to make room."""
@@ -172,7 +173,7 @@ class SessionTable:
         if is_node_session(name) and isinstance(reply, list):
             if len(packed) > self._limits.forwarded_bytes:
                 packed = _encode(_fitting(reply, self._limits.forwarded_bytes))
-        elif len(packed) > MAX_ANSWER_BYTES:
+        elif len(packed) > MAX_STORED_REPLY_BYTES:
             packed = b""
 
         session = self.by_name.get(name)
@@ -183,10 +184,10 @@ class SessionTable:
 
         replies = session.answers
         replies[number] = fingerprint + packed
-        growth = ANSWER_COST + len(packed)
+        growth = REPLY_COST + len(packed)
         if len(replies) > _max_replies(name):
             evicted = replies.pop(min(replies))
-            growth -= ANSWER_COST + len(evicted) - PRINT_BYTES
+            growth -= REPLY_COST + len(evicted) - FINGERPRINT_BYTES
         session.size += growth
         self.taken_bytes += growth
 
@@ -255,7 +256,7 @@ class SessionTable:
 
 
 def _max_replies(name: bytes) -> int:
-    return 1 if is_node_session(name) else KEPT
+    return 1 if is_node_session(name) else KEPT_REPLIES
 
 
 def _hash(name: bytes) -> int:

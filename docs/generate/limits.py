@@ -397,10 +397,10 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
     ],
     "Sessions": [
         ("Name of a `ONCE` session", _size(sessions.MAX_NAME_BYTES), _REJECTED),
-        ("Highest sequence numbers that can be retried", sessions.KEPT, "A lower number is rejected"),
+        ("Highest sequence numbers that can be retried", sessions.KEPT_REPLIES, "A lower number is rejected"),
         (
             "Stored reply",
-            _size(sessions.MAX_ANSWER_BYTES),
+            _size(sessions.MAX_STORED_REPLY_BYTES),
             "A retry returns an error that confirms that the command was executed",
         ),
         ("Time without use", _time(sessions.IDLE_MS / 1000), "The session expires"),

@@ -129,7 +129,7 @@ class Adapter(Application):
             elif name == REMOVE:
                 router.membership.remove(msgspec.convert(argument, int), request, now)
             elif argument == self._parts.core.state.node_id:
-                request.answer([OK])  # that node leads already
+                request.reply([OK])  # that node leads already
             else:
                 router.transfers.begin(msgspec.convert(argument, int | None), request, now)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, TypeError) as error:

@@ -36,7 +36,7 @@ class Effects:
     reads_ready: list[tuple[int, int]]  # (request id, read index)
     reads_failed: list[int]  # request ids
     configuration_changed: bool  # whether a configuration was appended, truncated, committed or installed
-    news: list[str]  # lines for the program's log, such as the steps of an election
+    log_lines: list[str]  # lines for the program's log, such as the steps of an election
 
     def __init__(self) -> None:
         # Default factories would be slower, and each iteration of the node's loop creates one or two Effects.
@@ -47,4 +47,4 @@ class Effects:
         self.reads_ready = []
         self.reads_failed = []
         self.configuration_changed = False
-        self.news = []
+        self.log_lines = []

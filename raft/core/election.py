@@ -42,7 +42,7 @@ def may_campaign(state: CoreState) -> bool:
 
 
 def may_vote_for_itself(state: CoreState, configuration: Configuration) -> bool:
-    """Return whether this node's identity allows it to vote for itself. See also keeps_its_promises().
+    """Return whether this node's identity allows it to vote for itself. See also identity_allows_vote().
 
     A server that has lost its disk receives the log again, and passes through old configurations. It must
     not elect itself, even if it was the only voter in one of them.
@@ -61,7 +61,7 @@ def start_pre_vote(state: CoreState) -> None:
     reason = "suspected" if state.leader_suspected else "silent"
     if state.role is Role.FOLLOWER:
         leader = f"leader {state.leader_id} is {reason}" if state.leader_id is not None else "no leader known"
-        state.effects.news.append(f"{leader} in term {state.term}: asking for pre-votes")
+        state.effects.log_lines.append(f"{leader} in term {state.term}: asking for pre-votes")
 
     state.become_pre_candidate()
     if state.configuration.has_quorum((state.node_id,)):
@@ -77,7 +77,7 @@ def start_election(state: CoreState, *, transfer: bool = False) -> None:
     the leader has requested this election (thesis 3.10).
     """
     state.become_candidate()
-    state.effects.news.append(f"candidate in term {state.term}: asking for votes")
+    state.effects.log_lines.append(f"candidate in term {state.term}: asking for votes")
 
     if state.configuration.has_quorum((state.node_id,)):
         win_election(state)
@@ -117,14 +117,14 @@ def handle_request_vote(state: CoreState, sender: int, request: RequestVote) -> 
     granted = (
         request.term == state.term
         and state.voted_for in (None, sender)
-        and keeps_its_promises(state, request)
+        and identity_allows_vote(state, request)
         and state.log.is_up_to_date(request.last_log_index, request.last_log_term)
     )
     if granted:
         if state.voted_for is None:
             state.voted_for = sender
             state.save_hard_state()
-            state.effects.news.append(f"vote for {sender} in term {state.term}")
+            state.effects.log_lines.append(f"vote for {sender} in term {state.term}")
         state.reset_election_timeout()
 
     state.effects.messages.append((sender, RequestVoteResponse(state.term, granted)))
@@ -137,7 +137,7 @@ def would_disrupt_leader(state: CoreState, candidate: int) -> bool:
     return candidate != state.leader_id and state.leader_is_alive()
 
 
-def keeps_its_promises(state: CoreState, request: RequestVote) -> bool:
+def identity_allows_vote(state: CoreState, request: RequestVote) -> bool:
     """Return whether this server's identity allows it to vote for the candidate.
 
     A server that has lost its disk could contradict its earlier votes and acknowledgements (paper 5.2 and
@@ -164,7 +164,7 @@ def handle_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None
     """Reply whether this node would vote for the sender. The term and the vote do not change (thesis 9.6)."""
     willing = (
         request.term > state.term
-        and keeps_its_promises(state, request)
+        and identity_allows_vote(state, request)
         and not state.lease_forbids_vote()
         and not would_disrupt_leader(state, sender)
     )
@@ -244,7 +244,7 @@ def suspect_leader(state: CoreState, peer: int) -> None:
         earliest_ms = max(earliest_ms, state.last_leader_contact_ms + state.options.election_timeout_min_ms)
     elif not state.leader_suspected:
         state.leader_suspected = True
-        state.effects.news.append(f"leader {peer} of term {state.term} is suspected dead")
+        state.effects.log_lines.append(f"leader {peer} of term {state.term} is suspected dead")
 
     deadline_ms = earliest_ms + state.options.heartbeat_interval_ms * state.rng.random()
     state.election_deadline_ms = min(state.election_deadline_ms, deadline_ms)
@@ -252,7 +252,7 @@ def suspect_leader(state: CoreState, peer: int) -> None:
 
 def check_quorum(state: CoreState) -> None:
     """Step down if no majority has replied to this leader for an election timeout (thesis 6.2)."""
-    if state.quorum_is_near():
+    if state.has_recent_quorum():
         return
 
     silent_ms = state.now - state.quorum_contact_ms()

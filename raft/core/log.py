@@ -60,8 +60,10 @@ class RaftLog:
         self.floor = 1
         self.floor_term = 0
 
-        self.room: int | None = None  # the bytes that still fit on the disk, or None if space is not short
-        self.low = False  # whether the disk is nearly full
+        self.free_bytes: int | None = (
+            None  # the bytes that still fit on the disk, or None if space is not short
+        )
+        self.is_nearly_full = False  # whether the disk is nearly full
 
     @property
     def first_index(self) -> int:
@@ -122,8 +124,8 @@ class RaftLog:
 
         self.tail.extend(entries)
         self.tail_bytes += size
-        if self.room is not None:
-            self.room -= size
+        if self.free_bytes is not None:
+            self.free_bytes -= size
 
         if self.operations and isinstance(self.operations[-1], AppendLog):
             self.operations[-1].entries.extend(entries)
@@ -157,22 +159,22 @@ class RaftLog:
 
         self.operations.append(ResetLog(index, term))
 
-    def note_room(self, room: int | None, low: bool) -> None:
-        """Record that the disk can take `room` more bytes of the log. None means that space is not short.
+    def set_free_space(self, free_bytes: int | None, is_nearly_full: bool) -> None:
+        """Record how many more bytes of the log fit on the disk. None means that space is not short.
 
-        The pending appends are subtracted from `room`. `low` means that the disk is nearly full, and that
-        a leader should accept no more writes."""
-        if room is not None:
+        The pending appends are subtracted from `free_bytes`. If `is_nearly_full` is true, a leader should
+        accept no more writes."""
+        if free_bytes is not None:
             for operation in self.operations:
                 if isinstance(operation, AppendLog):
-                    room -= _size(operation.entries)
+                    free_bytes -= _size(operation.entries)
 
-        self.room = room
-        self.low = low
+        self.free_bytes = free_bytes
+        self.is_nearly_full = is_nearly_full
 
     def fits(self, entries: Sequence[Entry]) -> bool:
         """Return whether the entries fit on the disk after the pending appends."""
-        return self.room is None or _size(entries) <= self.room
+        return self.free_bytes is None or _size(entries) <= self.free_bytes
 
     def stable_to(self, index: int) -> None:
         """Record that the reader has every entry up to `index`, and evict old entries from memory.

@@ -59,7 +59,7 @@ def check_voter_identities(before: Configuration, after: Configuration) -> str |
     """Return why the change from `before` to `after` would leave too few nodes able to vote, or None.
 
     Once any voter's identity is recorded, a voter without a recorded identity grants no votes
-    (election.keeps_its_promises)."""
+    (election.identity_allows_vote)."""
     recorded = [voter for voter in after.voters if after.identity_of(voter)]
     unrecorded_new_voters = set(after.voters) - set(before.voters) - set(recorded)
     if unrecorded_new_voters:
@@ -71,7 +71,7 @@ def check_voter_identities(before: Configuration, after: Configuration) -> str |
     return None
 
 
-def refuse_removal(state: CoreState, node_id: int) -> str | None:
+def check_removal(state: CoreState, node_id: int) -> str | None:
     """Return why the member cannot be removed now, or None if it can be removed.
 
     A configuration takes effect as soon as it is appended (thesis 4.1). If no quorum of the new configuration
@@ -118,8 +118,8 @@ def caught_up(state: CoreState, learner: int) -> bool:
 def may_vote(state: CoreState, learner: int) -> bool:
     """Return whether the learner would grant votes if it were promoted.
 
-    A node grants no votes until its identity is recorded (election.keeps_its_promises). Promoting it earlier
-    would only make the quorum larger."""
+    A node grants no votes until its identity is recorded (election.identity_allows_vote). Promoting it
+    earlier would only make the quorum larger."""
     return bool(state.configuration.identity_of(learner)) or not state.identity
 
 

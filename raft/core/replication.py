@@ -221,7 +221,7 @@ def _on_lost_entries(
     silently lack the log for the rest of the term. The leader therefore logs the loss and resets the peer's
     match index, so that replication resumes where the peer's log ends.
     """
-    state.effects.news.append(
+    state.effects.log_lines.append(
         f"node {peer} has lost entries that it had acknowledged, from {response.conflict_index} of "
         f"{progress.match_index} on: its disk or its settings (storage.fsync) cannot be trusted"
     )
@@ -309,7 +309,7 @@ def handle_partial_message(state: CoreState, sender: int) -> None:
     is_due = state.now - state.last_leader_contact_ms >= state.options.heartbeat_interval_ms
     if is_due and state.role is Role.FOLLOWER and state.leader_id == sender:
         record_leader_contact(state, sender, state.term)
-        reply = AppendEntriesResponse(state.term, True, state.commit_index, full=state.log.low)
+        reply = AppendEntriesResponse(state.term, True, state.commit_index, full=state.log.is_nearly_full)
         state.effects.messages.append((sender, reply))
 
 
@@ -368,11 +368,11 @@ def append_to_log(state: CoreState, request: AppendEntries) -> AppendEntriesResp
         return _rejection(state, request)
 
     last_new_index = prev_index + len(entries)
-    full = log.low
+    full = log.is_nearly_full
     for position, entry in enumerate(entries):
         if entry.index < log.first_index or log.matches(entry.index, entry.term):
             continue  # An entry that is already present is neither truncated nor written again (paper 5.3).
-        if log.room is not None and not log.fits(entries[position:]):
+        if log.free_bytes is not None and not log.fits(entries[position:]):
             last_new_index = entry.index - 1
             full = True
             break
@@ -403,5 +403,5 @@ def _rejection(state: CoreState, request: AppendEntries) -> AppendEntriesRespons
         conflict_index = max(log.first_index_of_term_at(prev_index), state.commit_index + 1)
 
     return AppendEntriesResponse(
-        state.term, False, 0, request.round, prev_index, conflict_index, conflict_term, log.low
+        state.term, False, 0, request.round, prev_index, conflict_index, conflict_term, log.is_nearly_full
     )

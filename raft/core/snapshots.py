@@ -41,7 +41,7 @@ def handle_install_snapshot(state: CoreState, sender: int, request: InstallSnaps
         _acknowledge_committed(state, sender)
 
 
-def takes_chunk(state: CoreState, request: InstallSnapshot) -> bool:
+def accepts_chunk(state: CoreState, request: InstallSnapshot) -> bool:
     """Return whether the node should store a chunk that it has just passed to the core.
 
     The chunk must come from the current term's leader, and its snapshot must reach beyond the commit index.
@@ -72,7 +72,7 @@ def snapshot_installed(state: CoreState, index: int, term: int, configuration: C
     if accepted:
         require(term <= state.term, f"a snapshot of term {term} in term {state.term}")
         state.install(index, term, configuration)
-        state.effects.news.append(f"installed the snapshot of entry {index}, term {term}")
+        state.effects.log_lines.append(f"installed the snapshot of entry {index}, term {term}")
 
     if state.role is Role.FOLLOWER and state.leader_id is not None:
         _acknowledge_committed(state, state.leader_id)

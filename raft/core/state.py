@@ -217,7 +217,7 @@ class CoreState:
         self.heartbeat_due_ms = 0.0
         self.leave_out_until_ms = 0.0  # The first broadcast after this time goes to every peer.
         self.left_out_due_ms = NEVER  # the deadline for a broadcast to the peers that were left out
-        self.quorum_near_until_ms = float("-inf")  # the cache of quorum_is_near()
+        self.recent_quorum_until_ms = float("-inf")  # the cache of has_recent_quorum()
         self.round = 0  # the number of the latest broadcast of AppendEntries
         self.quorum_round = 0  # the newest round that a quorum has acknowledged
         self.round_began_ms = now
@@ -312,7 +312,7 @@ class CoreState:
         index, configuration = self.configurations[-1]
         self.effects.configuration_changed = True
         learners = f", learners {list(configuration.learners)}" if configuration.learners else ""
-        self.effects.news.append(
+        self.effects.log_lines.append(
             f"configuration of entry {index}: voters {list(configuration.voters)}{learners}"
         )
 
@@ -323,7 +323,7 @@ class CoreState:
         """Give the leader a Progress for each new member, and record whether a member is being removed.
 
         A removed peer keeps its Progress, and so receives the log, until its removal is committed."""
-        self.quorum_near_until_ms = float("-inf")  # The quorum may have changed, so clear the cache.
+        self.recent_quorum_until_ms = float("-inf")  # The quorum may have changed, so clear the cache.
         for peer in self.configuration.peers(self.node_id):
             if peer not in self.progress:
                 self.progress[peer] = Progress(self.log.last_index + 1, last_contact_ms=self.now)
@@ -360,22 +360,22 @@ class CoreState:
             ]
         )
 
-    def quorum_is_near(self) -> bool:
+    def has_recent_quorum(self) -> bool:
         """Return whether a quorum has been in contact with the leader within the shortest election timeout.
 
-        Contact times only increase, so a true result is cached until quorum_near_until_ms."""
-        if self.now >= self.quorum_near_until_ms:
-            self.quorum_near_until_ms = self.quorum_contact_ms() + self.options.election_timeout_min_ms
-        return self.now < self.quorum_near_until_ms
+        Contact times only increase, so a true result is cached until recent_quorum_until_ms."""
+        if self.now >= self.recent_quorum_until_ms:
+            self.recent_quorum_until_ms = self.quorum_contact_ms() + self.options.election_timeout_min_ms
+        return self.now < self.recent_quorum_until_ms
 
-    def quorum_has_room(self, configuration: Configuration | None = None) -> bool:
+    def quorum_has_disk_space(self, configuration: Configuration | None = None) -> bool:
         """Return whether a majority of the voters has disk space for the leader's new entries.
 
         `configuration` defaults to the configuration in effect. If any voter's disk is full, unreachable
         voters do not count toward the majority."""
         effective = configuration or self.configuration
         full_nodes = {peer for peer, progress in self.progress.items() if progress.full}
-        if self.log.low:
+        if self.log.is_nearly_full:
             full_nodes.add(self.node_id)
         if full_nodes.isdisjoint(effective.voters):
             return True
@@ -391,7 +391,7 @@ class CoreState:
 
         A leader counts itself as alive while it is in contact with a quorum."""
         if self.role is Role.LEADER:
-            return self.quorum_is_near()
+            return self.has_recent_quorum()
 
         cutoff_ms = self.now - self.options.election_timeout_min_ms
         return (
@@ -441,7 +441,7 @@ class CoreState:
             self._abandon_leadership()
         if old_role is not Role.FOLLOWER or old_leader != leader_id or is_new_term:
             self.fail_follower_reads()
-            self.effects.news.append(reason)
+            self.effects.log_lines.append(reason)
 
     def become_pre_candidate(self) -> None:
         """Become a pre-candidate, which changes neither the term nor the vote (thesis 9.6)."""
@@ -493,7 +493,7 @@ class CoreState:
         # The broadcast of the no-op entry serves as the first heartbeat.
         self.heartbeat_due_ms = self.now + self.options.heartbeat_interval_ms
 
-        self.effects.news.append(f"leader of term {self.term}, votes from {votes}")
+        self.effects.log_lines.append(f"leader of term {self.term}, votes from {votes}")
 
     def _abandon_leadership(self) -> None:
         """Fail the pending reads, and clear the leader's state."""

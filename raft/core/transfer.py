@@ -38,7 +38,7 @@ def begin_transfer(state: CoreState, target: int | None) -> str | None:
     state.transfer_target = target
     state.transfer_sent = False
     state.transfer_deadline_ms = state.now + state.options.election_timeout_max_ms
-    state.effects.news.append(f"handing leadership of term {state.term} over to node {target}")
+    state.effects.log_lines.append(f"handing leadership of term {state.term} over to node {target}")
     advance_transfer(state)
     return None
 
@@ -64,7 +64,7 @@ def advance_transfer(state: CoreState) -> None:
 
     if state.now >= state.transfer_deadline_ms:
         state.transfer_target = None
-        state.effects.news.append(
+        state.effects.log_lines.append(
             f"node {target} did not take over in time: still leader of term {state.term}"
         )
         return
@@ -88,6 +88,6 @@ def handle_timeout_now(state: CoreState, sender: int, message: TimeoutNow) -> No
     if state.node_id not in state.configuration.voters:
         return
 
-    state.effects.news.append(f"leader {sender} hands over: campaigning at once")
+    state.effects.log_lines.append(f"leader {sender} hands over: campaigning at once")
     state.become_pre_candidate()
     start_election(state, transfer=True)

@@ -74,16 +74,16 @@ class Confirmations:
             self.note(identity_of(state.leader_id), (state.term, state.commit_index))
 
     def compare(self, peer_id: int, confirmed: Mark) -> None:
-        """Check a peer's mark for this node. If this node's disk is behind that mark, set `set_back`."""
+        """Check a peer's mark for this node. If this node's disk is behind that mark, set `is_outdated`."""
         term, index = self.own
         confirmed_term, confirmed_index = confirmed
-        if self._syncs and not self.set_back and (term < confirmed_term or index < confirmed_index):
+        if self._syncs and not self.is_outdated and (term < confirmed_term or index < confirmed_index):
             text = "node %d saw this node confirm term %d and entry %d; the disk has term %d and entry %d"
             log.warning(text, peer_id, *confirmed, term, index)
             with self._lock:
                 self.marks = self.marks | {self._identity: confirmed}
 
     @property
-    def set_back(self) -> bool:
+    def is_outdated(self) -> bool:
         """Whether this node's disk has less than it once confirmed. If so, the node refuses all peers."""
         return self._identity in self.marks

@@ -97,13 +97,13 @@ class Peers:
         self._certificates = certificates
 
         # Whether a peer has shown that a cluster with this name has already been founded.
-        self.cluster_heard = False
+        self.cluster_exists = False
         # Whether a peer has expected a different data directory under this node's id.
-        self.other_data_wanted = False
+        self.other_identity_expected = False
         # Whether a member has dialed this node at the address that this node considers its own.
         self.reached = False
         # The peers whose latest reply was that this node is not a member. follow() clears the set.
-        self.disowned_by: frozenset[int] = frozenset()
+        self.not_member_according_to: frozenset[int] = frozenset()
         # The rules version (runtime/rules.py) in effect at this node's applied index. A peer that does not
         # support this version is refused.
         self.rules = FIRST
@@ -172,7 +172,7 @@ class Peers:
             self._leader_id = leader_id
             self._accepts_guests = accepts_guests
             with self._lock:
-                self.disowned_by = frozenset()
+                self.not_member_according_to = frozenset()
             self._handover.review()
 
     def close(self) -> list[Dialer]:
@@ -198,7 +198,7 @@ class Peers:
             if not self._running:
                 raise HandshakeError("closed", "this node is stopping")
             if hello.cluster_id and hello.cluster == own.cluster:
-                self.cluster_heard = True
+                self.cluster_exists = True
 
             try:
                 check_hello(hello, own)
@@ -206,7 +206,7 @@ class Peers:
                 if refusal.cause == "identity" and self._has_leader():
                     raise _outdated_record_error(hello.from_id, own.from_id) from None
                 if refusal.cause == "identity":
-                    self.other_data_wanted = True
+                    self.other_identity_expected = True
                 raise
 
             check_rules(hello.from_id, hello.newest_rules, self.rules)
@@ -241,18 +241,18 @@ class Peers:
             # These refusals come from a member of an existing cluster. They mean that this node was never
             # added, has lost its disk, or runs a release that is too old.
             if refusal.cause in ("sender", "guests", "identity", "rules"):
-                self.cluster_heard = True
+                self.cluster_exists = True
             if refusal.cause == "sender" and not self._has_leader():
                 with self._lock:
-                    self.disowned_by |= {peer_id}
+                    self.not_member_according_to |= {peer_id}
             raise
 
         with self._lock:
-            self.disowned_by -= {peer_id}
+            self.not_member_according_to -= {peer_id}
             own = self._own
             expected = self._expected_identity(peer_id)
         if welcome.cluster_id:
-            self.cluster_heard = True
+            self.cluster_exists = True
 
         check_cluster_id(peer_id, welcome.cluster_id, own)
         self._check_identity(peer_id, expected, welcome.identity)
@@ -289,7 +289,7 @@ class Peers:
 
         If the disk has less than it once confirmed, end all connections and raise HandshakeError."""
         self._confirmations.compare(peer_id, confirmed)
-        if self._confirmations.set_back:
+        if self._confirmations.is_outdated:
             with self._lock:
                 for dialer in self._dialers.values():
                     dialer.stop()
@@ -297,7 +297,7 @@ class Peers:
 
             node_id = self._own.from_id
             fix = how_to_replace(self._mode, node_id)
-            raise HandshakeError("identity", f"node {node_id} {SET_BACK}: {fix}")
+            raise HandshakeError("identity", f"node {node_id} {OUTDATED_DISK}: {fix}")
 
     def _note_addresses(self, hello: Hello) -> None:
         """Record the address that a member announces, and whether it has reached this node's own address.
@@ -355,7 +355,7 @@ class Peers:
             is_member_or_guest = peer_id in self._members or peer_id in self._guests
 
         ids_match = required_identity in ("", identity) and _cluster_ids_agree(cluster_id, own.cluster_id)
-        return is_member_or_guest and ids_match and not self._confirmations.set_back
+        return is_member_or_guest and ids_match and not self._confirmations.is_outdated
 
     def dialer(self, peer_id: int) -> Dialer | None:
         """Return the peer's dialer, or None if the peer is not being dialed."""
@@ -395,7 +395,7 @@ class Peers:
 
     # ---- for any thread ------------------------------------------------------------------------------------
 
-    def heard_identities(self) -> dict[int, str]:
+    def presented_identities(self) -> dict[int, str]:
         """Return the identity from each peer's latest handshake. Omit the peers that have presented none."""
         with self._lock:
             return dict(self._presented_identities)
@@ -448,7 +448,7 @@ class Peers:
         """Ensure that a dialer dials the peer at these addresses.
 
         An existing dialer is kept if its addresses are the same, or if it has reached the first address."""
-        if self._confirmations.set_back:
+        if self._confirmations.is_outdated:
             return
 
         current = self._dialers.get(peer_id)
@@ -492,7 +492,7 @@ class Peers:
 # nodes by their ids, and end with the operator's next step.
 
 _ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # the wildcard addresses, which another node cannot dial
-SET_BACK = "has less than it once confirmed, as after a return to an older image or copy of its disk"
+OUTDATED_DISK = "has less than it once confirmed, as after a return to an older image or copy of its disk"
 
 
 def check_hello(hello: Hello, own: Hello) -> None:

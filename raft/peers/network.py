@@ -241,7 +241,7 @@ class PeerNetwork:
                 except OSError as error:
                     self._on_link_lost(link, str(error))
 
-    def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
+    def update_admission(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
         """Update which peers are admitted, and expire old guests. The worker calls this periodically.
 
         `leader_id` is the leader that this node follows. `leaderless` means that this node has no live

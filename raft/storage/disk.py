@@ -38,7 +38,7 @@ class Disk:
 
     def __init__(self) -> None:
         # The call in progress in each thread, by thread id. Any thread may read this dictionary.
-        self.under_way: dict[int, DiskCall] = {}
+        self.calls_in_progress: dict[int, DiskCall] = {}
         self._abandoned: int | None = None  # the id of an abandoned thread, once its call has returned
 
     def abandon(self, thread: int) -> bool:
@@ -47,22 +47,22 @@ class Disk:
         The hanging call raises HungDiskError when it returns, and so do all later calls of that thread.
         Return False, and change nothing, if the thread is not in a call. Any thread may call this method.
 
-        This method races with the return of the call. The first to remove the record from `under_way` wins,
+        This method races with the return of the call. The first to remove the call's record wins,
         and dict.pop is atomic."""
-        return self.under_way.pop(thread, None) is not None
+        return self.calls_in_progress.pop(thread, None) is not None
 
     def _raise_abandoned(self) -> NoReturn:
         self._abandoned = get_ident()
         raise HungDiskError("the disk responded too late")
 
     def watched(self, operation: str, target: Path | int, call: Callable[..., T], *arguments: object) -> T:
-        """Return call(*arguments), and record the call in `under_way` while it runs."""
+        """Return call(*arguments), and record the call in `calls_in_progress` while it runs."""
         thread = get_ident()
-        self.under_way[thread] = [operation, target, monotonic()]
+        self.calls_in_progress[thread] = [operation, target, monotonic()]
         try:
             return call(*arguments)
         finally:
-            if self.under_way.pop(thread, None) is None or thread == self._abandoned:
+            if self.calls_in_progress.pop(thread, None) is None or thread == self._abandoned:
                 self._raise_abandoned()
 
     def write(self, fd: int, data: bytes, offset: int, *, sync: bool = False) -> float:
@@ -72,7 +72,7 @@ class Disk:
         A short write raises ENOSPC, because on Linux it means that the disk is full."""
         thread = get_ident()
         call = ["write", fd, monotonic()]
-        self.under_way[thread] = call
+        self.calls_in_progress[thread] = call
         try:
             written = self.pwrite(fd, data, offset)
             if written != len(data):
@@ -89,7 +89,7 @@ class Disk:
                 raise SyncError(error.errno, error.strerror) from error
             return monotonic() - began
         finally:
-            if self.under_way.pop(thread, None) is None or thread == self._abandoned:
+            if self.calls_in_progress.pop(thread, None) is None or thread == self._abandoned:
                 self._raise_abandoned()
 
     # The two system calls of write(), which a faulty disk overrides. As static methods, the real calls need

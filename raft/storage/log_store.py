@@ -104,7 +104,7 @@ class LogStore:
         if self._failure is not None:
             raise StorageError(str(self._failure)) from self._failure
 
-    def room(self) -> tuple[int | None, bool]:
+    def free_space(self) -> tuple[int | None, bool]:
         """Return how many more bytes the log can take, and whether the disk is nearly full.
 
         The number is None while the disk has space for another segment. Otherwise it is the space that is
@@ -181,7 +181,7 @@ class LogStore:
 
         On a full disk the seal is ignored, so that the rest of the last segment is still used."""
         has_sealed_entry = self._segments[-1].first_index <= self._sealed_index <= self.last_index
-        return has_sealed_entry and self.room()[0] is None
+        return has_sealed_entry and self.free_space()[0] is None
 
     def _write_failed(self, segment: Segment, error: OSError, old_last_index: int) -> Exception:
         """Handle a failed write, and return the exception that append() raises.

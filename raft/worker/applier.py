@@ -102,7 +102,7 @@ class Applier:
         first = 0
         for request in entry.requests:
             end = first + len(request.commands)
-            request.answer(replies[first:end])
+            request.reply(replies[first:end])
             first = end
         return len(entry.commands) + extra_cost
 

@@ -126,7 +126,7 @@ class LogClock:
         self._stamped_at = now
 
         if leads and self.held and not self._alerted_held:
-            self._meter.tell(CLOCK, _HELD_ALERT)
+            self._meter.alert(CLOCK, _HELD_ALERT)
         self._alerted_held = leads and self.held
 
         ahead_ms = stamp - time_ms
@@ -136,7 +136,7 @@ class LogClock:
             self._alerted_ahead = True
             text = f"the log's time is {_duration(ahead_ms)} ahead of the clocks and never goes back: for"
             text += f" {_duration(ahead_ms / SLOWDOWN)} it runs a tenth slower, so bans and keys last longer"
-            self._meter.tell(CLOCK, text)
+            self._meter.alert(CLOCK, text)
         return int(stamp)
 
     def ahead_s(self) -> tuple[tuple[int, int], ...]:
@@ -207,7 +207,7 @@ class LogClock:
                 f"the clocks have jumped {_duration(abs(jump_ms))} {direction}: the log's time follows only "
                 f"if that lasts for {_duration(delay_ms)}; check the machines' clocks and their NTP servers"
             )
-            self._meter.tell_seldom(CLOCK, text)
+            self._meter.alert_rate_limited(CLOCK, text)
         return self._offset + now
 
 

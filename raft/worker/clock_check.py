@@ -63,4 +63,4 @@ class ClockCheck:
     def _alert(self, error_ms: float) -> None:
         direction = "ahead of" if error_ms > 0 else "behind"
         text = f"this node's clock is {abs(error_ms) / 1000:.1f} s {direction} the others': it does not lead"
-        self._meter.tell(CLOCK, f"{text}; set it right, with NTP for instance", logging.ERROR, log)
+        self._meter.alert(CLOCK, f"{text}; set it right, with NTP for instance", logging.ERROR, log)

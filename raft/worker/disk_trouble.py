@@ -51,7 +51,7 @@ def limit_ms(longest_election_timeout_ms: float) -> float:
 
 
 class DiskWatch:
-    """Detects a hanging disk call. Owned by the disk-watch thread. `calls` is Disk.under_way."""
+    """Detects a hanging disk call. Owned by the disk-watch thread. `calls` is Disk.calls_in_progress."""
 
     def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float) -> None:
         self.interval_ms = call_limit_ms / CHECKS_PER_LIMIT
@@ -158,7 +158,7 @@ class FullDisk:
         leads = state.role is Role.LEADER
         self._router.must_forward_reads = is_full and not leads
 
-        must_block = leads and (is_full or not state.quorum_has_room())
+        must_block = leads and (is_full or not state.quorum_has_disk_space())
         if not must_block:
             self._blocked_since = None
             self._router.refusal = None
@@ -169,7 +169,7 @@ class FullDisk:
             self._router.refusal = NO_SPACE
             owner = "this leader" if is_full else "a voter that the majority needs"
             alert = f"the disk of {owner} is full: writes are refused until there is space"
-            self._meter.tell(FULL_DISK, alert, logging.ERROR, log)
+            self._meter.alert(FULL_DISK, alert, logging.ERROR, log)
 
         if now - self._blocked_since >= 2 * state.options.request_deadline_ms:
             self._router.give_up_uncommitted()
@@ -179,12 +179,12 @@ class FullDisk:
 
     def _update_free_space(self) -> bool:
         """Pass the log's free space to the core, and log any change. Return whether the disk is full."""
-        room, is_full = self._log_store.room()
-        if is_full and not self._state.log.low:
+        free_bytes, is_full = self._log_store.free_space()
+        if is_full and not self._state.log.is_nearly_full:
             alert = "the disk is full: waiting for space, and nothing is lost; free some space on this disk"
-            self._meter.tell(FULL_DISK, alert, logging.ERROR, log)
-        elif self._state.log.low and not is_full:
+            self._meter.alert(FULL_DISK, alert, logging.ERROR, log)
+        elif self._state.log.is_nearly_full and not is_full:
             log.warning("there is space on the disk again: resuming")
 
-        self._state.log.note_room(room, is_full)
+        self._state.log.set_free_space(free_bytes, is_full)
         return is_full

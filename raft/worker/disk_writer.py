@@ -71,7 +71,7 @@ class DiskWriter:
         """Retry write(data) after a DiskFullError. Raise `error` if the worker must stop first."""
         since_ms = self._clock.monotonic_ms()
         fix = "waiting for space: free some space on this disk; nothing is lost"
-        self._meter.tell(FULL_DISK, f"{error}; {fix}", logging.ERROR, log)
+        self._meter.alert(FULL_DISK, f"{error}; {fix}", logging.ERROR, log)
 
         while not self._stopping.is_set():
             self._clock.sleep(RETRY_S)

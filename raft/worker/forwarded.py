@@ -64,7 +64,7 @@ class OnceRequest(Request):
         """Return the weight of the wrapped commands."""
         return self._inner.weight()
 
-    def answer(self, replies: list[Reply]) -> None:
+    def reply(self, replies: list[Reply]) -> None:
         """Send the reply to ~ONCE, which is a list of its commands' replies or the session's error."""
         reply = replies[0]
         if isinstance(reply, list):

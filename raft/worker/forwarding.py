@@ -259,7 +259,7 @@ class Forwarding:
         for request_id, (leader, request) in list(self._controls.items()):
             if self._state.leader_id not in (None, leader) and request.target is Target.TRANSFER:
                 del self._controls[request_id]
-                request.answer([OK])
+                request.reply([OK])
 
     def _on_refusal(self, session: _Session, request_id: int, error: str) -> None:
         """Handle an error reply to a copy. Once no copy is open, the commands have certainly not run."""

@@ -17,7 +17,7 @@ from super_node.raft.storage.snapshots import SnapshotStore
 class Log(LogReader, Protocol):
     """The log on disk. raft/storage/log_store.py documents the methods."""
 
-    def room(self) -> tuple[int | None, bool]: ...
+    def free_space(self) -> tuple[int | None, bool]: ...
 
     def configurations(self) -> list[Entry]: ...
 
@@ -57,14 +57,14 @@ class Storage(Protocol):
 class Members(Protocol):
     """The known peers and the results of their handshakes. raft/peers/members.py documents each name."""
 
-    cluster_heard: bool
-    other_data_wanted: bool
+    cluster_exists: bool
+    other_identity_expected: bool
     reached: bool
-    disowned_by: frozenset[int]
+    not_member_according_to: frozenset[int]
 
     def set_members(self, members: Mapping[int, PeerAddress], cluster_id: str) -> None: ...
 
-    def heard_identities(self) -> dict[int, str]: ...
+    def presented_identities(self) -> dict[int, str]: ...
 
 
 class Poller(Protocol):
@@ -97,6 +97,6 @@ class Network(Protocol):
 
     def connected(self, peer_id: int) -> bool: ...
 
-    def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None: ...
+    def update_admission(self, leader_id: int | None, leaderless: bool, rules: int) -> None: ...
 
     def newest_rules(self, peer_id: int) -> int: ...

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.core.core import RaftCore
-from super_node.raft.core.reconfiguration import caught_up, is_promotion_due, may_vote, refuse_removal
+from super_node.raft.core.reconfiguration import caught_up, check_removal, is_promotion_due, may_vote
 from super_node.raft.core.state import CoreState, Role
 from super_node.raft.failures import NO_SPACE, NOT_LEADER
 from super_node.raft.modes import PRODUCT, Mode
@@ -99,7 +99,7 @@ class Membership:
         index, request = self._under_way
         if self._state.commit_index >= index:
             self._under_way = None
-            request.answer([OK])
+            request.reply([OK])
 
     def advance(self, now: float) -> None:
         """Begin the next change if the previous change is committed. This is cheap if no change waits."""
@@ -161,7 +161,7 @@ class Membership:
         request = change.request
         configuration = change.configuration()
         if configuration is None:
-            request.answer([OK])
+            request.reply([OK])
             return
         if not self._has_room(configuration):
             raise RefusedError(NO_SPACE)
@@ -175,7 +175,7 @@ class Membership:
 
     def _has_room(self, configuration: Configuration) -> bool:
         """Return whether this leader and a majority of the configuration's voters have disk space."""
-        return not self._state.log.low and self._state.quorum_has_room(configuration)
+        return not self._state.log.is_nearly_full and self._state.quorum_has_disk_space(configuration)
 
     # --- the leader's own changes: each method returns whether it has appended an entry ---------------
 
@@ -184,7 +184,7 @@ class Membership:
         if configuration.cluster_id and all(server.identity for server in configuration.servers):
             return False
 
-        identities = {**self._peers.heard_identities(), self._state.node_id: self._state.identity}
+        identities = {**self._peers.presented_identities(), self._state.node_id: self._state.identity}
         changed = configuration.with_identities(identities, self._new_cluster_id)
         return changed != configuration and isinstance(self._core.change_configuration(changed, now), int)
 
@@ -250,7 +250,7 @@ def _with_voter(state: CoreState, node_id: int, mode: Mode) -> Configuration | N
 def _without(state: CoreState, node_id: int, mode: Mode) -> Configuration:
     _require_member(state, node_id, mode)
     changed = state.configuration.without(node_id)
-    if refusal := refuse_removal(state, node_id):
+    if refusal := check_removal(state, node_id):
         if changed.voters:
             raise _NotYetError(f"ERR {refusal}")
         raise RefusedError(f"ERR {refusal}")  # the last voter can never be removed

@@ -86,7 +86,7 @@ class Parts:
 
         self.own_membership = OwnMembership(state, network.peers, member, application.mode)
         self.own_membership.connect_members()
-        network.keep_house(None, False, machine.rules)
+        network.update_admission(None, False, machine.rules)
         self.versions = Versions(state, machine, network)
         self.router = self._new_router(node)
         self.disk = DiskWriter(storage, node.clock, while_full, meter, node.worker_ends)

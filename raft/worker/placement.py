@@ -211,7 +211,7 @@ class Placement:
         if not self._pings.responded(peer) or self._has_slow_disk(peer):
             return False
 
-        _, round_trip_ms = self._pings.last_answered(peer)
+        _, round_trip_ms = self._pings.last_pong(peer)
         late_ms = round_trip_ms - self._pings.distance_ms(peer)
         # This node cannot read a pong during its own fsync, and that delay is not the peer's fault.
         own_delay_ms = 2 * self._fsync_ms.get(self._state.node_id, 0.0)

@@ -17,7 +17,7 @@ from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.configuration import Configuration, decode_configuration
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from super_node.raft.core.snapshots import takes_chunk
+from super_node.raft.core.snapshots import accepts_chunk
 from super_node.raft.core.state import Role
 from super_node.raft.storage.errors import DiskFullError, SnapshotFormatError, SnapshotRefusedError
 from super_node.raft.storage.snapshot_format import SnapshotHeader
@@ -100,7 +100,7 @@ class SnapshotReceiver:
         Raise StorageError if the disk fails."""
         # Neither a reply nor a snapshot may have a later term than the term on disk. The leader sends an
         # ignored chunk again.
-        if not takes_chunk(self._core.state, chunk) or chunk.term > self._storage.hard_state.term:
+        if not accepts_chunk(self._core.state, chunk) or chunk.term > self._storage.hard_state.term:
             return
 
         source = _Source(leader, chunk.last_index, chunk.last_term, chunk.total)

@@ -150,7 +150,7 @@ class Snapshots:
             replies = self._replies
             self._replies = []
             for request, reply in replies:
-                request.answer([reply])
+                request.reply([reply])
 
     def next_deadline(self) -> float:
         """Return the monotonic time at which advance() has work, or NEVER if only new entries cause work."""

@@ -15,7 +15,7 @@ from super_node.raft.core.reconfiguration import is_promotion_due
 from super_node.raft.core.state import CoreOptions, CoreState, Role
 from super_node.raft.modes import how_to_replace
 from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.members import SET_BACK
+from super_node.raft.peers.members import OUTDATED_DISK
 from super_node.raft.status import NodeStatus, Timing
 from super_node.raft.worker.clock import LogClock
 from super_node.raft.worker.digests import DigestComparison
@@ -168,14 +168,18 @@ class StatusBoard:
         The rejection of a new data directory ends once the log records that directory for this node."""
         state = self._state
         mode = self._application.mode
-        if self._confirmations.set_back:
-            return f"refused by the others, it {SET_BACK}: {how_to_replace(mode, state.node_id)}"
-        if self._settings.cluster.managed and self._network.peers.disowned_by and _is_recorded(state):
+        if self._confirmations.is_outdated:
+            return f"refused by the others, it {OUTDATED_DISK}: {how_to_replace(mode, state.node_id)}"
+        if (
+            self._settings.cluster.managed
+            and self._network.peers.not_member_according_to
+            and _is_recorded(state)
+        ):
             return (
                 "it was replaced or removed while it was unreachable: stop it, or run `invite-node` on a "
                 "member to let this machine join as a new node"
             )
-        if not self._network.peers.other_data_wanted or _is_recorded(state):
+        if not self._network.peers.other_identity_expected or _is_recorded(state):
             return ""
         return f"refused by the others, its data directory is new: {how_to_replace(mode, state.node_id)}"
 

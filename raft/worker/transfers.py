@@ -40,4 +40,4 @@ class Transfers:
 
         self._request = None
         # The transfer also counts as a success if a node other than the target has won the election.
-        request.answer([_NOT_TAKEN_OVER if state.role is Role.LEADER else OK])
+        request.reply([_NOT_TAKEN_OVER if state.role is Role.LEADER else OK])

@@ -52,7 +52,7 @@ class InFlight:
 class _OwnCommand(Request):
     """A command of the leader itself. No client waits for it, and it is not forwarded to the next leader."""
 
-    def answer(self, replies: list[Reply]) -> None:
+    def reply(self, replies: list[Reply]) -> None:
         if isinstance(replies[0], Error):
             log.error("a command of the leader itself failed: %r: %s", self.commands[0][0], replies[0])
 

@@ -27,7 +27,7 @@ from super_node.cli.node import check_address, check_data_dir
 from super_node.cli.options import add_config, add_json, whole_number
 from super_node.cli.output import ended_by_sigterm, failed, print_json, tell_step
 from super_node.raft.core.configuration import Server
-from super_node.raft.peers.members import SET_BACK
+from super_node.raft.peers.members import OUTDATED_DISK
 from super_node.raft.storage import confirmed, identity
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
@@ -152,7 +152,7 @@ def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:
             "cluster from a backup"
         )
     cluster = ask_cluster(others, settings.security)
-    set_back = [each.member for each in cluster.nodes if SET_BACK in each.info.get("refusal", "")]
+    set_back = [each.member for each in cluster.nodes if OUTDATED_DISK in each.info.get("refusal", "")]
     if cluster.leader is None and set_back:
         raise ReplaceError(
             f"there is no quorum without {_named(set_back)}, whose data was also restored to an older "

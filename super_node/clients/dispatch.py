@@ -163,7 +163,7 @@ class _Plan:
         connection.request = request
         # Only a replicated user has a rules_hash. clients/logins.py explains these two cases.
         if self._user.rules_hash and not self._writes:
-            request.stays = True
+            request.must_read_locally = True
             request.on_done = self._on_replies_unless_revoked
         elif self._user.rules_hash and not self._bypasses_log:
             request.commands = [

@@ -26,7 +26,7 @@ def weight(message: Message) -> int:
     return len(message[0]) + len(message[1]) + _MESSAGE_OVERHEAD
 
 
-def why_unfit(channel: bytes, payload: bytes) -> Error | None:
+def publish_error(channel: bytes, payload: bytes) -> Error | None:
     """Return the error if no client may publish this message, or None if the message is allowed."""
     if is_own_channel(channel):
         return Error(

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 
 from super_node.clients.connection import Connection, Raw
-from super_node.clients.mailbox import why_unfit
+from super_node.clients.mailbox import publish_error
 from super_node.clients.subscriptions import SubscriptionKind
 from super_node.commands import (
     ALL,
@@ -73,7 +73,7 @@ def why_not_published(connection: Connection, arguments: Arguments) -> Error | N
         return _NOT_YET
 
     _, channel, payload = arguments
-    if error := why_unfit(channel, payload):
+    if error := publish_error(channel, payload):
         return error
     return None if backend.is_member() else _NOT_A_MEMBER
 

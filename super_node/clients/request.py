@@ -46,7 +46,7 @@ class ClientRequest(Request):
         self, commands: list[Arguments], writes: bool, protocol: int, on_done: OnDone = ignore_replies
     ) -> None:
         super().__init__(commands, writes, protocol, on_done)
-        self.stays = False  # these reads must not be forwarded to another node
+        self.must_read_locally = False  # these reads must not be forwarded to another node
         self.expiry_by: ExpiryBy | None = None  # None until one of the reads finds an expired key
         self.command: Command | None = None  # set if the worker thread executes it, not the state machine
 
@@ -93,7 +93,7 @@ class ClientRequest(Request):
 
         A slow read in the log would stall every node. An internal read, such as ~VERSION, would stop every
         node permanently."""
-        if self.stays or self.is_slow():
+        if self.must_read_locally or self.is_slow():
             return False
         return all(arguments[0] not in INTERNAL for arguments in self.commands)
 

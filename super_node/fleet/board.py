@@ -81,7 +81,7 @@ class BoardScan:
         requests = self._requests
         self._requests = []
         for request in requests:
-            request.answer([OK])
+            request.reply([OK])
         return False
 
 

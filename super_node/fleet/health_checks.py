@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from super_node.checks.rounds import Round, Tester
-from super_node.fleet.messages import Found
+from super_node.fleet.messages import FindingsReport
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.followers import EXCUSED
 from super_node.ledger.enrollment.services import to_test, upcoming
@@ -99,7 +99,7 @@ class HealthChecks:
             own.unsent = dict(own.findings)
         if not own.unsent or leader is None:
             return
-        if leader == state.node_id or self._network.send(leader, Found(own.number, own.unsent)):
+        if leader == state.node_id or self._network.send(leader, FindingsReport(own.number, own.unsent)):
             own.unsent = {}
 
     def next_deadline(self) -> float:
@@ -208,7 +208,7 @@ class HealthChecks:
 
     def _ping_finding(self, peer: int, since_ms: float) -> bytes:
         """Return the finding for the pings that were sent to a member since `since_ms`."""
-        sent_ms, round_trip_ms = self._pings.last_answered(peer)
+        sent_ms, round_trip_ms = self._pings.last_pong(peer)
         if sent_ms < since_ms:
             return pack(FindingCode.NO_PONG, 0, since_ms - self._own.opened_ms, 0)
         return pack(FindingCode.PONG, 0, sent_ms - self._own.opened_ms, round_trip_ms)
@@ -224,7 +224,7 @@ class HealthChecks:
 
     # --- On the leader ---
 
-    def on_found(self, sender: int, message: Found) -> None:
+    def on_findings(self, sender: int, message: FindingsReport) -> None:
         """Store another node's findings. If any is invalid, store none and raise ProtocolViolation."""
         number, stored = self._received.get(sender, (0, {}))
         if number != message.interval:

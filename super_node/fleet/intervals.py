@@ -203,7 +203,7 @@ class IntervalKeeper:
         # The leader counts as up, because it can commit this command only if it reaches a majority.
         members_up = {member_name(self._state.node_id)}
         if not by_majority:
-            members_up |= {member_name(peer) for peer in self._pings.answered_since(self._opened_ms)}
+            members_up |= {member_name(peer) for peer in self._pings.replied_since(self._opened_ms)}
 
         command = next_system_command(
             self._machine.ledger, at_ms, self._state.node_id, members_up, self._excused, self._policy

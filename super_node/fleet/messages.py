@@ -5,7 +5,7 @@ from __future__ import annotations
 from super_node.raft.peers.messages import ApplicationMessage
 
 
-class Found(ApplicationMessage, frozen=True, tag="fo"):
+class FindingsReport(ApplicationMessage, frozen=True, tag="fo"):
     """New findings of a node's health checks, for the leader (fleet/health_checks.py).
 
     It is sent only under rules version 8 or later."""

@@ -69,7 +69,7 @@ class LedgerSummary:
         self._requests = []
         self._reset()
         for request in requests:
-            request.answer([reply])
+            request.reply([reply])
         return False
 
 

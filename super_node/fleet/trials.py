@@ -89,7 +89,7 @@ class Trials:
             self._start_survey(request, now)
         else:
             name, check = self._parse_test(arguments)
-            self._start_probe(0, name, check, lambda reply: request.answer([_fields(reply)]), now)
+            self._start_probe(0, name, check, lambda reply: request.reply([_fields(reply)]), now)
 
     def _start_probe(
         self, number: int, name: str, check: Check, deliver: Callable[[TrialReply], object], now: float
@@ -209,7 +209,7 @@ class Trials:
                 {"node": node, "voter": int(node in voters), **_fields(survey.replies[node] or _SILENT)}
                 for node in sorted(survey.replies)
             ]
-            survey.request.answer([results])
+            survey.request.reply([results])
 
     def next_deadline(self) -> float:
         """Return the monotonic time at which advance() has work."""

@@ -68,7 +68,7 @@ from super_node.ledger.turns import interval_commands, self_reports  # noqa: F40
 from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # register commands
 from super_node.machine.logins import Directory
-from super_node.machine.prerelease_marks import PrereleaseError, wrote_commands
+from super_node.machine.prerelease_marks import PrereleaseError, has_prerelease_policy
 from super_node.machine.revocations import complete_revocations, remember_deleted_owners
 from super_node.machine.sessions import fingerprint, session_and_number, session_names
 from super_node.machine.strings import MAX_VALUE_BYTES, KeyValue
@@ -215,7 +215,7 @@ class Machine(ReplicatedMachine):
         or PrereleaseError, which are all fatal.
         """
         # Only the first reward policy in the log is checked for data from before release 0.1.0.
-        if self.ledger.policy is None and wrote_commands(commands):
+        if self.ledger.policy is None and has_prerelease_policy(commands):
             raise PrereleaseError(f"entry {index} of this cluster's log")
         if index != self.applied_index + 1:
             raise OutOfOrderError(f"entry {index} after entry {self.applied_index}")
@@ -267,7 +267,7 @@ class Machine(ReplicatedMachine):
         self.kv.reader_ms = now_ms
         return self._execute(self._reads, arguments)
 
-    def meets_expired(self, arguments: Arguments, now_ms: int) -> bool:
+    def may_touch_expired(self, arguments: Arguments, now_ms: int) -> bool:
         """Return whether this read may touch a key that has expired by `now_ms` but has not been removed."""
         kv = self.kv
         kv.reader_ms = now_ms

@@ -44,7 +44,7 @@ from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.machine import Machine
 from super_node.machine.prerelease_marks import NAME
-from super_node.raft.sessions import ANSWER_COST, PRINT_BYTES, SESSION_COST, Session, SessionTable
+from super_node.raft.sessions import FINGERPRINT_BYTES, REPLY_COST, SESSION_COST, Session, SessionTable
 from super_node.raft.storage.errors import SnapshotFormatError
 
 T = TypeVar("T")
@@ -186,7 +186,7 @@ def _import_sessions(sessions: SessionTable, rows: list[msgspec.Raw]) -> None:
         else:
             name, last_ms, replies = _decode(row, tuple[bytes, int, list[tuple[int, bytes]]])
             size = SESSION_COST + len(name)
-            size += sum(ANSWER_COST + len(reply) - PRINT_BYTES for _, reply in replies)
+            size += sum(REPLY_COST + len(reply) - FINGERPRINT_BYTES for _, reply in replies)
             sessions.by_name[name] = Session(last_ms, size, dict(replies))
             sessions.taken_bytes += size
 

@@ -27,7 +27,7 @@ class PrereleaseError(OtherReleaseError):
         )
 
 
-def wrote_commands(commands: list[list[bytes]]) -> bool:
+def has_prerelease_policy(commands: list[list[bytes]]) -> bool:
     """Return whether an entry's commands contain a reward policy of 74e8c6b.
 
     Every leader puts its policy into its first entry."""
@@ -36,12 +36,12 @@ def wrote_commands(commands: list[list[bytes]]) -> bool:
     )
 
 
-def wrote_entry(data: bytes) -> bool:
+def is_prerelease_entry(data: bytes) -> bool:
     """Return whether an encoded entry contains a reward policy of 74e8c6b."""
-    return _POLICY_KEY in data and wrote_commands(decode_batch(data).commands)
+    return _POLICY_KEY in data and has_prerelease_policy(decode_batch(data).commands)
 
 
-def wrote_state(beginning: bytes) -> bool:
+def is_prerelease_state(beginning: bytes) -> bool:
     """Return whether 74e8c6b wrote the state that begins with this chunk."""
     return beginning[4:].startswith(_BEGINNING)
 
@@ -49,6 +49,6 @@ def wrote_state(beginning: bytes) -> bool:
 def refuse_state(chunks: Iterable[bytes], where: object) -> Iterator[bytes]:
     """Yield the chunks of a state unchanged. Raise PrereleaseError if 74e8c6b wrote the state."""
     for number, chunk in enumerate(chunks):
-        if number == 0 and wrote_state(chunk):
+        if number == 0 and is_prerelease_state(chunk):
             raise PrereleaseError(where)
         yield chunk

@@ -141,7 +141,7 @@ def load_file(file: Path, advance: Advance) -> LoadedFile:
     _refuse_other_mode(file, snapshot.header.cluster)
     header, chunks = snapshot.header, snapshot.chunks(DoneSoFar(advance))
     first = next(chunks, b"")
-    old = prerelease_marks.wrote_state(first)
+    old = prerelease_marks.is_prerelease_state(first)
     machine = (prerelease.load if old else Machine.load)(header.cluster, chain((first,), chunks))
     if (machine.applied_index, machine.applied_term) != (header.index, header.term):
         raise SnapshotFormatError(

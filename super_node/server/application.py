@@ -24,7 +24,7 @@ from super_node.fleet.board import BoardScan
 from super_node.fleet.config_files import ConfigFiles
 from super_node.fleet.health_checks import HealthChecks
 from super_node.fleet.intervals import IntervalKeeper
-from super_node.fleet.messages import Configured, Found, TrialReply, TrialRequest
+from super_node.fleet.messages import Configured, FindingsReport, TrialReply, TrialRequest
 from super_node.fleet.projector_feed import ProjectorFeed
 from super_node.fleet.summary import LedgerSummary
 from super_node.fleet.trials import Trials
@@ -46,7 +46,7 @@ from super_node.server.snapshot_streams import SnapshotStreams
 from super_node.settings import Settings
 from super_node.status.meter import Meter
 
-MESSAGE_TYPES = (Published, Delivered, Found, Configured, TrialRequest, TrialReply)
+MESSAGE_TYPES = (Published, Delivered, FindingsReport, Configured, TrialRequest, TrialReply)
 
 # The cost of the work on one follower, counted in ordinary commands. It is chosen so that one ~PIECE entry,
 # which scores a part of an interval, fills an iteration of the loop.
@@ -208,7 +208,7 @@ class ServerApplication(Application):
 
         Return False if this leader's earlier commands were not applied yet."""
         was_established = self.intervals.established
-        has_quorum = self._state.quorum_is_near()
+        has_quorum = self._state.has_recent_quorum()
         if self._parts.full_disk.blocked or not has_quorum:
             self.intervals.excuse()
         if not self._may_propose():
@@ -276,8 +276,8 @@ class ServerApplication(Application):
             self.relay.on_published(sender, message)
         elif isinstance(message, Delivered):
             self.relay.on_delivered(sender, message, now)
-        elif isinstance(message, Found):
-            self.health_checks.on_found(sender, message)
+        elif isinstance(message, FindingsReport):
+            self.health_checks.on_findings(sender, message)
         elif isinstance(message, Configured):
             self._config_files.receive(sender, message)
         elif isinstance(message, TrialRequest | TrialReply):

@@ -270,7 +270,7 @@ class AutomaticBackups:
         """Run a command on the node's worker thread. Return its error, or "" if it succeeded."""
         replies: SimpleQueue[list[bytes]] = SimpleQueue()
         request = ClientRequest([list(arguments)], writes, 2, replies.put)
-        request.stays = True  # a read must run on this node, and must not be forwarded
+        request.must_read_locally = True  # a read must run on this node, and must not be forwarded
         if not self._submit(request):
             return BUSY
 

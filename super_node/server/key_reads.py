@@ -40,14 +40,14 @@ class KeyReads:
         machine = self._machine
         if request.expiry_by is None:
             if machine.kv.expiries and any(
-                machine.meets_expired(arguments, at_ms) for arguments in request.commands
+                machine.may_touch_expired(arguments, at_ms) for arguments in request.commands
             ):
                 self.waiting.append(request)
                 return
         elif request.expiry_by is ExpiryBy.LOG:
             at_ms = machine.at_ms
 
-        request.answer([machine.read(arguments, at_ms) for arguments in request.commands])
+        request.reply([machine.read(arguments, at_ms) for arguments in request.commands])
 
     def flush(self) -> None:
         """Write one empty transaction for all waiting reads, and repeat the reads when it completes."""

@@ -9,7 +9,7 @@ import time
 from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
 from super_node.operations.diagnosis import disk_full, expiring_certificates
-from super_node.raft.meter import LOOK_S
+from super_node.raft.meter import SAMPLE_INTERVAL_S
 from super_node.raft.node import RaftNode
 from super_node.server.advice import why_no_election
 from super_node.server.application import ServerApplication
@@ -66,7 +66,7 @@ class Monitor:
         self._advice: str | None = None  # why no leader can be elected, as of the previous sample
 
     def measure(self) -> None:
-        """Take one sample. The meter thread calls this every LOOK_S seconds."""
+        """Take one sample. The meter thread calls this every SAMPLE_INTERVAL_S seconds."""
         status = self._parts.board.current
         self._check_quorum(status)
         self._meter.look(time.monotonic(), self._sample(status))
@@ -77,7 +77,9 @@ class Monitor:
         """Raise an alert when the quorum is lost, and log a message when it is restored."""
         if not self._samples_without_quorum:
             # A quorum counts as lost once it has been missing for longer than an election takes.
-            self._samples_until_lost = 2 + int(2 * status.timing.request_deadline_ms / 1000 / LOOK_S)
+            self._samples_until_lost = 2 + int(
+                2 * status.timing.request_deadline_ms / 1000 / SAMPLE_INTERVAL_S
+            )
 
         meter = self._meter
         state = self._parts.core.state
@@ -88,13 +90,13 @@ class Monitor:
 
         self._samples_without_quorum = 0 if reason is None else self._samples_without_quorum + 1
         if self._samples_without_quorum == limit:
-            meter.tell(NO_QUORUM, f"no quorum: {reason}; writes are refused")
+            meter.alert(NO_QUORUM, f"no quorum: {reason}; writes are refused")
 
         advice = None
         if self._samples_without_quorum >= limit and not status.refusal:
             advice = why_no_election(state.configuration, state.node_id, status.silent, founded=state.founded)
         if advice is not None and advice != self._advice:
-            meter.tell(NO_QUORUM, advice)
+            meter.alert(NO_QUORUM, advice)
         self._advice = advice
 
     def _sample(self, status: NodeStatus) -> Figures:
@@ -120,7 +122,9 @@ class Monitor:
                 :MAX_EXPIRING_CERTIFICATES
             ]
 
-        disk_problems = [disk_full(status.sites, status.node_id)] if self._parts.core.state.log.low else []
+        disk_problems = (
+            [disk_full(status.sites, status.node_id)] if self._parts.core.state.log.is_nearly_full else []
+        )
         watch_problems = (problem for watch in self._watches for problem in watch.problems())
         caddy_problems = self._managed_files.problems(status)
         return (
@@ -135,4 +139,4 @@ class Monitor:
 def alert_ban(meter: Meter, ban: BanEvent) -> None:
     """Report the ban of a scored service in the node's log output, the metrics and the dashboard."""
     until = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(ban.until_ms // 1000))
-    meter.tell_seldom(BAN, f"{ban.follower_id} is banned until {until} for {ban.cause}")
+    meter.alert_rate_limited(BAN, f"{ban.follower_id} is banned until {until} for {ban.cause}")

@@ -8,7 +8,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from super_node.machine.prerelease_marks import PrereleaseError, wrote_entry, wrote_state
+from super_node.machine.prerelease_marks import PrereleaseError, is_prerelease_entry, is_prerelease_state
 from super_node.raft.core.messages import EntryKind
 from super_node.raft.storage import segments, snapshot_format
 from super_node.raft.storage.disk import Disk, read_part
@@ -35,7 +35,7 @@ def refuse_prerelease(directory: Path, disk: Disk) -> None:
     snapshots = [name for name in names if snapshot_format.index_of(name) is not None]
     for name in sorted(snapshots, reverse=True):
         with suppress(StorageError):
-            if wrote_state(next(SnapshotFile(disk, directory / name).chunks(), b"")):
+            if is_prerelease_state(next(SnapshotFile(disk, directory / name).chunks(), b"")):
                 raise PrereleaseError(directory)
             return  # the log before this snapshot no longer matters
 
@@ -52,5 +52,5 @@ def _wrote_log(path: Path, disk: Disk) -> bool:
         entries = decode_records(
             blob, HEADER_SIZE, len(scan_segment(blob, first_index, 0).offsets), first_index
         )
-        return any(entry.kind == EntryKind.COMMANDS and wrote_entry(entry.data) for entry in entries)
+        return any(entry.kind == EntryKind.COMMANDS and is_prerelease_entry(entry.data) for entry in entries)
     return False

@@ -67,7 +67,7 @@ def backup(streams: SnapshotStreams, request: Request, now: float) -> None:
         reply = streams.close_one(_parse_position(index))
     else:
         reply = wrong_use(COMMANDS[b"RAFT BACKUP"])
-    request.answer([reply])
+    request.reply([reply])
 
 
 @_admin(

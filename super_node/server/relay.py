@@ -19,7 +19,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from super_node.clients.mailbox import Mailbox, Parcel, weight, why_unfit
+from super_node.clients.mailbox import Mailbox, Parcel, publish_error, weight
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.state import CoreState
 from super_node.raft.peers.messages import ApplicationMessage
@@ -173,7 +173,7 @@ class Relay:
 
         If any message is invalid, raise ProtocolViolation and pass none of them."""
         for channel, payload, _ in message.messages:
-            if (error := why_unfit(channel, payload)) is not None:
+            if (error := publish_error(channel, payload)) is not None:
                 raise ProtocolViolation(f"it passes on what no client may publish ({error})")
 
         if self._incoming_weight >= MAX_INCOMING:

@@ -61,7 +61,7 @@ class CertificateWatch:
             alerts.append(f"this node's certificate expires in {days_left} days: {fix}")
         for alert in alerts:
             self._next_alert_ms = now + DAY_S * 1000
-            node.meter.tell(CERTIFICATE, alert)
+            node.meter.alert(CERTIFICATE, alert)
 
     def problems(self, sites: Sites | None = None) -> list[Problem]:
         """Return a problem if the latest renewal has failed. Any thread may call this."""

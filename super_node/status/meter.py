@@ -12,7 +12,15 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from super_node.raft.meter import CLOCK, FULL_DISK, LOOK_S, SLOW_FSYNC, SLOW_S, Histogram, RaftMeter
+from super_node.raft.meter import (
+    CLOCK,
+    FULL_DISK,
+    SAMPLE_INTERVAL_S,
+    SLOW_FSYNC,
+    SLOW_S,
+    Histogram,
+    RaftMeter,
+)
 from super_node.runtime.program import VERSION, how_it_runs
 from super_node.status import Figures, History
 from super_node.status.problems import Problem
@@ -66,7 +74,7 @@ class Spikes:
 
 
 class Meter(RaftMeter):
-    """One a node. Any thread may read, and call tell()."""
+    """One a node. Any thread may read, and call alert()."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__(clock)
@@ -128,7 +136,7 @@ class Meter(RaftMeter):
         self.slow_commands.append(SlowCommand(self._slow_count, at_s, took_us, shown, address, client))
         self._slow_count += 1
         self._spike("command", took_s)
-        self.tell_seldom(SLOW_COMMAND, f"slow command: {name} took {took_s:.2f} s")
+        self.alert_rate_limited(SLOW_COMMAND, f"slow command: {name} took {took_s:.2f} s")
 
     def fsync(self, took_s: float) -> None:
         """Count an fsync of the log, and keep a slow one for LATENCY."""
@@ -149,9 +157,10 @@ class Meter(RaftMeter):
     # --- the node's figures -----------------------------------------------------------------------------
 
     def look(self, now_s: float, known: Figures) -> None:
-        """Make new `figures`, and a sample for the history when it is time. One thread, every LOOK_S.
+        """Make new `figures`, and a sample for the history when it is time.
 
-        now_s: time.monotonic(). known: what is not measured here."""
+        One thread calls this every SAMPLE_INTERVAL_S. now_s: time.monotonic(). known: what is not measured
+        here."""
         both = [reads + writes for reads, writes in zip(self.reads.counts, self.writes.counts, strict=True)]
         self._looks.append((now_s, self.commands, both, self.fsyncs.counts.copy()))
         then_s, commands, answered, synced = self._looks[0]
@@ -159,12 +168,14 @@ class Meter(RaftMeter):
             known,
             version=VERSION,
             compiled=self._compiled,
-            commands_s=round((self._looks[-1][1] - commands) / max(now_s - then_s, LOOK_S), 1),
+            commands_s=round((self._looks[-1][1] - commands) / max(now_s - then_s, SAMPLE_INTERVAL_S), 1),
             latency_p99_ms=_p99_ms(self.reads.bounds, answered, both),
             fsync_p99_ms=_p99_ms(self.fsyncs.bounds, synced, self._looks[-1][3]),
         )
         if now_s >= self._sample_at_s:
-            self._sample_at_s = max(self._sample_at_s + History.STEP_S, now_s + History.STEP_S - LOOK_S)
+            self._sample_at_s = max(
+                self._sample_at_s + History.STEP_S, now_s + History.STEP_S - SAMPLE_INTERVAL_S
+            )
             self.history.add(self.figures)
 
 

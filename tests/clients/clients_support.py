@@ -123,9 +123,9 @@ class Backend:
         if failure is not None:
             request.fail(failure)
         elif request.writes:
-            request.answer(self.apply(commands))
+            request.reply(self.apply(commands))
         else:
-            request.answer([self.machine.read(words, self.now_ms) for words in commands])
+            request.reply([self.machine.read(words, self.now_ms) for words in commands])
 
     def apply(self, commands: list[Arguments]) -> list[Any]:
         """One entry of the log. For tests: only while no request is under way."""

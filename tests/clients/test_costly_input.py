@@ -131,7 +131,7 @@ def test_a_waiting_transaction_is_judged_when_its_turn_comes() -> None:
     )
     (first,) = queue.take()
     errors.append(Error("EXECABORT"))
-    first.answer([OK])
+    first.reply([OK])
     assert (queue.take(), answers) == ([], [[b"+OK\r\n"], [b"-EXECABORT\r\n"]])
 
 
@@ -177,7 +177,7 @@ def test_without_a_leader_all_waiting_bulk_requests_are_refused_together() -> No
     for reply in (OK, INDETERMINATE, Error("CLUSTERDOWN no leader")):
         (request,) = queue.take()
         assert queue.take() == []
-        request.answer([reply])
+        request.reply([reply])
     assert [answer[:4] for (answer,) in answers] == [b"+OK\r", b"-IND", b"-CLU", b"-CLU", b"-CLU"]
 
 

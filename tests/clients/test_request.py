@@ -16,7 +16,7 @@ def make(done: list[list[bytes]], count: int = 3) -> Request:
 def test_it_is_answered_once() -> None:
     done: list[list[bytes]] = []
     request = make(done)
-    request.answer([OK, 5, b"c"])
+    request.reply([OK, 5, b"c"])
     request.fail(Error("ERR again"))
     request.end([b"+raw\r\n"] * 3)
     assert request.done and done == [[b"+OK\r\n", b":5\r\n", b"$1\r\nc\r\n"]]
@@ -34,5 +34,5 @@ def test_given_up_it_tells_whether_it_may_have_run(may_have_run: bool, code: byt
 def test_a_request_holds_no_answers_of_any_size() -> None:
     """1,024 pipelined GETs of a value of 64 MiB would be 64 GiB."""
     done: list[list[bytes]] = []
-    make(done, 9).answer([*[bytes(MAX_REPLIES_BYTES // 4)] * 8, b"small"])
+    make(done, 9).reply([*[bytes(MAX_REPLIES_BYTES // 4)] * 8, b"small"])
     assert [each[:4] for each in done[0]] == [b"$335"] * 3 + [b"-ERR"] * 5 + [b"$5\r\n"]

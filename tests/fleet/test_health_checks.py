@@ -9,7 +9,7 @@ import pytest
 
 from super_node.checks.rounds import Round
 from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
-from super_node.fleet.messages import Found
+from super_node.fleet.messages import FindingsReport
 from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.raft.batch import encode_batch
 from super_node.raft.core.configuration import Configuration
@@ -59,7 +59,7 @@ def follower(rounds: Rounds, **options: object) -> ProductBench:
 
 
 def told(bench: ProductBench, peer: int) -> dict[str, FindingCode]:
-    messages = bench.network.take(Found, peer)
+    messages = bench.network.take(FindingsReport, peer)
     return {name: FindingCode(finding[0]) for each in messages for name, finding in each.findings.items()}
 
 
@@ -101,7 +101,7 @@ def test_a_node_tests_once_in_an_interval_and_tells_the_leader_once() -> None:
     assert [(each.interval, each.length_ms, list(each.checks)) for each in rounds.begun] == [
         (1, INTERVAL_MS, ["web"])
     ]
-    assert bench.network.take(Found) == [Found(1, {"web": UP})]
+    assert bench.network.take(FindingsReport) == [FindingsReport(1, {"web": UP})]
 
 
 def test_it_tells_all_again_over_a_new_connection_and_to_a_new_leader() -> None:
@@ -161,8 +161,8 @@ def test_the_leader_closes_with_what_the_voters_have_found(own: bytes, second: b
     bench = leader(rounds)
     number = open_interval(bench)
     rounds.found.append((number, {"web": own}))
-    bench.turn((2, Found(number, {"web": second})), (3, Found(number - 1, {"web": UP})))
-    bench.turn((4, Found(number, {"web": UP})))
+    bench.turn((2, FindingsReport(number, {"web": second})), (3, FindingsReport(number - 1, {"web": UP})))
+    bench.turn((4, FindingsReport(number, {"web": UP})))
     run_interval(bench)
     assert outcome(bench, "web") == wanted
 
@@ -188,16 +188,16 @@ def pass_time(bench: ProductBench, ms: int) -> None:
 def test_a_new_leader_holds_the_close_until_a_majority_has_sent_its_findings() -> None:
     bench = new_leader(Rounds())
     assert open_interval(bench) == 1 and bench.next_deadline() > bench.clock.now
-    bench.turn((3, Found(1, {"web": UP})))
+    bench.turn((3, FindingsReport(1, {"web": UP})))
     pass_time(bench, 100)
     assert outcome(bench, "web") == "hit"
 
 
 def test_a_restarted_node_does_not_end_the_hold() -> None:
     bench = new_leader(Rounds())
-    bench.turn((3, Found(1, {"web": pack(FindingCode.BUSY, 0, 0, 0)})))
+    bench.turn((3, FindingsReport(1, {"web": pack(FindingCode.BUSY, 0, 0, 0)})))
     pass_time(bench, 100)
-    bench.turn((2, Found(1, {"web": UP})))
+    bench.turn((2, FindingsReport(1, {"web": UP})))
     pass_time(bench, 100)
     assert outcome(bench, "web") == "hit"
 
@@ -206,7 +206,7 @@ def test_a_new_leader_does_not_wait_for_a_finding_that_cannot_decide_the_turn() 
     forbidden = pack(FindingCode.FORBIDDEN, 0, 0, 0)
     bench = new_leader(Rounds(), own=forbidden)
     assert open_interval(bench) == 1
-    bench.turn((3, Found(1, {"web": forbidden})))
+    bench.turn((3, FindingsReport(1, {"web": forbidden})))
     pass_time(bench, 100)
     assert open_interval(bench) == 2
 
@@ -217,7 +217,7 @@ def test_a_restarted_node_does_not_take_its_finding_back() -> None:
     number = open_interval(bench)
     rounds.found.append((number, {"web": UP}))
     for finding in (UP, pack(FindingCode.BUSY, 0, 0, 0)):
-        bench.turn((2, Found(number, {"web": finding})))
+        bench.turn((2, FindingsReport(number, {"web": finding})))
     run_interval(bench)
     assert outcome(bench, "web") == "hit"
 
@@ -243,7 +243,7 @@ def test_a_member_that_the_leader_does_not_reach_is_judged_by_the_others_too(
 ) -> None:
     bench = leader(Rounds())
     bench.network.take(Ping, 3)
-    bench.turn((2, Found(open_interval(bench), {"node-3": pack(saw, 0, 0, 1)})))
+    bench.turn((2, FindingsReport(open_interval(bench), {"node-3": pack(saw, 0, 0, 1)})))
     run_interval(bench, pongs=(2,))
     assert [outcome(bench, f"node-{n}") for n in (1, 2, 3)] == ["hit", "hit", wanted]
 
@@ -253,7 +253,7 @@ def test_findings_that_no_node_makes_are_dropped(
     odd: dict[str, bytes], caplog: pytest.LogCaptureFixture
 ) -> None:
     bench = leader(Rounds())
-    bench.turn((2, Found(open_interval(bench), odd)))
+    bench.turn((2, FindingsReport(open_interval(bench), odd)))
     run_interval(bench)
     assert outcome(bench, "web") == "excused" and "dropped a message of node 2" in caplog.text
 
@@ -271,4 +271,4 @@ def test_under_older_rules_no_node_sends_findings() -> None:
     bench.replicate([b"~RULES", b"7"], [b"~TERM", b"2", policy, members_json("node-1", "node-2", "node-3")])
     bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy])
     bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PING_TIMEOUT)
-    assert (open_interval(bench), bench.network.take(Found)) == (1, [])
+    assert (open_interval(bench), bench.network.take(FindingsReport)) == (1, [])

@@ -212,7 +212,9 @@ def test_every_read_hides_an_expired_key_and_removes_nothing(run: Driver, name: 
     run("SET", "k", "v", "PX", 100)
     digest = machine.digest()
     assert machine.read(words, START_MS + 100) == without != machine.read(words, START_MS + 99)
-    assert machine.meets_expired(words, START_MS + 100) and not machine.meets_expired(words, START_MS + 99)
+    assert machine.may_touch_expired(words, START_MS + 100) and not machine.may_touch_expired(
+        words, START_MS + 99
+    )
     assert machine.digest() == digest
     machine.read(words, START_MS + 100)
     assert run("ONCE", "s", 1, *words) != without, "an entry goes by the log's time alone"

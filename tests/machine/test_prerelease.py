@@ -14,7 +14,7 @@ from super_node.ledger.projection import next_batch
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
 from super_node.machine.prerelease import load
-from super_node.machine.prerelease_marks import wrote_entry, wrote_state
+from super_node.machine.prerelease_marks import is_prerelease_entry, is_prerelease_state
 from super_node.machine.snapshot import MAGIC
 from super_node.raft.batch import encode_batch
 from super_node.raft.storage.errors import SnapshotFormatError
@@ -77,9 +77,9 @@ def test_what_is_cut_short_is_refused(state: bytes) -> None:
 
 
 def test_only_its_own_data_is_taken_for_it(state: bytes) -> None:
-    assert wrote_state(state)
-    assert not wrote_state(next(Machine("c").dump()))
-    assert not wrote_state(b"")
+    assert is_prerelease_state(state)
+    assert not is_prerelease_state(next(Machine("c").dump()))
+    assert not is_prerelease_state(b"")
     policy = b'{"interval_ms":1000,"followers_per_interval":0}'
-    assert wrote_entry(encode_batch(1, [[b"GET", b"a"], [b"~OPEN", b"1", b"2000", b"1", policy]]))
-    assert not wrote_entry(encode_batch(1, [[b"SET", b"~OPEN", policy]]))
+    assert is_prerelease_entry(encode_batch(1, [[b"GET", b"a"], [b"~OPEN", b"1", b"2000", b"1", policy]]))
+    assert not is_prerelease_entry(encode_batch(1, [[b"SET", b"~OPEN", policy]]))

@@ -18,9 +18,9 @@ from super_node.machine.transactions import encode_transaction
 from super_node.raft.batch import BatchFormatError, decode_batch, encode_batch, encode_commands
 from super_node.raft.sessions import (
     IDLE_MS,
-    KEPT,
-    MAX_ANSWER_BYTES,
+    KEPT_REPLIES,
     MAX_FORWARDED_BYTES,
+    MAX_STORED_REPLY_BYTES,
     Limits,
     SessionTable,
 )
@@ -73,7 +73,7 @@ def test_any_interleaving_of_retries_gives_the_first_answer(
 
 
 @settings(max_examples=examples(60))
-@given(st.randoms(use_true_random=False), st.integers(1, 3 * KEPT))
+@given(st.randoms(use_true_random=False), st.integers(1, 3 * KEPT_REPLIES))
 def test_at_most_one_execution_in_any_order_beyond_the_window_too(
     shuffle: random.Random, highest: int
 ) -> None:
@@ -89,7 +89,7 @@ def test_at_most_one_execution_in_any_order_beyond_the_window_too(
     assert set(run.machine.kv.values) == {b"n%d" % number for number in answers}
     assert set(run.machine.kv.values.values()) <= {b"1"}
     # What a client keeps to, it can rely on.
-    assert {*range(max(1, highest - KEPT + 1), highest + 1)} <= set(answers)
+    assert {*range(max(1, highest - KEPT_REPLIES + 1), highest + 1)} <= set(answers)
 
 
 @pytest.mark.parametrize(
@@ -114,13 +114,13 @@ def test_the_same_number_with_another_command_is_an_error(
 
 
 def test_a_large_answer_is_given_once_and_never_carried_out_again(run: Driver) -> None:
-    value = "x" * (MAX_ANSWER_BYTES + 1)
+    value = "x" * (MAX_STORED_REPLY_BYTES + 1)
     run("SET", "k", value)
     assert run("ONCE", "s", 1, "GETDEL", "k") == value.encode()
     run("SET", "k", "new")
     assert refused(run("ONCE", "s", 1, "GETDEL", "k"), "ERR the command was carried out before")
     assert run("GET", "k") == b"new"
-    run("SET", "k", "y" * (MAX_ANSWER_BYTES - 3))
+    run("SET", "k", "y" * (MAX_STORED_REPLY_BYTES - 3))
     assert run("ONCE", "s", 2, "GETDEL", "k") == run("ONCE", "s", 2, "GETDEL", "k")
 
 

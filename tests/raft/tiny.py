@@ -196,7 +196,7 @@ class TinyApplication(Application):
 
     def read(self, request: Request, at_ms: int) -> None:
         assert isinstance(self.node.machine, TinyMachine)
-        request.answer(self.node.machine.execute(request.commands))
+        request.reply(self.node.machine.execute(request.commands))
 
     def execute(self, request: Request, now: float) -> None:
         router = self.node.router

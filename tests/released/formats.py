@@ -68,6 +68,7 @@ IN_MONGODB = {Time: "date", Long: "int64"}
 Fields = dict[str, Any]
 # The name of a class is not stored, so it may change. A struct's tag is recorded among its fields.
 RECORDED_AS = {
+    "FindingsReport": "Found",
     "Timesheet": "Account",
     "Excuse": "Correction",
     "ExcuseRow": "CorrectionRow",

@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from super_node.raft.meter import FULL_DISK, KEPT_ALERTS, LOOK_S, QUIET_S, Histogram
+from super_node.raft.meter import FULL_DISK, KEPT_ALERTS, QUIET_S, SAMPLE_INTERVAL_S, Histogram
 from super_node.status import Figures, History
 from super_node.status.meter import BAN, KEPT_COMMANDS, Meter, percentile_ms
 
@@ -61,7 +61,7 @@ def test_figures_tell_of_the_last_seconds() -> None:
 def test_the_history_has_a_sample_each_step_and_keeps_an_hour() -> None:
     meter = Meter()
     for tick in range(60):
-        look(meter, 1000 + tick * LOOK_S * 1.01)  # the thread wakes up a little late each time
+        look(meter, 1000 + tick * SAMPLE_INTERVAL_S * 1.01)  # the thread wakes up a little late each time
     assert meter.history.next in (12, 13)
     history = History()
     for number in range(History.KEPT + 10):
@@ -78,11 +78,11 @@ def told(caplog: pytest.LogCaptureFixture) -> list[str]:
 
 def test_a_trouble_is_told_in_the_same_words_everywhere(caplog: pytest.LogCaptureFixture) -> None:
     meter = Meter()
-    meter.tell(FULL_DISK, "the disk is full", logging.ERROR)
+    meter.alert(FULL_DISK, "the disk is full", logging.ERROR)
     assert told(caplog) == [meter.alerts[0].text] == ["the disk is full"]
     assert meter.alert_counts[FULL_DISK] == 1
     for _ in range(KEPT_ALERTS):
-        meter.tell(FULL_DISK, "again")
+        meter.alert(FULL_DISK, "again")
     assert {each.text for each in meter.alerts} == {"again"}
 
 
@@ -90,10 +90,10 @@ def test_crowds_are_counted_and_told_once(caplog: pytest.LogCaptureFixture) -> N
     now = 100.0
     meter = Meter(lambda: now)
     for number in range(1000):
-        meter.tell_seldom(BAN, f"banned w-{number}")
+        meter.alert_rate_limited(BAN, f"banned w-{number}")
     assert told(caplog) == ["banned w-0"]
     now += QUIET_S
-    meter.tell_seldom(BAN, "banned x")
+    meter.alert_rate_limited(BAN, "banned x")
     assert told(caplog)[1:] == ["banned x (999 more before it)"]
     assert meter.alert_counts[BAN] == 1001
 

@@ -287,9 +287,9 @@ class _Node:
             elif request.writes:
                 replies = cluster.apply(request.commands)
                 self._lead()
-                request.answer(replies)
+                request.reply(replies)
             else:
-                request.answer([self.machine.read(words, cluster.now_ms) for words in request.commands])
+                request.reply([self.machine.read(words, cluster.now_ms) for words in request.commands])
         return True
 
     def _scan(self, kind: type, request: Request) -> None:

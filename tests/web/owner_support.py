@@ -61,7 +61,7 @@ class Port:
     def _submit(self, request: Request) -> bool:
         self.asked += [b" ".join(words).decode() for words in request.commands]
         read = self._cluster.machine.read
-        request.answer([self.error or read(words, self._cluster.now_ms) for words in request.commands])
+        request.reply([self.error or read(words, self._cluster.now_ms) for words in request.commands])
         return True
 
     def _board(self) -> Board:

@@ -125,7 +125,7 @@ def test_a_fault_in_a_page_costs_only_that_page(
 ) -> None:
     def submit(request: Request) -> bool:
         if when == "after the reply":
-            request.answer(["OK"])
+            request.reply(["OK"])
         return True
 
     monkeypatch.setattr(monitoring, "SCRAPE_PATIENCE_S", 0 if when == "without a reply" else 60)
@@ -210,7 +210,7 @@ class Worker:
         """The oldest request that waits gets these replies."""
         request = self.requests.get(timeout=10)
         assert len(replies) == len(request.commands)
-        request.answer(list(replies))
+        request.reply(list(replies))
 
 
 @pytest.fixture
@@ -261,7 +261,7 @@ def test_nothing_more_is_read_from_who_waits(asking: HttpServer, worker: Worker)
         with pytest.raises(TimeoutError):
             while True:
                 greedy.sendall(LIVE * 10_000)
-        request.answer([b"{}"])
+        request.reply([b"{}"])
         assert greedy.recv(100).startswith(b"HTTP/1.1 200")
 
 
@@ -272,7 +272,7 @@ def test_who_has_gone_gets_no_answer_and_does_no_harm(asking: HttpServer, worker
             request = worker.requests.get(timeout=10)
             if reset:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
-        request.answer([b"{}"])
+        request.reply([b"{}"])
         assert get(asking) == (200, b"live\n")
 
 

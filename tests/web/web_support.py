@@ -49,7 +49,7 @@ def worker(reply: Callable[[Arguments], Reply]) -> Callable[[Request], bool]:
     """Return a `submit` that answers each command at once."""
 
     def submit(request: Request) -> bool:
-        request.answer([*map(reply, request.commands)])
+        request.reply([*map(reply, request.commands)])
         return True
 
     return submit

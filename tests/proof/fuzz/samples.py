@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from super_node.commands import COMMANDS, Kind
-from super_node.fleet.messages import Found
+from super_node.fleet.messages import FindingsReport
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.machine.machine import Machine
 from super_node.machine.transactions import encode_transaction
@@ -131,7 +131,7 @@ def messages() -> list[PeerMessage]:
         Forward(8, 2, [[b"RAFT", b"TRANSFER"]]), ForwardReply(7, [b"+OK\r\n"]), ForwardReply(7, [], "BUSY"),
         DigestReport(5, "ab" * 32), DigestReport(5, "?", True),
         Published(600, [(b"news", b"\x00\xff", False), (b"", b"", True)]), Delivered(600),
-        Found(2, SEEN[1]), Found(2, {}),
+        FindingsReport(2, SEEN[1]), FindingsReport(2, {}),
     ]  # fmt: skip
 
 

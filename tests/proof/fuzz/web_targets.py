@@ -181,8 +181,8 @@ def raft_arguments(data: bytes) -> None:
     if len(words) in (7, 8):
         _taken(lambda: raft_commands.add(_ReadableMembership(), ClientRequest([words], True, 2), 0.0))
     for word in words[2:4]:
-        _taken(lambda word=word: raft_commands._number(word, "id"))
-        _taken(lambda word=word: raft_commands._offset(word))
+        _taken(lambda word=word: raft_commands._parse_number(word, "id"))
+        _taken(lambda word=word: raft_commands._parse_position(word))
 
 
 def _taken(parse: Callable[[], T]) -> T | None:

@@ -439,7 +439,7 @@ def forwarded(data: bytes) -> None:
     for index in (3, 4):
         (reply,) = machine.apply_commands(index, 1, samples.START_MS, words)
     check(isinstance(reply, list | Error), f"answers {reply!r}")
-    passed.answer([reply])
+    passed.reply([reply])
     (answer,) = answers
     check(answer.error is not None or len(answer.replies) == len(decoded.commands), "wrong number of replies")
     _payload(answer)

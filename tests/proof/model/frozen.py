@@ -40,8 +40,8 @@ NEVER = float("-inf")
 
 _STATE = """node_id identity founded configurations options rng term voted_for log role leader_id commit_index
     durable_index now last_leader_contact_ms leader_suspected election_deadline_ms no_votes_before_ms votes
-    progress heartbeat_due_ms quorum_near_until_ms round quorum_round round_began_ms rounds_sent lease_from_ms
-    term_first_index broadcast_index reads early_reads departing transfer_target
+    progress heartbeat_due_ms recent_quorum_until_ms round quorum_round round_began_ms rounds_sent
+    lease_from_ms term_first_index broadcast_index reads early_reads departing transfer_target
     transfer_deadline_ms transfer_sent lease_void follower_reads
     leave_out_until_ms left_out_due_ms effects"""
 _PROGRESS = """next_index match_index match_round probing probe_sent inflight inflight_bytes acked_round
@@ -60,8 +60,8 @@ KNOWN_LOG = frozenset(
         "floor_term",
         "tail_bytes",
         "cache_bytes",
-        "room",
-        "low",
+        "free_bytes",
+        "is_nearly_full",
     )
 )
 KNOWN_CORE = frozenset(("state",))
@@ -204,7 +204,7 @@ def thaw(frozen: Frozen, node: Node) -> None:
         heartbeat_due_ms=NOW + OPTIONS.heartbeat_interval_ms,
         leave_out_until_ms=NEVER,  # to leave a peer out only delays its messages, as the search does itself
         left_out_due_ms=float("inf"),
-        quorum_near_until_ms=NEVER,  # what was found by an earlier look is found again
+        recent_quorum_until_ms=NEVER,  # what was found by an earlier look is found again
         round=frozen.round,
         quorum_round=frozen.quorum_round,
         round_began_ms=NOW,  # a heartbeat begins a round at any time

@@ -45,8 +45,8 @@ MUTANTS = (
     Mutant(
         5,
         "raft/core/election.py",
-        "        and state.voted_for in (None, sender)\n        and keeps_its_promises(state, request)\n",
-        "        and keeps_its_promises(state, request)\n",
+        "        and state.voted_for in (None, sender)\n        and identity_allows_vote(state, request)\n",
+        "        and identity_allows_vote(state, request)\n",
         "two votes in a term: two leaders",
         test="test_election.py::test_a_server_grants_at_most_one_vote_per_term",
         scope="elections",
@@ -121,7 +121,7 @@ MUTANTS = (
     Mutant(
         0,
         "raft/core/election.py",
-        "        and state.voted_for in (None, sender)\n        and keeps_its_promises(state, request)\n",
+        "        and state.voted_for in (None, sender)\n        and identity_allows_vote(state, request)\n",
         "        and state.voted_for in (None, sender)\n",
         "a server without its disk votes",
         test="test_promises.py::test_who_has_lost_its_disk_gives_no_vote",
@@ -160,10 +160,10 @@ MUTANTS = (
     Mutant(
         0,
         "raft/core/election.py",
-        "        and keeps_its_promises(state, request)\n"
+        "        and identity_allows_vote(state, request)\n"
         "        and state.log.is_up_to_date(request.last_log_index, request.last_log_term)\n"
         "    )\n    if granted",
-        "        and keeps_its_promises(state, request)\n    )\n    if granted",
+        "        and identity_allows_vote(state, request)\n    )\n    if granted",
         "a vote for a candidate whose log lacks what is committed (5.4.1)",
         scope="elections",
     ),
@@ -390,8 +390,8 @@ MUTANTS = (
     Mutant(
         25,
         "raft/core/replication.py",
-        "False, 0, request.round, prev_index, conflict_index, conflict_term, log.low\n",
-        "False, 0, request.round, log.last_index, conflict_index, conflict_term, log.low\n",
+        "False, 0, request.round, prev_index, conflict_index, conflict_term, log.is_nearly_full\n",
+        "False, 0, request.round, log.last_index, conflict_index, conflict_term, log.is_nearly_full\n",
         "a refusal echoes its own end of the log instead of what was asked",
     ),
     Mutant(

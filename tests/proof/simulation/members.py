@@ -172,7 +172,7 @@ class Members:
     def _order(self, leader: Node, wanted: Configuration) -> str:
         state = leader.running.state
         if any(
-            reconfiguration.refuse_removal(state, n) for n in state.configuration.voters if not wanted.has(n)
+            reconfiguration.check_removal(state, n) for n in state.configuration.voters if not wanted.has(n)
         ):
             return ""
         if not isinstance(leader.change_configuration(wanted), int):

@@ -15,7 +15,7 @@ from super_node.raft.core.configuration import Configuration, decode_configurati
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.effects import Effects, LogOperation, ResetLog, TruncateLog
 from super_node.raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse, Message
-from super_node.raft.core.snapshots import needs_snapshot, takes_chunk
+from super_node.raft.core.snapshots import accepts_chunk, needs_snapshot
 from super_node.raft.core.state import CoreOptions, Role
 from tests.proof.simulation.disk import Disk, Snapshot
 from tests.proof.simulation.streaming import Library, Receiver, Sender
@@ -138,7 +138,7 @@ class Node:
     def receive(self, sender: int, message: Message) -> None:
         self.running.receive(sender, message, self.clock())
         self._changed()
-        if isinstance(message, InstallSnapshot) and takes_chunk(self.running.state, message):
+        if isinstance(message, InstallSnapshot) and accepts_chunk(self.running.state, message):
             self.receiver.arrived.append((sender, message))
         elif isinstance(message, InstallSnapshotResponse):
             self._on_snapshot_response(sender, message)
@@ -217,7 +217,7 @@ class Node:
         while True:
             effects = self.running.take_effects()
             self._changed()
-            self.news.extend(effects.news)
+            self.news.extend(effects.log_lines)
             state = self.running.state
             # A snapshot that is installed is applied as a whole.
             self._committed = state.commit_index if len(self.applied) >= state.log.first_index - 1 else 0

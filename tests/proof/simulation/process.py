@@ -525,7 +525,7 @@ class Clock:
 class Connections:
     """One process' connections to the others (raft.worker.interfaces.Network)."""
 
-    cluster_heard = other_data_wanted = reached = False
+    cluster_exists = other_identity_expected = reached = False
 
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node
@@ -566,14 +566,14 @@ class Connections:
         """No socket is ever ready: clients submit their requests."""
         return []
 
-    def heard_identities(self) -> dict[int, str]:
+    def presented_identities(self) -> dict[int, str]:
         """An operator does it (tests/proof/simulation/members.py)."""
         return {}
 
     def set_members(self, members: Mapping[int, object], cluster_id: str) -> None:
         """Everybody is connected with everybody."""
 
-    def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
+    def update_admission(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
         """See Simulation._are_acquainted. Nobody is refused for its rules: it has to stop at the entry."""
 
     def flush(self) -> None:
@@ -614,7 +614,7 @@ class StoppingLog:
         self.node = node
         self.store = node.disk.running.log
         self.term, self.entries = self.store.term, self.store.entries
-        self.configurations, self.room = self.store.configurations, self.store.room
+        self.configurations, self.free_space = self.store.configurations, self.store.free_space
         self.seal = self.store.seal
 
     @property

@@ -203,9 +203,9 @@ def test_a_file_whose_fsync_failed_is_not_touched_again() -> None:
 def test_a_full_disk_takes_no_more_and_goes_on_once_there_is_space() -> None:
     disk = opened(segment_bytes=200)
     disk.write(AppendLog(log_of(1)))
-    assert disk.running.log.room() == (None, False)
+    assert disk.running.log.free_space() == (None, False)
     disk.platter.free = 0
-    assert disk.running.log.room() == (200 - 32 - record_size(len(log_of(1)[0].data)), False)
+    assert disk.running.log.free_space() == (200 - 32 - record_size(len(log_of(1)[0].data)), False)
     with pytest.raises(DiskFullError):
         disk.write(AppendLog(log_of(*[1] * 9)[1:]))
     disk.platter.free = None

@@ -30,7 +30,7 @@ def test_a_deposed_leader_that_answers_is_found(monkeypatch: pytest.MonkeyPatch)
         if core.commit_index < core.term_first_index:
             core.early_reads.append(read)
         else:
-            reads._answer(core, read)
+            reads._complete_read(core, read)
 
     monkeypatch.setattr(reads, "add_read", add_read)
     expect_a_stale_read(FIRST_RACES)

@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable
 from functools import partial
 
-from super_node.fleet.messages import Found
+from super_node.fleet.messages import FindingsReport
 from super_node.raft.peers.messages import PeerMessage, Pong
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.worker.disk_writer import RETRY_S
@@ -122,7 +122,7 @@ class Turns:
             books = self.workload.machines.books
             if isinstance(message, Pong):
                 books.verdicts.ponged.add((receiver, sender))
-            elif isinstance(message, Found) and not books.terms.in_force:
+            elif isinstance(message, FindingsReport) and not books.terms.in_force:
                 violated(f"{sender} tells its findings before all nodes can read them")
             host.inbox.append((sender, message))
             self.wake(host)

@@ -9,7 +9,7 @@ from tests.raft.core.lab import HEARTBEAT, Lab, append, ask_vote, leader_alone
 
 def leave_room(lab: Lab, entries: int) -> None:
     """Node 1 has room for so many small entries more."""
-    lab.state(1).log.note_room(entries * (ENTRY_OVERHEAD + 20), entries == 0)
+    lab.state(1).log.set_free_space(entries * (ENTRY_OVERHEAD + 20), entries == 0)
 
 
 def test_a_follower_takes_what_fits_and_acknowledges_no_more() -> None:
@@ -74,8 +74,8 @@ def test_leadership_goes_to_nobody_whose_disk_is_full() -> None:
     state = lab.state(1)
     for peer in (2, 3):
         lab.receive(1, peer, AppendEntriesResponse(state.term, True, 1, state.round, full=peer == 2))
-    assert state.quorum_has_room()
+    assert state.quorum_has_disk_space()
     leave_room(lab, 0)
-    assert not state.quorum_has_room()
+    assert not state.quorum_has_disk_space()
     assert lab.nodes[1].running.transfer(None, lab.now) is None
     assert state.transfer_target == 3

@@ -66,7 +66,7 @@ def test_an_append_that_leaves_a_gap_or_lowers_the_term_is_a_bug() -> None:
 def test_what_is_about_to_be_written_takes_room_that_the_disk_still_counts_as_free() -> None:
     log = RaftLog(Disk())
     log.append([Entry(1, 1, 1, bytes(1000))])
-    log.note_room(2000, low=False)
+    log.set_free_space(2000, is_nearly_full=False)
     assert log.fits([Entry(2, 1, 1, bytes(500))]) and not log.fits([Entry(2, 1, 1, bytes(1000))])
 
 

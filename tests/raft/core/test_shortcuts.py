@@ -58,7 +58,7 @@ def test_a_quorum_is_near_exactly_when_a_look_says_so(seed: int) -> None:
         state.now = lab.now
         if rng.random() < 0.8:
             looked = state.quorum_contact_ms() + TIMEOUT_MIN > state.now
-            assert state.quorum_is_near() == state.leader_is_alive() == looked
+            assert state.has_recent_quorum() == state.leader_is_alive() == looked
 
 
 @pytest.mark.parametrize("voters", [1, 2, 3, 4, 5, 6, 7])

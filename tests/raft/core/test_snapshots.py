@@ -14,7 +14,7 @@ from super_node.raft.core.messages import (
     InstallSnapshot,
     InstallSnapshotResponse,
 )
-from super_node.raft.core.snapshots import takes_chunk
+from super_node.raft.core.snapshots import accepts_chunk
 from super_node.raft.core.state import Role
 from tests.raft.core.lab import Lab, append, leader_alone
 
@@ -47,8 +47,8 @@ def test_a_snapshot_brings_word_of_its_leader_and_its_term() -> None:
     lab.nodes[1].receive(2, chunk(9, in_term=3))
     effects = lab.nodes[1].running.take_effects()
     assert effects.hard_state == HardState(3, None)
-    assert takes_chunk(lab.state(1), chunk(9, in_term=3))
-    assert not takes_chunk(lab.state(1), chunk(9, in_term=2)), "of an earlier leader"
+    assert accepts_chunk(lab.state(1), chunk(9, in_term=3))
+    assert not accepts_chunk(lab.state(1), chunk(9, in_term=2)), "of an earlier leader"
     assert lab.state(1).leader_id == 2
 
 
@@ -104,7 +104,7 @@ def test_a_snapshot_of_what_is_committed_changes_nothing_bugs_43() -> None:
     lab.settle(1)
     lab.nodes[1].receive(2, chunk(2))
     effects = lab.nodes[1].running.take_effects()
-    assert not takes_chunk(lab.state(1), chunk(2))
+    assert not accepts_chunk(lab.state(1), chunk(2))
     assert effects.messages == [(2, AppendEntriesResponse(1, True, 3))]
     assert not installed(lab, 3, 1), "a second one, loaded in vain"
     assert answers(lab) == [AppendEntriesResponse(1, True, 3)]

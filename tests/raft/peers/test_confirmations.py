@@ -37,7 +37,7 @@ def test_it_is_told_when_it_dials_too(net: SimpleNamespace, listener: socket.soc
     net.make(1, {1: free_port(), 2: listener.getsockname()[1]}, identity="mine", confirmations=mine)
     with accept_raw(listener, 2, confirmed=(3, 11)) as sock:
         assert closed_by_peer(sock)
-    assert mine.set_back
+    assert mine.is_outdated
 
 
 def test_notes_only_grow_and_the_latest_are_kept() -> None:

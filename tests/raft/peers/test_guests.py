@@ -46,7 +46,7 @@ def test_a_leader_that_this_node_does_not_know_is_let_in_and_answered(net: Any) 
     assert drive([away, leader], 1) == [(1, 3, Ping(1, 1))]
     assert away.send(3, Pong(1, 1))
     assert drive([away, leader], 1) == [(3, 1, Pong(1, 1))]
-    assert away.peers.heard_identities() == {3: "c"}
+    assert away.peers.presented_identities() == {3: "c"}
 
 
 def test_a_stranger_is_refused_while_the_door_is_closed_and_told_the_way_in(net: Any, caplog: Any) -> None:
@@ -113,7 +113,7 @@ def test_a_guest_that_is_gone_makes_room_after_a_while(
     assert 3 in one.peers.statistics()
     now[0] += 1.1
     poll(one, 0)
-    assert one.peers.statistics() == one.peers.heard_identities() == one.peers._dialers == {}
+    assert one.peers.statistics() == one.peers.presented_identities() == one.peers._dialers == {}
     assert all(dialer.join(5) for dialer in one.peers._retired)
     assert "raft-dial-3" not in [thread.name for thread in threading.enumerate()]
 
@@ -217,7 +217,7 @@ def test_a_stranger_at_the_moment_of_the_close_leaves_no_thread(net: Any, listen
 
 def test_a_hello_tells_an_empty_node_that_a_cluster_is_there(net: Any, listener: socket.socket) -> None:
     one = lone(net)
-    assert not one.peers.cluster_heard
+    assert not one.peers.cluster_exists
     with dial_as_guest(one, 3, listener, cluster_id="c"), accept_raw(listener, 3):
         drive([one], lambda: one.connected(3))
-    assert one.peers.cluster_heard
+    assert one.peers.cluster_exists

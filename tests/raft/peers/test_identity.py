@@ -82,7 +82,7 @@ def test_a_wiped_node_is_refused_by_both_sides_and_both_logs_say_what_to_do(net:
     assert one.peers.statistics()[2].connects_in == one.peers.statistics()[2].connects_out == 0
     assert two.peers.statistics()[1].connects_in == two.peers.statistics()[1].connects_out == 0
     assert len(lines(caplog, logging.ERROR, NEXT_STEP)) == 4  # however often they have dialed
-    assert one.peers.heard_identities() == {}
+    assert one.peers.presented_identities() == {}
 
 
 def test_the_dialer_itself_refuses_the_welcome_of_another_directory(
@@ -119,7 +119,7 @@ def test_another_or_no_identity_is_refused_where_one_is_recorded(net: Any, ident
         dial_raw(one.address, 2, 1, identity=identity)
     assert caught.value.cause == "identity"
     with dial_raw(one.address, 2, 1, identity="old"):
-        drive([one], lambda: one.peers.heard_identities() == {2: "old"})
+        drive([one], lambda: one.peers.presented_identities() == {2: "old"})
 
 
 def test_a_node_with_another_directory_than_the_dialer_looks_for_says_so(net: Any) -> None:
@@ -143,7 +143,7 @@ def test_a_restored_node_without_a_leader_trusts_only_who_knows_its_cluster(
         dial_raw(one.address, peer, 1, **says)
     assert caught.value.cause == cause
     with dial_raw(one.address, peer, 1, cluster_id="x", **says):
-        drive([one], lambda: one.peers.heard_identities() == {peer: "another"})
+        drive([one], lambda: one.peers.presented_identities() == {peer: "another"})
 
 
 def test_both_hear_the_others_identity(net: Any) -> None:
@@ -151,16 +151,16 @@ def test_both_hear_the_others_identity(net: Any) -> None:
     connect(one, two)
     drive(
         [one, two],
-        lambda: one.peers.heard_identities() == {2: "b"} and two.peers.heard_identities() == {1: "a"},
+        lambda: one.peers.presented_identities() == {2: "b"} and two.peers.presented_identities() == {1: "a"},
     )
 
 
 def test_of_a_peer_that_says_none_nothing_is_heard(net: Any) -> None:
     one = net.make(1, {1: 0, 2: free_port()})
     with dial_raw(one.address, 2, 1, identity="b"):
-        drive([one], lambda: one.peers.heard_identities() == {2: "b"})
+        drive([one], lambda: one.peers.presented_identities() == {2: "b"})
         with dial_raw(one.address, 2, 1):
-            drive([one], lambda: one.peers.heard_identities() == {})
+            drive([one], lambda: one.peers.presented_identities() == {})
 
 
 def test_recording_the_identity_of_a_connected_peer_leaves_it_connected(net: Any) -> None:
@@ -215,11 +215,11 @@ def test_a_member_removed_and_added_again_is_asked_anew_who_it_is(net: Any, list
     ports = {1: 0, 2: listener.getsockname()[1]}
     one = net.make(1, ports, members=members(ports, n2="old"))
     with accept_raw(listener, 2, identity="old") as first:
-        drive([one], lambda: one.peers.heard_identities() == {2: "old"})
+        drive([one], lambda: one.peers.presented_identities() == {2: "old"})
         one.peers.set_members(members(ports), "")
-        assert one.peers.heard_identities() == {}
+        assert one.peers.presented_identities() == {}
         with accept_raw(listener, 2, identity="new"):
-            drive([one], lambda: one.peers.heard_identities() == {2: "new"})
+            drive([one], lambda: one.peers.presented_identities() == {2: "new"})
             assert closed_by_peer(first)
 
 
@@ -361,9 +361,9 @@ def nonces(sock: socket.socket) -> list[int]:
 def test_what_was_counted_and_heard_of_a_removed_member_is_forgotten(net: Any) -> None:
     one = net.make(1, {1: 0, 2: free_port()})
     with dial_raw(one.address, 2, 1, identity="b"):
-        drive([one], lambda: one.peers.heard_identities() == {2: "b"})
+        drive([one], lambda: one.peers.presented_identities() == {2: "b"})
         one.peers.set_members({}, "")
-        assert one.peers.heard_identities() == one.peers.statistics() == {}
+        assert one.peers.presented_identities() == one.peers.statistics() == {}
         assert not one.send(2, Ping(1, 1))
 
 

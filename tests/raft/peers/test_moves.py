@@ -41,7 +41,7 @@ def test_another_data_directory_at_the_listed_address_is_not_taken(net: SimpleNa
     a, old, new = free_ports(3)
     other = net.make(2, {2: new}, identity="other")
     one = net.make(1, {1: a}, members=members({2: old}, n2="right"), listed={2: (HOST, new)})
-    drive([one, other], lambda: other.peers.other_data_wanted)
+    drive([one, other], lambda: other.peers.other_identity_expected)
     assert not one.connected(2)
 
 
@@ -80,7 +80,7 @@ def test_a_copy_of_a_node_is_refused_while_the_node_is_connected(net: SimpleName
     a, b, elsewhere = free_ports(3)
     one = net.make(1, {1: a, 2: b})
     with dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=b):
-        drive([one], one.peers.heard_identities)
+        drive([one], one.peers.presented_identities)
         with pytest.raises(RefusedByPeerError, match="stop the copy"):
             dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=elsewhere)
     drive([one], lambda: one.broken)

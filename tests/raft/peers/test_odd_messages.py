@@ -70,4 +70,4 @@ def test_who_has_acknowledged_nothing_has_lost_nothing() -> None:
     node = Node(LEADER)
     for _ in range(3):
         node.core.receive(3, AppendEntriesResponse(4, False, 0, 1), node.now)
-    assert node.core.take_effects().news == []
+    assert node.core.take_effects().log_lines == []

@@ -83,7 +83,7 @@ class MemoryLog:
     first_index = 1
     low = False  # the disk is full
 
-    def room(self) -> tuple[int | None, bool]:
+    def free_space(self) -> tuple[int | None, bool]:
         return None, self.low
 
     @property
@@ -160,8 +160,8 @@ class FakeNetwork:
         self.heard: dict[int, str] = {}  # identities
         self.releases: dict[int, int] = {}  # the newest rules that the peers know
         self.wakes = 0
-        self.cluster_heard = self.other_data_wanted = self.reached = False
-        self.disowned_by: frozenset[int] = frozenset()
+        self.cluster_exists = self.other_identity_expected = self.reached = False
+        self.not_member_according_to: frozenset[int] = frozenset()
         self.members: dict[int, PeerAddress] = {}
         self.cluster_id = ""
         self.events = events
@@ -184,10 +184,10 @@ class FakeNetwork:
     def connected(self, peer: int) -> bool:
         return peer not in self.away
 
-    def heard_identities(self) -> dict[int, str]:
+    def presented_identities(self) -> dict[int, str]:
         return self.heard
 
-    def keep_house(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
+    def update_admission(self, leader_id: int | None, leaderless: bool, rules: int) -> None:
         self.leader_id, self.open_to_strangers, self.rules = leader_id, leaderless, rules
 
     def newest_rules(self, peer: int) -> int:

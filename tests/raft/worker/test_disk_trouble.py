@@ -131,13 +131,13 @@ def test_waiting_for_space_is_not_hanging() -> None:
     assert call_after_call(Watched(), 600_000, in_a_call=0.2) is None
 
 
-def test_the_disk_notes_what_is_under_way(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_disk_notes_what_is_calls_in_progress(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     disk = Disk()
     fd = disk.open(tmp_path / "file", create=True)
     seen: list[str] = []
 
     def look(*_: object) -> int:
-        watch, now = DiskWatch(disk.under_way, LIMIT), time.monotonic() * 1000
+        watch, now = DiskWatch(disk.calls_in_progress, LIMIT), time.monotonic() * 1000
         told = [watch.check(now + step * STEP, 0, 0) for step in range(CHECKS_PER_LIMIT + 2)]
         seen.append(str(told[-1]).partition(" has not")[0])
         return 1
@@ -149,10 +149,10 @@ def test_the_disk_notes_what_is_under_way(tmp_path: Path, monkeypatch: pytest.Mo
         disk.fsync(fd)
         disk.truncate(fd, 0)
     assert seen == [f"{tmp_path}/file: {what}" for what in ("write", "fdatasync", "fsync", "truncate")]
-    assert disk.under_way == {}
+    assert disk.calls_in_progress == {}
     with pytest.raises(OSError):
         disk.write(10**6, b"x", 0)
-    assert disk.under_way == {}
+    assert disk.calls_in_progress == {}
     disk.close(fd)
 
 

@@ -12,7 +12,7 @@ from super_node.raft.core.messages import RequestVoteResponse
 from super_node.raft.core.state import Role
 from super_node.raft.failures import BUSY, INDETERMINATE, NOT_LEADER, NOT_TAKEN, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.sessions import KEPT
+from super_node.raft.sessions import KEPT_REPLIES
 from super_node.raft.worker.forwarding import MAX_JOINED_BYTES, RETRY_MS, SESSIONS
 from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
@@ -365,7 +365,7 @@ class Peers:
                 assert is_error(answer, "INDETERMINATE"), answer
         assert answered > len(self.keys) / 2
         assert self.bench.router.requests.pending() == 0
-        assert len(self.machine.sessions) <= 2 * SESSIONS < KEPT
+        assert len(self.machine.sessions) <= 2 * SESSIONS < KEPT_REPLIES
 
 
 @pytest.mark.parametrize("seed", range(examples(30)))

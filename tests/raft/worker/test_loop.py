@@ -691,7 +691,7 @@ def test_a_lone_leader_resumes_its_heartbeats_for_a_new_member() -> None:
 
 def test_a_resting_leader_notices_a_lost_quorum_at_the_next_heartbeat() -> None:
     bench = resting(leads=True)
-    while bench.state.quorum_is_near():
+    while bench.state.has_recent_quorum():
         beat(bench, replies=False)
     assert bench.node.wait_s() == 0
     bench.node.iterate([])

@@ -119,7 +119,7 @@ def test_a_node_with_a_wrong_clock_or_a_full_disk_does_not_apply_for_the_leaders
     bench.node.parts.log_clock.error_ms = 5000.0
     assert own_standing(bench) is None
     bench.node.parts.log_clock.error_ms = 0.0
-    bench.state.log.note_room(0, True)
+    bench.state.log.set_free_space(0, True)
     assert own_standing(bench) is None
 
 

@@ -27,8 +27,8 @@ def test_no_more_is_taken_than_the_limit() -> None:
     assert requests.take(second)
     assert not requests.take(request(answers))
     assert [is_error(each[0], "BUSY") for each in answers] == [True, True]
-    first.answer([OK] * 9)
-    second.answer([OK])
+    first.reply([OK] * 9)
+    second.reply([OK])
     requests.now += 1
     assert requests.take(request(answers, 11)), (
         "alone, it may be larger than the limit: else it could never run"
@@ -50,7 +50,7 @@ def test_a_request_that_is_given_up_gives_its_places_back_and_hears_no_late_answ
     assert not requests.give_up_late()
     requests.now += 1
     assert requests.give_up_late()
-    late.answer([OK, OK])
+    late.reply([OK, OK])
     assert len(answers) == 1 and all(is_error(answer, "CLUSTERDOWN") for answer in answers[0])
     assert requests.pending() == 0
     assert requests.next_deadline() == float("inf")
@@ -59,7 +59,7 @@ def test_a_request_that_is_given_up_gives_its_places_back_and_hears_no_late_answ
 def test_the_worker_does_not_wake_up_for_a_request_that_is_answered() -> None:
     requests, answered, waiting = ten_places(), request([]), request([])
     requests.take(answered)
-    answered.answer([OK])
+    answered.reply([OK])
     requests.now += 100
     requests.take(waiting)
     assert requests.next_deadline() == waiting.deadline

@@ -37,7 +37,7 @@ def _extend_for_ever(_requests: Requests, request: Request) -> None:
 
 
 def _acknowledge_removal(_membership: Membership, _node_id: int, request: Request, _now: float) -> None:
-    request.answer([None])
+    request.reply([None])
 
 
 # The complaint, and the arguments of setattr.

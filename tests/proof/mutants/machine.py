@@ -233,7 +233,7 @@ MUTANTS = (
         0,
         "ledger/money/book_commands.py",
         "    elif not payment.state.is_owed_again:\n",
-        "    else:\n",
+        "    elif True:\n",
         "a payment that is returned twice is booked twice",
     ),
     Mutant(

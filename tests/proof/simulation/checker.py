@@ -101,7 +101,7 @@ class Checker:
             return
         for other in self.nodes.values():  # no crash makes a node look as if it was set back
             if process := getattr(other, "process", None):
-                term, index = process.confirmations.of(node.identity)
+                term, index = process.confirmations.mark_of(node.identity)
                 if state.term < term or state.log.last_index < index:
                     violated(
                         f"{node.node_id} has less than {other.node_id} noted: term {term}, entry {index}"

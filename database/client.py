@@ -1,6 +1,7 @@
 """Creates the MongoDB clients through which rewards and intervals are stored.
 
-`rewards` has one document for each follower, which is a service that the cluster scores. Its main fields:
+`rewards` has one document for each *follower*. That is not a Raft follower, but a service that the cluster
+scores. `node` is the follower's name. The main fields:
 
     {"_id": "node-1", "node": "node-1", "state": "active",
      "amount": 25,                      # the balance: earned - penalties - claimed + adjusted
@@ -8,7 +9,7 @@
      "updated_at": ISODate("2026-03-01T12:04:00Z"),
      "applied_index": 812}              # the Raft log entry that last changed the follower
 
-`intervals` has one document for each follower's outcome in one interval. Its main fields:
+`intervals` has one document for each follower's outcome in one interval. The main fields:
 
     {"_id": {"interval": 4, "node": "node-1"}, "interval": 4, "node": "node-1",
      "opened_at": ISODate("2026-03-01T12:03:00Z"), "closed_at": ISODate("2026-03-01T12:04:00Z"),
@@ -19,14 +20,14 @@
 docs/reference/mongodb.md has all fields and collections. An outcome reaches MongoDB in five steps:
 
 1. The leader closes the interval with a Raft log entry (fleet/intervals.py).
-2. Every node applies the entry, and queues the outcomes in its copy of the ledger (ledger/outbox.py).
+2. Every node applies the entry, and queues the outcomes in its state machine (ledger/outbox.py).
 3. The leader's projector thread takes a batch from that queue (database/projector.py).
 4. The thread converts the batch to documents (database/turn_documents.py), and writes them idempotently
    (database/writer.py) through a client from `new_client` below.
-5. The leader logs that the batch is stored, and every node removes the batch from its queue.
+5. Another Raft log entry records that the batch is stored, and every node removes the batch from its queue.
 
-An incomplete history would be worse than none. So a write waits until a majority of MongoDB's servers has
-journaled it, unless the URI overrides that. Unacknowledged writes (w=0) are rejected.
+After step 5, a write that MongoDB rolls back would be lost. So a write waits until a majority of MongoDB's
+servers has journaled it, unless the URI overrides that. Unacknowledged writes (w=0) are rejected.
 
 No error message from this module contains a password.
 """
@@ -65,7 +66,7 @@ _DEFAULTS: dict[str, Any] = {
 }
 # These options override _DEFAULTS for a MongoDB on another machine, which may be on another continent.
 _REMOTE_DEFAULTS: dict[str, Any] = {
-    "serverSelectionTimeoutMS": 5_000,  # three round trips of 400 ms with TLS, and retransmissions
+    "serverSelectionTimeoutMS": 5_000,  # allows for three round trips of 400 ms, and for lost packets
     "connectTimeoutMS": 5_000,
     "compressors": "zlib",  # TCP has little throughput on a long route that loses packets
 }

@@ -1,8 +1,11 @@
 """Converts the ledger's rows to MongoDB documents, and defines the collections' indexes.
 
+The ledger is the part of the replicated state that has the scored services, their points and their pay. A
+service is called a *follower*, and its name is in the field `node`.
+
 The type of a row's field decides the field's BSON type:
 
-- Amounts, log indexes and terms are always int64, so a field never changes its BSON type as it grows.
+- Amounts, log indexes and Raft terms are always int64, so a field never changes its BSON type as it grows.
 - Small counts are plain ints. So is the interval number, which is part of an `_id`.
 - Times are BSON dates, which are aware UTC datetimes with millisecond precision.
 
@@ -58,9 +61,9 @@ if TYPE_CHECKING:
 
 Document = dict[str, Any]
 
-# The format version of all documents, which is stored in the checkpoint. A checkpoint without a version is
-# from release 0.1.0, and has format 1. A release that raises the version must store the new version in the
-# checkpoint before it writes any document in the new format.
+# The format version of all documents. It is stored in the checkpoint (see checkpoint_document). A checkpoint
+# without a version is from release 0.1.0, and has format 1. A release that raises the version must store the
+# new version in the checkpoint before it writes any document in the new format.
 FORMAT = 1
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -224,6 +227,7 @@ def _claim_document(row: Claim) -> Document:
 
 
 def _terms_document(row: Terms) -> Document:
+    """Return a service's terms of enrollment, such as its health check and its maintenance windows."""
     check = row.check and _check_document(row.check)
     windows = []
     for window in row.away:
@@ -242,7 +246,8 @@ def _day_document(row: DayRow) -> Document:
 
 def _excuse_document(row: ExcuseRow) -> Document:
     key: Document = {"node": row.node, "from": to_date(row.changed[0][0])}
-    if row.revision:  # a moment can be excused again after a withdrawal, so the revision keeps `_id` unique
+    # After an excuse is withdrawn, the same downtime can be excused again. `revision` keeps `_id` unique.
+    if row.revision:
         key["revision"] = Int64(row.revision)
     return _document(key, ExcuseRow, row)
 
@@ -288,7 +293,8 @@ def _transaction_document(row: Transaction) -> Document:
 def _check_document(check: Check) -> Document:
     """Return a health check without its secrets.
 
-    A check that uses no option newer than rules version 8 has only the fields of that version."""
+    The fields depend on the oldest version of the state machine's rules (runtime/rules.py) that supports the
+    check's options. A check without newer options thus keeps the fields that older releases wrote."""
     rules = versioned.rules_needed(check)
     document = check.shown(rules)
     if rules >= Rules.CHECK_OPTIONS:
@@ -310,9 +316,9 @@ def checkpoint_document(
     look_again: bool = False,
     projected_index: int = 0,
 ) -> Document:
-    """Return the document of `projection`, which records that MongoDB has everything up to `applied_index`.
+    """Return the *checkpoint*, which records that MongoDB has every change up to log index `applied_index`.
 
-    Checkpoint in database/writer.py describes the fields."""
+    It is the document of the collection `projection`. Checkpoint in database/writer.py has the fields."""
     document = {
         "_id": cluster_name,
         "applied_index": Int64(applied_index),

@@ -1,22 +1,25 @@
 """The projector is the thread that copies the ledger's changes to MongoDB, and retries after any failure.
 
-Only the leader's projector writes. For each batch, it does the following:
+The ledger is the part of the replicated state that has the scored services, their points and their pay. The
+code calls a scored service a *follower*. Only the leader's projector writes. For each batch, it does this:
 
-1. Pull the batch from the outbox, which is the ledger's replicated queue of changes (ledger/outbox.py).
-2. Write the outcomes, and then the followers.
-3. Write the checkpoint: the document that records up to which log index MongoDB is complete.
-4. Report the batch as written, so that the outbox can be trimmed.
+1. Pull the batch from the outbox, which is the ledger's queue of changed rows (ledger/outbox.py).
+2. Write the services' outcomes in each interval, and then their balances.
+3. Write the checkpoint: the document that records up to which Raft log index MongoDB is complete.
+4. Have the leader propose the internal command ~PROJECTED, which removes the batch from the outbox. The index
+   in the last such command is the ledger's *projected index*.
 
 After a failure between these steps, the same rows are written again. LedgerWriter makes that harmless.
 
-The projector compares the checkpoint with the ledger when the node becomes leader, and after every outage.
+The projector compares the checkpoint with the ledger when the node becomes leader, and after every failure.
 Before every batch, and while it is idle, it checks that nobody else has changed the checkpoint.
 
-- If the checkpoint is behind the ledger, MongoDB was wiped, restored or disabled. The projector then does a
-  *rewrite*: it writes everything that the ledger still has.
-- If the checkpoint is ahead of the ledger, the cluster was restored to an older state (ledger/lineage.py).
-  The projector writes nothing.
-- If the checkpoint belongs to another cluster, the projector writes nothing.
+- If the checkpoint is behind the projected index, MongoDB was wiped, restored from a backup, or disabled for
+  a while. The projector then does a *rewrite*: it writes everything that the ledger still has.
+- If the checkpoint is ahead of the Raft log, the nodes have lost entries, for example by returning to a VM
+  snapshot. MongoDB then has a *later history* of this cluster, and the projector writes nothing.
+- If the checkpoint belongs to another cluster, the projector writes nothing. The exception is a cluster that
+  was restored from that other cluster's backup. It takes over the database (database/successors.py).
 """
 
 from __future__ import annotations
@@ -67,8 +70,9 @@ class ProjectionSource(Protocol):
         Return None if there is nothing to write, or if the node is stopping or is not the leader. The same
         rows are returned again until `written` has taken effect.
 
-        If `begin` is set, return a part of a rewrite instead: followers and claims from that position on,
-        whether they were written or not. The first part also has all adjustments, payouts and terms.
+        If `begin` is set, return a part of a rewrite instead, whether MongoDB has its rows or not. The part
+        has the rows of the ledger's large tables from row number `begin` on, and its `next_ordinal` is the
+        `begin` of the next part. The first part also has all rows of the small tables.
         """
 
     def written(self, upto_index: int) -> None:
@@ -83,7 +87,7 @@ class ProjectionSource(Protocol):
         then has everything that an earlier leader could have written."""
 
     def projected_index(self) -> int:
-        """Return the index in the last applied ~PROJECTED, or 0. MongoDB should be complete up to there."""
+        """Return the index in the last applied ~PROJECTED, or 0. MongoDB should be complete up to it."""
 
     def cluster_id(self) -> str:
         """Return the cluster's random id, or "" until the first leader has chosen it."""
@@ -122,9 +126,9 @@ class Projector:
         `on_fatal` receives the thread's name and the exception if a bug ends the thread.
         `is_enabled` returns the setting database.enabled.
         `on_disabled` closes the node's other connections to MongoDB.
-        `pauses` returns the times during which MongoDB was disabled, as of the source's latest batch.
-        `foreign_confirm_s` is how long foreign data must persist before it is reported. A leader that does
-        not know yet that it is deposed may see the checkpoint of the next leader.
+        `pauses` returns the *pauses*, which are the spans of time during which database.enabled was false.
+        `foreign_confirm_s` is how long another writer's data must persist before it is reported. The delay
+        avoids a false alarm on a deposed leader that has seen the next leader's checkpoint.
         """
         self._source = source
         self._connection = Connection(uri, client_factory)
@@ -146,7 +150,8 @@ class Projector:
 
         # The id of the cluster that was restored from this one and has taken over the database, or "".
         self.successor_id = ""
-        # A history of this cluster in MongoDB that seems to be ahead of the log. The ledger decides if it is.
+        # The checkpoint of a later history, if one was found. server/successor_watch.py reports it in the
+        # Raft log, which stops all payouts.
         self.later_history: StoredHistory | None = None
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
@@ -172,7 +177,7 @@ class Projector:
 
         - ok: writes succeed, or this node is not the leader.
         - away: MongoDB is unreachable, or has a transient error.
-        - refused: MongoDB rejects the login or the documents.
+        - refused: MongoDB rejects the login or the documents, or pymongo cannot be loaded.
         - foreign: the database has another cluster's ledger, or a later history of this cluster.
         - newer: a newer release has changed the format of the documents, so this release writes nothing.
         - disabled: database.enabled is false.
@@ -237,7 +242,7 @@ class Projector:
         return self._poll_s
 
     def _iterate(self) -> float:
-        """Do the next piece of work, and return for how many seconds to pause."""
+        """Do the next piece of work, and return for how many seconds to sleep."""
         try:
             driver.load()  # Raft followers load pymongo too, so that a new leader can write at once
         except (ImportError, OSError) as error:  # for example during an upgrade, which must not stop the node
@@ -247,7 +252,7 @@ class Projector:
         try:
             if self._source.applied_index() is None:
                 self._reset()
-                self._source.pull(None, self._poll_s)
+                self._source.pull(None, self._poll_s)  # only waits, until this node may have become leader
                 return IDLE_PAUSE_S
             if self.state == "disabled":
                 self._end_outage()
@@ -293,7 +298,8 @@ class Projector:
         if pauses and pauses[-1].until is None:  # the source does not know yet that MongoDB is enabled again
             return False
 
-        # Read this index first. The checkpoint only moves forward, so it cannot then falsely seem behind.
+        # Read `projected` before the checkpoint. Otherwise `projected` could advance between the two reads,
+        # and MongoDB would seem to be behind.
         projected = self._source.projected_index()
         checkpoint = writer.read_checkpoint()
         applied = self._source.applied_index()
@@ -341,7 +347,9 @@ class Projector:
         return self._is_verified
 
     def _watch_checkpoint(self, writer: LedgerWriter) -> None:
-        """Read the checkpoint while idle, to notice a copy of this cluster that might pay owners again."""
+        """Read the checkpoint while there is nothing to write, to notice another writer soon.
+
+        That writer could be a restored copy of this cluster, and the two could then make the same payout."""
         if self._monotonic_s() < self._watch_at_s or not self._may_write():
             return
         self._watch_at_s = self._monotonic_s() + self._poll_s
@@ -358,6 +366,8 @@ class Projector:
         return any(stored < pause.applied_index for pause in self._known_pauses)
 
     def _log_rewrite(self, checkpoint: Checkpoint | None, expected_index: int) -> None:
+        # A pause explains the gap only if this leader has not already caught up with that pause. Otherwise
+        # MongoDB has lost data since.
         if self._lacks_pause(checkpoint) and self._lacks_pause(self._checkpoint):
             logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
             return
@@ -428,8 +438,10 @@ class Projector:
         summaries = [record.interval for record in batch.records]
         projected = self._source.projected_index()
         try:
+            # MongoDB already has rows that the outbox still queues. Either a batch is being repeated, or the
+            # rows are from a later history, which must not be mixed with these rows.
             if checkpoint is not None and checkpoint.applied_index > projected:
-                writer.compare_replay(summaries, batch.rows, projected)  # never mix two histories
+                writer.compare_replay(summaries, batch.rows, projected)
             writer.insert_outcomes(batch.intervals, summaries)
             writer.write_rows(batch.rows)
         except ForeignDataError:
@@ -490,13 +502,13 @@ class Projector:
         self._end_outage()
 
     def _failed(self, error: Exception) -> float:
-        """Report that MongoDB is unreachable or rejects a write. Return for how many seconds to pause."""
+        """Report that MongoDB is unreachable or rejects a write. Return for how many seconds to sleep."""
         fault = fault_of(error, self._client)
         self._report(fault.state, f"MongoDB at {self._address} {fault.description} – {fault.fix}")
         return self._back_off()
 
     def _found_foreign_data(self, error: ForeignDataError) -> float:
-        """Report foreign data once it has lasted `foreign_confirm_s`. Return the seconds to pause."""
+        """Report foreign data once it has lasted `foreign_confirm_s`. Return the seconds to sleep."""
         now_s = self._monotonic_s()
         self._is_verified = False
         if self._suspected_since_s is None:
@@ -532,7 +544,7 @@ class Projector:
         self._meter.database_state = state
 
     def _back_off(self) -> float:
-        """Return the pause before the next attempt, which doubles after each failure."""
+        """Return the seconds to sleep before the next attempt. The time doubles after each failure."""
         self._is_verified = False
         pause_s = self._retry_s
         self._retry_s = min(self._retry_s * 2, MAX_RETRY_S)
@@ -540,6 +552,7 @@ class Projector:
 
 
 def _position(checkpoint: Checkpoint | None) -> tuple[int, str] | None:
+    """Return the checkpoint's fields that change when somebody writes to the database."""
     return None if checkpoint is None else (checkpoint.applied_index, checkpoint.cluster_id)
 
 

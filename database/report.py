@@ -1,8 +1,10 @@
 """Reads reports and the followers' history from MongoDB.
 
+A *follower* is a service that the cluster scores. It has one *turn* in each interval in which it is scored.
+
 The collection `days` has each follower's running totals at the end of each day (UTC). The result of a period
-is therefore the difference between two documents. A correction that excuses downtime after a day has ended is
-applied to that day's document when the document is read.
+is therefore the difference between two documents. An operator can excuse past downtime with a *correction*.
+That does not change the documents of earlier days, so it is applied when those documents are read.
 
 If MongoDB was disabled at a midnight, the totals at that midnight are unknown, so no report can begin or
 end there.
@@ -50,8 +52,8 @@ MIXED = "mixed"
 UNTIMED_NOTE = (
     "for the days before the upgrade to 0.9.0, the uptime is computed from answered and missed turns"
 )
-# Matches the followers whose time the ledger still counts. A full ledger stops counting the time of an absent
-# follower that has never earned points.
+# Matches the followers whose uptime is still being counted. Once the cluster has its maximum number of
+# followers, it stops counting for those that are not active and have never earned points.
 _COUNTED = {"retired": False, "$or": [{"state": "active"}, {"earned": {"$gt": 0}}]}
 _PAUSES = Query("pauses", {}, "from")
 _NO_TOTALS: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)  # the totals before the first day
@@ -203,8 +205,9 @@ class Records:
     def has_all_until(self, end: datetime) -> bool:
         """Return whether MongoDB has every change from before `end`.
 
-        That is so if the checkpoint covers a later change, and every follower's time is counted up to `end`.
-        The checkpoint is written after the changes, so this method waits briefly for it."""
+        The checkpoint in `projection` is the log index up to which MongoDB is complete. It must cover a
+        change from after `end`, and every follower's time must be counted up to `end`. The checkpoint is
+        written after the changes, so this method waits briefly for it."""
         deadline = time.monotonic() + CHECKPOINT_WAIT_S
         of_cluster = {"_id": self._cluster_name} if self._cluster_name else {}
         (later_changes,) = self._query(Query("rewards", {"updated_at": {"$gte": end}}, limit=1))
@@ -347,7 +350,8 @@ class Records:
     def _add_payments(self, name: str, claims: Sequence[Document]) -> None:
         """Add `paid_at`, `undone_at` and `state` to a follower's claims.
 
-        Only a payout's claim and an OwnClaim have a payment. An OwnClaim has the field `owner`."""
+        A claim withdraws points from a balance. Its payment is tracked only if a payout made the claim, or if
+        the claim has the field `owner`, which marks an OwnClaim (ledger/points/claims.py)."""
         payout_names = [claim["payout"] for claim in claims if claim.get("payout")]
         own_claim_ids = [claim["_id"]["claim"] for claim in claims if "owner" in claim]
         payout_documents, paid_claims = self._query(
@@ -368,7 +372,7 @@ class Records:
     def turns(self, name: str, before: int, count: int, tenure: Tenure = ALWAYS) -> list[Document]:
         """Return a follower's last `count` turns before the interval with the number `before`, newest first.
 
-        The turns have the same form as the recent turns that ~FOLLOWER returns from the ledger."""
+        The turns have the same fields as the recent turns that a node returns from its own state."""
         earlier = {"node": name, "interval": {"$lt": before}} | _within(tenure, "opened_at", "closed_at")
         (documents,) = self._query(Query("intervals", earlier, "-interval", count))
 
@@ -391,7 +395,9 @@ class Records:
         ]
 
     def probes(self, name: str, begin_ms: int, end_ms: int, count: int) -> list[Document]:
-        """Return `opened_at` and `seen` of the probed turns among a time span's first and last `count`."""
+        """Return the nodes' probe results (`seen`) and the time (`opened_at`) of some turns in a time span.
+
+        Only the span's first `count` and last `count` turns are read. Turns without probes are left out."""
         within = {"node": name, "opened_at": {"$gte": to_date(begin_ms), "$lt": to_date(end_ms)}}
         first, last = self._query(
             Query("intervals", within, "interval", count), Query("intervals", within, "-interval", count)
@@ -514,7 +520,7 @@ def _followers_after(name: str, members: bool) -> Query:
 
 
 def _within(tenure: Tenure, *fields: str) -> Document:
-    """Return the condition that the dates in these fields lie in one span of a tenure."""
+    """Return the condition that the dates in these fields lie in one span during which an owner had it."""
     if tenure == ALWAYS:
         return {}
     spans = ({"$gt": to_date(begin), "$lt": to_date(end)} for begin, end in tenure.spans)

@@ -1,4 +1,4 @@
-"""Finds out which cluster's ledger is stored in a database."""
+"""Finds out which cluster has written its ledger (the services, their points and their pay) to a database."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Creates the three documents that each turn of a follower changes: in `intervals`, `rewards` and `days`.
+"""Creates the documents of `intervals`, `rewards` and `days`, which change whenever a follower is scored.
+
+A *follower* is a service that the cluster scores, and its *turn* is its slot in an interval.
 
 These are by far the most frequent documents, so this module is written for speed, and mypyc compiles it. The
 followers of an interval have most values in common. So the first row is converted whole, and of every other
@@ -96,7 +98,8 @@ class SimilarDocuments:
 def follower_documents(followers: Sequence[Follower]) -> tuple[SimilarDocuments, SimilarDocuments]:
     """Return the followers' documents of `rewards`, and their documents of `days` for their last change.
 
-    Either every follower must have a timesheet, or none. A timesheet adds the fields about uptime."""
+    A follower's timesheet counts its uptime, and adds fields to both documents. All documents must have the
+    same fields, so either every follower must have a timesheet, or none."""
     reward_fields = _Converter(_REWARD)
     day_fields = _Converter(_DAY)
     time_fields = _Converter(_TIME)  # for both collections

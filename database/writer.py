@@ -1,9 +1,12 @@
 """Writes the ledger's rows to MongoDB idempotently: a batch may be written any number of times.
 
+The ledger is the part of the replicated state that has the scored services, which are called *followers*. A
+document's `applied_index` is the Raft log entry that produced this version of the document.
+
 Three rules make it harmless if a batch is repeated, arrives out of order, or comes from a deposed leader:
 
-- An outcome (`intervals`, `summary`) is inserted and never changed. An outcome that already exists counts as
-  written.
+- The outcome of an interval (`intervals`, `summary`) is inserted and never changed. An outcome that already
+  exists counts as written.
 - Every other document is replaced only by a document with a higher `applied_index`. This condition is called
   the *fence*.
 - The checkpoint records up to which log index MongoDB is complete. It only moves forward, by
@@ -64,8 +67,9 @@ _Row = TypeVar("_Row")
 _IGNORED_TTL = "ignored_ttl_days"  # a field of the checkpoint
 # The maximum number of documents in one update statement. MongoDB scans the statement's list for each.
 STATEMENT_ROWS = 125
-# These collections are written after all others, in this order. A restore then finds all shares of a closed
-# period, all pages of a payout, and the payout of each transaction.
+# These collections are written after all others, in this order, so that a document's parts precede it. If the
+# writer crashes, `restore` still finds all shares of a closed pay period, all pages of a payout, and the
+# payout of each transaction in the journal.
 _WRITTEN_LAST = {"shares": 1, "periods": 2, "payments": 3, "payouts": 4, "journal": 5}
 
 
@@ -96,7 +100,7 @@ class Checkpoint(msgspec.Struct, frozen=True):
     written_by: int | None  # the id of the node that wrote the checkpoint
     at: datetime | None
     cluster_id: str = ""  # the cluster's random id; empty if a release before 0.3.0 wrote the checkpoint
-    look_again: bool = False  # whether a rewrite must be repeated, because MongoDB may have lost rows again
+    look_again: bool = False  # whether a recheck is pending; see RECHECK_DELAYS_S in database/projector.py
     projected_index: int = 0  # the writing node's Outbox.projected_index; 0 before release 0.13.0
 
     @classmethod
@@ -205,8 +209,9 @@ class LedgerWriter:
     ) -> None:
         """Raise ForeignDataError if MongoDB has a different interval or transaction with the same number.
 
-        Only a sample is compared. `since` is the projected index. Stored transactions up to that index are
-        ignored, because a restore can leave abandoned transactions there."""
+        Only a sample is compared. `since` is the log index up to which the ledger knows MongoDB to be
+        complete. Stored transactions up to that index are ignored, because they may be from before a restore
+        of this cluster, which has abandoned them."""
         for document in map(summary_document, _sample(summaries)):
             self._compare(self._summary, {"_id": document["_id"]}, document, ("closed_at",))
 
@@ -239,10 +244,10 @@ class LedgerWriter:
         return new_count
 
     def write_rows(self, rows: Sequence[Row | Terms]) -> int:
-        """Write claims and all other rows, subject to the fence. Return how many documents changed.
+        """Write rows other than outcomes and followers, subject to the fence. Return how many changed.
 
-        Raises ForeignDataError if an accepted claim is already stored with different content. Only the id of
-        a refused claim can be used again.
+        A claim is a request to pay out a follower's points. Raises ForeignDataError if an accepted claim is
+        already stored with different content, because the ledger never changes an accepted claim.
         """
         # One log entry can produce several versions of a document. The fence cannot tell them apart, so only
         # the last version is written.
@@ -426,7 +431,7 @@ class LedgerWriter:
             yield rows[start : start + self._chunk_rows]
 
     def _similar_chunks(self, followers: Sequence[Follower]) -> Iterator[Sequence[Follower]]:
-        """Yield chunks whose documents have the same fields. A follower with a timesheet has more fields."""
+        """Yield chunks whose documents have the same fields. Only some followers have uptime fields."""
         yield from self._chunks([follower for follower in followers if follower.timesheet])
         yield from self._chunks([follower for follower in followers if not follower.timesheet])
 

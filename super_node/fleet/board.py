@@ -1,6 +1,7 @@
-"""The command ~BOARD, which builds the Board: a table of all followers' health for the web pages.
+"""The internal command ~BOARD, which builds the Board: a table of all followers' health for the web pages.
 
-The command reads this node's copy of the ledger, so it works without a leader.
+A *follower* is a service that the cluster scores. The command reads this node's own copy of the replicated
+state, so it works without a leader.
 """
 
 from __future__ import annotations
@@ -17,9 +18,9 @@ FOLLOWERS_PER_ITERATION = 1000
 
 
 class BoardScan:
-    """Builds a Board from one batch of followers per iteration, so that no command waits for a whole scan.
+    """Builds a Board in batches, one in each iteration of the Raft loop, so no command waits for long.
 
-    Only the worker thread calls its methods. Any thread may read `latest`."""
+    Only the worker, the thread that runs that loop, calls the methods. Any thread may read `latest`."""
 
     def __init__(self, machine: Machine) -> None:
         self.latest: Board | None = None

@@ -1,4 +1,7 @@
-"""Computes the pay periods from the calendar and a time zone. The leader writes them into the log."""
+"""Computes the pay periods: the months, weeks or days in a time zone for which the services' owners are paid.
+
+The leader writes the periods into the Raft log in advance, so applying an entry needs no time zone data.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +17,13 @@ from super_node.ledger.money.periods import Periods
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
-PLANNED = 36  # how many periods the ledger has in advance, including the running period
+PLANNED = 36  # how many periods are stored in advance, including the running period
 
 
 def due_plan(
     periods: Periods, settings: PayoutSettings, now_ms: int, *, afresh: bool = False
 ) -> Arguments | None:
-    """Return the command ~PERIODS if the ledger's running and future periods do not match the settings.
+    """Return the internal command ~PERIODS if the stored running and future periods differ from the settings.
 
     With `afresh`, the running period is replaced instead of continued."""
     number = periods.number_at(now_ms)
@@ -48,7 +51,7 @@ def _continued(running: PlannedPeriod, now_ms: int, unit: str, zone: ZoneInfo) -
     then ends when the calendar says."""
     end = min(running.until, period_at(now_ms, unit, zone).until)
     for period in (period_at(end, unit, zone), period_at(end - 1, unit, zone)):
-        if period.name == running.name.partition(".")[0]:
+        if period.name == running.name.partition(".")[0]:  # without the suffix of _unique_name
             return msgspec.structs.replace(period, name=running.name)
     return msgspec.structs.replace(running, until=end)
 

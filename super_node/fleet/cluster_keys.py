@@ -1,7 +1,7 @@
-"""Records each member's cluster keys in the ledger, and reports a problem if the members differ.
+"""Records each member's cluster keys in the replicated state, and reports a problem if the members differ.
 
 The *cluster keys* are the keys of config.yaml that should be equal on all nodes, but that each node reads
-from its own file (CLUSTER_KEYS in settings/scopes.py). A node never takes a value from the ledger's copy.
+from its own file (CLUSTER_KEYS in settings/scopes.py). A node never takes a value from the replicated copy.
 Otherwise another machine could widen checks.networks, which limits the addresses that this node probes.
 """
 
@@ -51,7 +51,9 @@ def cluster_values(settings: Settings) -> Values:
 
 
 def with_cluster_keys(file: SettingsFile, settings: Settings) -> SettingsFile:
-    """Add the cluster keys to a member's report, as Rules.CLUSTER_KEYS requires. Raises UnfitFileError."""
+    """Add the cluster keys to the settings that a member sends to the leader. Raises UnfitFileError.
+
+    Of the TUNED_KEYS, which may differ between machines, only the names of those with a value are added."""
     tuned = tuple(key for key in TUNED_KEYS if not is_default(settings, key))
     return msgspec.structs.replace(file, cluster_values=cluster_values(settings), tuned_keys=tuned)
 

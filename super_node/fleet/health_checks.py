@@ -1,12 +1,13 @@
 """Runs this node's health checks in each interval, and sends the findings to the leader.
 
-A *finding* is one node's result for one follower (ledger/measurement/findings.py). Services are probed. The
-cluster's own members are followers too, and are pinged.
+A *follower* here is not a Raft follower, but anything that the cluster scores: a service, which is probed, or
+one of the cluster's own members, which is pinged. A follower's *turn* is its slot in an interval. A *finding*
+is one node's result for one turn (ledger/measurement/findings.py), and a majority of the findings decides it.
 
 A node sends its findings directly to the leader, which puts the findings of all voters into the log entry
-that closes the interval (~CLOSE). The node keeps its findings until the next interval opens, and sends them
-again to a new leader or over a new connection. If a finding arrives too late, the node counts as not having
-probed that follower.
+that closes the interval (the internal command ~CLOSE). The node keeps its findings until the next interval
+opens, and sends them again to a new leader or over a new connection. If a finding arrives too late, the node
+counts as *abstaining*, which means that it has not probed that follower.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 
 MAX_FINDINGS = 3 * MAX_CHECKS  # the limit for one node in one interval, which allows for resent findings
-MANY_CHECKS = 2000  # with more checks, collecting them and starting the probes take one iteration each
+MANY_CHECKS = 2000  # with more checks, the probes start in the next advance(), to keep each call short
 PING_TIMEOUT = 0.25  # the share of an interval after which a member that has sent no pong is reported as down
 
 
@@ -54,7 +55,7 @@ class HealthChecks:
     """Collects this node's findings, and on the leader also the other nodes' findings.
 
     `tester` runs the probes, and without it nothing is probed. `ping` sends a ping to a member at once. Only
-    the worker thread uses this class."""
+    the thread of the Raft loop uses this class."""
 
     def __init__(
         self, parts: Parts, machine: Machine, tester: Tester | None, ping: Callable[[int], None]
@@ -79,7 +80,8 @@ class HealthChecks:
     def advance(self, now: float, at_ms: int) -> None:
         """Start work on a newly opened interval, collect new findings, and send them to the leader.
 
-        `at_ms` is the current log time, according to this node's clock."""
+        `now` is the monotonic time. `at_ms` is this node's estimate of *log time*, which is the leader's
+        clock as stamped into log entries."""
         if self._machine.rules < Rules.HEALTH_CHECKS:
             return
 
@@ -168,7 +170,7 @@ class HealthChecks:
         if (checks or upcoming_checks) and self._tester is not None:
             length_ms = interval.policy.interval_ms
             passed_ms = min(round(now - own.opened_ms), length_ms)
-            phase = voters.index(state.node_id) / len(voters)
+            phase = voters.index(state.node_id) / len(voters)  # staggers the nodes' probes of one host
 
             self._tester.begin(
                 Round(
@@ -197,6 +199,7 @@ class HealthChecks:
         for peer in list(own.silent):
             finding = self._ping_finding(peer, own.pinged_ms)
             has_replied = finding[0] == FindingCode.PONG
+            # The leader is never reported as silent. If it can close the interval, it is up.
             is_overdue = now >= own.ping_deadline_ms and peer != self._state.leader_id
             if has_replied:
                 own.silent.remove(peer)

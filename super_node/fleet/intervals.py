@@ -1,11 +1,12 @@
 """Proposes the leader's own commands: intervals, pay periods, the expiry of keys, and the rules version.
 
-These are *system commands*, whose names begin with "~". The rules version says which release's rules the
-state machine applies (runtime/rules.py).
+These *system commands* mostly have names that begin with "~", which clients cannot send. In an *interval*,
+each service has one *turn* to be scored. The *ledger* is the replicated state of the services, and the *rules
+version* is the version of the state machine's behavior that all members apply (runtime/rules.py).
 
-A new leader first proposes ~TERM, which records the reward policy and the members. Its ledger is up to date
-only once that entry is applied. From then on, only one entry with system commands is in flight at a time.
-Clients' commands can thus run between the entries that score a large interval.
+A new leader first proposes ~TERM, which records the reward policy and the members. The leader's ledger is up
+to date only once that entry is applied. From then on, only one entry with system commands is in flight at a
+time. Clients' commands can thus run between the ~PIECE entries that score a large interval.
 
 If a former leader opened the current interval, the new leader keeps the interval open until it is due. The
 new leader then waits a bounded time for the findings (fleet/health_checks.py) that decide the turns.
@@ -57,7 +58,7 @@ def policy(settings: Settings) -> Policy:
 class IntervalKeeper:
     """Opens and closes the intervals, and proposes the other system commands, while this node is the leader.
 
-    `ping` sends a ping to a member at once. Only the worker thread uses this class."""
+    `ping` sends a ping to a member at once. Only the thread of the Raft loop uses this class."""
 
     def __init__(
         self,
@@ -110,7 +111,7 @@ class IntervalKeeper:
         self._members = _members_json(members)
 
     def excuse(self) -> None:
-        """Excuse the open interval's missed turns, because the cluster was unavailable for a part of it."""
+        """Waive the penalties of the open interval, because the cluster was unavailable for a part of it."""
         self._excused = True
 
     @property
@@ -148,7 +149,7 @@ class IntervalKeeper:
         for command in self._config_files.take_commands(at_ms):
             self._proposals.add_system(command)
             proposed = True
-        if self._machine.ledger.books.queue:
+        if self._machine.ledger.books.queue:  # payouts are waiting to be entered into the books
             self._proposals.add_system([b"MONEY", b"BOOK"])
             proposed = True
 
@@ -156,8 +157,8 @@ class IntervalKeeper:
             self._due_ms = now + self._left_ms(at_ms)
             self._hold_until_ms = self._due_ms + min(MAX_HOLD_MS, self._policy.interval_ms)
 
-        # Finish a pay period even if an interval is due. While scoring takes longer than an interval, an
-        # interval is always due.
+        # Finish a pay period even if an interval is due. If scoring takes longer than an interval, one is
+        # always due, and the period would never be finished.
         if closing := due_closing(self._machine.ledger, at_ms):
             self._proposals.add_system([b"~FINISH", b"%d" % closing.number])
             proposed = True
@@ -253,7 +254,7 @@ class IntervalKeeper:
     def next_due_ms(self, now: float, at_ms: int) -> float:
         """Return the monotonic time at which advance() may have work.
 
-        `now` and `at_ms` are the monotonic time and the log time of the last iteration."""
+        `now` is the monotonic time of the last call of advance(), and `at_ms` is the leader's clock then."""
         if (
             self._due_ms is None
             or self._members != self._proposed_members

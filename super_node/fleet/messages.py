@@ -8,10 +8,10 @@ from super_node.raft.peers.messages import ApplicationMessage
 class FindingsReport(ApplicationMessage, frozen=True, tag="fo"):
     """New findings of a node's health checks, for the leader (fleet/health_checks.py).
 
-    It is sent only under rules version 8 or later."""
+    It is sent only once all members support it, which they do from rules version 8 on (runtime/rules.py)."""
 
     interval: int  # the interval's number
-    findings: dict[str, bytes]  # by follower
+    findings: dict[str, bytes]  # by the name of the probed service
 
 
 class Configured(ApplicationMessage, frozen=True, tag="cf", gc=False):

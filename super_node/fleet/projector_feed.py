@@ -1,4 +1,9 @@
-"""Passes the ledger's changes from the worker to the projector thread, which writes them to MongoDB."""
+"""Passes the ledger's changes from the worker to the projector thread, which writes them to MongoDB.
+
+The *worker* is the thread that runs the Raft loop, and only it may read the *ledger*: the replicated state of
+the scored services. Once MongoDB has a batch, the leader proposes the internal command ~PROJECTED, which
+removes the batch from the ledger's queue of changes.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +16,10 @@ from super_node.ledger.outbox import Pause, ProjectionBatch
 from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.ledger.state import Ledger
 
-ROWS_PER_BATCH = 2400  # limits what the worker copies in one iteration to the rows of about 1,000 turns
-IMPORT_GAP_MS = 500  # `fleet apply` counts as finished once it has sent no change for this long
-MAX_IMPORT_WAIT_MS = 20_000  # the longest time for which the projector waits for `fleet apply`
+ROWS_PER_BATCH = 2400  # limits what the worker copies at a time to the results of about 1,000 services
+# An *import* is a run of `fleet apply`, which enrolls the services in a spreadsheet.
+IMPORT_GAP_MS = 500  # an import counts as finished once it has sent no change for this long
+MAX_IMPORT_WAIT_MS = 20_000  # the longest time for which the projector waits for an import
 
 
 class ProjectorFeed:
@@ -99,7 +105,8 @@ class ProjectorFeed:
         self._cluster_id = cluster_id
         self.pauses = ledger.outbox.pauses
 
-        # The cluster was restored to an older state. Its rows would overwrite rows that `restore` needs.
+        # MongoDB has changes that this cluster has lost. Writing would overwrite them before `restore` can
+        # recover them.
         if ledger.lineage.is_behind:
             return None
         if self._is_importing(ledger, now) or (not self._is_waiting and self._written_index is None):

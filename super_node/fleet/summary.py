@@ -1,6 +1,8 @@
-"""The command ~LEDGER, which summarizes the ledger for the dashboard.
+"""The internal command ~LEDGER, which summarizes the ledger for the dashboard.
 
-The command reads this node's copy of the ledger, so it works without a leader.
+The ledger is the part of the replicated state that has the *followers*, which are the scored services. A
+follower's *turn* is its slot in an interval. The command reads this node's own copy of the ledger, so it
+works without a leader.
 """
 
 from __future__ import annotations
@@ -28,9 +30,9 @@ INTERVALS = 60  # the number of recent intervals in the summary
 
 
 class LedgerSummary:
-    """Builds the summary from one batch of followers per iteration, so no command waits for a whole scan.
+    """Builds the summary in batches, one in each iteration of the Raft loop, so no command waits for long.
 
-    Only the worker thread uses it."""
+    Only the worker, the thread that runs that loop, uses it."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine

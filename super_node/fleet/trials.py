@@ -33,7 +33,9 @@ from super_node.raft.request import NEVER, Request
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 
-LIMIT_S = 15.0  # allows for the probe's timeout and the start of the probing process; WITHIN is added to it
+# A trial's time limit, which allows for the probe's usual timeout and the start of the probing process. It is
+# extended for a check that permits a slow response, for example with the option WITHIN.
+LIMIT_S = 15.0
 _TRANSIT_MS = 2000  # allows for the round trip to another node
 
 _FULL = Error(f"BUSY this node is running {MOST_TRIALS} FLEET TEST commands: try again when one has ended")
@@ -67,9 +69,10 @@ class _Survey(NamedTuple):
 
 
 class Trials:
-    """Runs trials for clients and for peers. Only the worker thread uses it.
+    """Runs trials for clients and for peers. Only the thread of the Raft loop uses it.
 
-    `interval_ms` is the length of an interval until the ledger has a reward policy."""
+    A probe's timeout depends on the length of a scoring interval. `interval_ms` is that length according to
+    config.yaml, and is used until the first leader has recorded its own value."""
 
     def __init__(self, parts: Parts, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
         self._machine = machine
@@ -172,7 +175,7 @@ class Trials:
         return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check, keeping)
 
     def _parse_test(self, arguments: Arguments) -> tuple[str, Check]:
-        """Parse FLEET TEST. Return the follower's id, or "" for a URL, and the check. Raises RefusedError."""
+        """Parse FLEET TEST. Return the service's id, or "" for a URL, and the check. Raises RefusedError."""
         name_or_url = arguments[2]
         if b":/" in name_or_url:
             url, *options = words_as_meant(arguments[2:])

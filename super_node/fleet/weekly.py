@@ -1,4 +1,8 @@
-"""Computes the occurrences of weekly maintenance windows, which the leader writes into the log."""
+"""Computes the occurrences of weekly maintenance windows, during which a service's downtime is not penalized.
+
+The leader writes each occurrence into the Raft log in advance, with the internal command ~REPEAT. Applying an
+entry thus needs no time zone data.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ _WEEK_MS = 7 * DAY_MS
 
 
 def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
-    """Yield ~REPEAT for each occurrence that the ledger lacks, and that is running or begins soon."""
+    """Yield ~REPEAT for each occurrence that is not stored yet, and that is running or begins soon."""
     for window in windows:
         if not window.zone or window.begins_at + window.next_week * _WEEK_MS > now_ms + AHEAD_MS:
             continue

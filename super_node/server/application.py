@@ -3,8 +3,9 @@
 The *worker* is the thread that runs the loop. raft/application.py describes when the worker calls each hook.
 server/assembly.py has the product's ports and its other threads.
 
-A *follower* here is a scored service, not a Raft follower. Followers are scored in *intervals*, which the
-leader opens and closes with log entries (fleet/intervals.py).
+A *follower* here is a scored service, not a Raft follower. The *ledger* is the part of the replicated state
+that has the followers, their points and their pay. Followers are scored in *intervals*, which the leader
+opens and closes with internal commands, whose names begin with "~" (fleet/intervals.py).
 """
 
 from __future__ import annotations
@@ -214,7 +215,8 @@ class ServerApplication(Application):
         if not self._may_propose():
             return was_established
 
-        # advance() may propose a command in every call. The feed is served regardless, or it could starve.
+        # advance() may propose a command in every call. So serve the feed without waiting for that command to
+        # be applied. Otherwise MongoDB might never get a batch.
         self.intervals.advance(now, at_ms)
         projected_index = self.feed.serve(
             self.machine.ledger,
@@ -229,6 +231,7 @@ class ServerApplication(Application):
     def tick(self, now: float, at_ms: int) -> bool:
         """Probe the services, and continue the scans for the web pages. Return whether work remains."""
         parts = self._parts
+        # After personal data is erased, a new snapshot must replace the files that still contain the data.
         parts.snapshots.erased_index = self.machine.ledger.erased_index
         children = (parts.snapshots.child, parts.digests.child)
         self._page_copier.advance([child for child in children if child is not None])
@@ -266,7 +269,7 @@ class ServerApplication(Application):
         self.intervals.members_changed(self._state.configuration.servers)
 
     def stalled(self) -> None:
-        self.intervals.excuse()  # the followers may have been unable to report
+        self.intervals.excuse()  # waive the penalties, because the followers may have been unable to report
 
     def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:
         if isinstance(message, Pong):

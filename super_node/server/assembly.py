@@ -19,6 +19,8 @@ Each of the product's threads owns some resources:
     http-compute        Computations          a result for the owners' pages, until it is complete
     end-watch           cli/node.py           nothing (it only wakes the main thread after a fatal error)
 
+web.url is the public address of the web pages. A *successor* is a restored copy that replaces this cluster.
+
 These threads exchange only immutable values with the worker, which is the thread that runs the Raft loop. The
 values are requests (RaftNode.submit), rows for MongoDB (ProjectorFeed), published messages (Mailbox), and
 probes and their results (Tester). raft/node.py lists the Raft's own threads.
@@ -104,7 +106,7 @@ class Assembly(Services):
     def prepare(self) -> Certificates | None:
         self.certificate_watch = CertificateWatch(self._node)
         refuse_prerelease(self._directory, Disk())
-        paged_list.new_pages = partial(PageFile, self._directory)
+        paged_list.new_pages = partial(PageFile, self._directory)  # keep the ledger's long lists on disk
         return self.certificate_watch.certificates
 
     def open(self, network: PeerNetwork, opened: ExitStack) -> None:
@@ -232,7 +234,8 @@ class Assembly(Services):
     # --- stopping -------------------------------------------------------------------------------------
 
     def prepare_stop(self) -> None:
-        self.notifier.stop()  # the notifier releases its lease with a log entry, which needs a leader
+        # Stop the notifier while the Raft loop still runs, because it releases its lease with a log entry.
+        self.notifier.stop()
 
     def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:
         self._is_running = False

@@ -1,9 +1,10 @@
 """A node's automatic backups: a daily backup for each UTC day, and an extra backup soon after a change.
 
 A backup is a verified copy of a new snapshot. The node derives which backup is due from the existing files
-and the ledger, so a restart neither repeats nor skips a backup.
+and the replicated state, so a restart neither repeats nor skips a backup.
 
-The copy does not use the node's own Disk object, because a hanging backup directory must not stop the node.
+A node exits if a call on its own Disk object hangs. The copy uses a separate Disk, because a hanging backup
+directory must not stop the node.
 """
 
 from __future__ import annotations
@@ -95,8 +96,8 @@ class AutomaticBackups:
 
     def step(self) -> float:
         """Make a backup if one is due. Return the seconds until the next step."""
-        # A superseded cluster (ledger/lineage.py) makes no backups. Its outdated backup would appear to be
-        # the newest, and would displace an older backup.
+        # A cluster that a restored copy has replaced (ledger/lineage.py) makes no backups. Its outdated
+        # backup would appear to be the newest, and would displace an older backup.
         if not self._settings().backup.keep or self._machine.ledger.lineage.successor is not None:
             self._enabled_since_s = None
             self._failure = None
@@ -270,7 +271,7 @@ class AutomaticBackups:
         """Run a command on the node's worker thread. Return its error, or "" if it succeeded."""
         replies: SimpleQueue[list[bytes]] = SimpleQueue()
         request = ClientRequest([list(arguments)], writes, 2, replies.put)
-        request.must_read_locally = True  # a read must run on this node, and must not be forwarded
+        request.must_read_locally = True  # the read must show that this node, not the leader, has caught up
         if not self._submit(request):
             return BUSY
 

@@ -56,14 +56,15 @@ class HeartbeatUrl:
         if not url or status.role != "leader" or (url == self._url and now < self._due_at):
             return
 
-        # A successor is a cluster that has replaced this cluster (ledger/lineage.py). A request from this
-        # cluster would hide a failure of the successor.
+        # A successor is a restored copy that has replaced this cluster (ledger/lineage.py). It requests the
+        # same URL, so a request from this cluster would hide a failure of the successor.
         if machine.ledger.lineage.successor is not None:
             outcome = "is not requested, because this cluster is superseded"
         elif why_no_quorum(status) or not _is_measuring(machine.ledger, machine.at_ms):
             outcome = "is not requested, because the cluster does not measure"
-        # machine.at_ms does not advance while nothing can be written, so an expired lease may appear valid.
-        # Only a renewal since the previous poll proves that the notifier is running.
+        # The process that sends mail, the notifier, keeps renewing a lease in the replicated state. But
+        # machine.at_ms is the time of the last log entry, so while nothing can be written, an expired lease
+        # appears valid. Only a renewal since the previous poll proves that the notifier is running.
         elif self._lease == last_lease or not can_send_mail(machine.ledger, machine.at_ms):
             outcome = "is not requested, because no notifier is known to reach a mail server"
         else:

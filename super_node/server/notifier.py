@@ -3,12 +3,12 @@
 The notifier is a child process (notify/embedded.py), so neither its libraries nor a server that it contacts
 can harm the node. The node executes the child's commands, so the child needs no login or certificate.
 
-The active notifier holds a lease in the ledger. A node runs its child only while no other notifier is known
-to be working, so a standby costs no memory and no log entries.
+The active notifier holds a lease in the replicated state. A node runs its child only while no other notifier
+is known to be working, so a standby costs no memory and no log entries.
 
 A node that restarts without a quorum cannot apply its log, but it must still send alerts. It therefore caches
-the mail server, the operators and the site names in notifier.json. The node uses the cache until it has
-applied its log up to the index at which the cache was written.
+the mail server, the operators' addresses and the names of the nodes' sites in notifier.json. The node uses
+the cache until it has applied its log up to the index at which the cache was written.
 """
 
 from __future__ import annotations
@@ -189,7 +189,7 @@ class NotifierSupervisor:
         if lease is None or lease.run == self._run_id or lease.until <= machine.at_ms:
             return True
 
-        # If the lease holder cannot send mail, this node's notifier may succeed.
+        # `rank` rates the lease holder. If the holder cannot send mail, this node's notifier may succeed.
         may_do_better = rank >= CANNOT_SEND and bool(setup.notify.mail_server)
         return may_do_better or now >= self._renewed_at + UNRENEWED_S
 

@@ -4,8 +4,8 @@ The node forks to write a snapshot or to compute a digest (a hash of its state).
 copies each memory page when the page is first written to. CPython writes to every object that it reads,
 because it updates the reference count.
 
-The log entry ~CLOSE, which ends a scoring interval, reads all probed services in one step. It would have to
-wait for all those copies, so the loop reads the services beforehand, in batches.
+The internal command ~CLOSE, which ends a scoring interval, reads all probed services in one step. It would
+have to wait for all those copies, so the loop reads the services beforehand, in batches.
 """
 
 from __future__ import annotations

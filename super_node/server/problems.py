@@ -24,8 +24,8 @@ _FOUND_BY_LEADER = (Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.SITE_
 class ProblemList:
     """Derives the current problems, and tracks when each problem began. Any thread may call current().
 
-    `ledger_problems` returns the problems that the ledger shows at a given time on the leader's clock, in
-    milliseconds. `wall` returns the seconds since the epoch."""
+    `ledger_problems` returns the problems that the replicated state (the ledger) shows. Its argument is the
+    time on the leader's clock, in milliseconds. `wall` returns the seconds since the epoch."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class ProblemList:
 
         All nodes thus report the same time, even after a node restarts."""
         start_times = {key: first for key, (first, _) in self._times.items()}
-        for pong in status.heard:
+        for pong in status.heard:  # each peer's latest pong
             if pong.peer not in status.silent:
                 for key, since in pong.figures.problem_starts:
                     start_times[key] = min(since, start_times.get(key, since))

@@ -2,6 +2,7 @@
 
 The worker, which is the thread that runs the Raft loop, executes these commands directly, instead of applying
 them to the state machine. Each function parses the arguments, and calls the part of the node that `on` names.
+A LEADER command is forwarded to the leader, and a NODE command runs on the node that receives it.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from super_node.raft.worker.transfers import Transfers
 from super_node.server.snapshot_streams import SnapshotStreams
 from super_node.settings import Member
 
+# Declares a command for administrators. Reach.NOTHING means that it needs no permission for any key.
 _admin = partial(command, reach=Reach.NOTHING, admin=True, group="cluster")
 
 

@@ -38,7 +38,7 @@ class CertificateWatch:
         try:
             self.certificates = certificates_of(settings.security.tls, node.node_id, settings.cluster.name)
         except OutOfDateError as error:
-            raise self._failure or error from None
+            raise self._failure or error from None  # a failed renewal is the real cause of an expiry
 
     def refresh(self) -> None:
         """Load a renewed certificate. Raise an alert once a day while a certificate is about to expire."""

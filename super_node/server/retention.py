@@ -1,5 +1,7 @@
 """Names the files of `backup --dir DIR` and of automatic backups, and decides which may be deleted.
 
+There is one *daily* backup a day, and *extra* backups follow important changes (server/backups.py).
+
 A cluster's name does not identify the cluster, because a single node that starts with an empty disk founds a
 new cluster with the same name. A new backup therefore replaces only backups that have the same cluster id.
 """

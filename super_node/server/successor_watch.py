@@ -1,14 +1,18 @@
 """Searches for this cluster's successor at web.url and in MongoDB, and records the result in the Raft log.
 
 A *successor* is a cluster that was restored from this cluster's data, and that replaces this cluster. The
-*lineage* is the part of the ledger by which the two clusters recognize each other. See ledger/lineage.py.
+*lineage* is the part of the replicated state (the ledger) by which the two clusters recognize each other. See
+ledger/lineage.py. The successor serves the pages at the same public address, web.url, and writes to the same
+MongoDB. Once it is found, this cluster stops paying, so that nobody is paid twice.
 
-A node without a leader searches too. Otherwise it would advise the operator to restore a second time. After a
-restart, a node without a leader cannot apply its log, so web.url and the lineage are cached in lineage.json.
+A node without a leader searches too. Otherwise it would take the old cluster for merely broken, and advise
+the operator to restore it a second time. After a restart, a node without a leader cannot apply its log, so
+web.url and the lineage are cached in lineage.json.
 The node uses the cache until it has applied its log up to the index at which the cache was written.
 
-The successor may also be this cluster's own later history in MongoDB, for example after the machines were
-rolled back to a VM snapshot. A node only reports that history. The ledger decides whether it is later.
+The successor may also be this cluster's own *later history*: data in MongoDB from log entries that the nodes
+have lost, for example by returning to a VM snapshot. A node proposes what it has found as the internal
+command ~STORED. Applying that entry compares MongoDB's position with the log's, so all nodes decide alike.
 """
 
 from __future__ import annotations

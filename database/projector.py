@@ -55,10 +55,10 @@ THREAD_NAME = "projector"
 FIRST_RETRY_S = 0.1
 MAX_RETRY_S = 5.0
 REMINDER_S = 60.0  # how often to log a failure that needs an operator, so that it is not overlooked
-# After MongoDB was restored to an older state, the rewrite is repeated after each of these delays, because
-# the operator may still be restoring or deleting data.
+# After a rewrite, the projector *rechecks*: it repeats the rewrite after each of these delays. The operator
+# may still be restoring or deleting data in MongoDB, which would undo a part of the rewrite.
 RECHECK_DELAYS_S = (1.0, 5.0, 60.0)
-IDLE_PAUSE_S = 0.02  # keeps the thread from spinning if the source returns None at once
+IDLE_SLEEP_S = 0.02  # keeps the thread from spinning if the source returns None at once
 
 
 class ProjectionSource(Protocol):
@@ -205,9 +205,9 @@ class Projector:
         """Run the thread. MongoDB's errors are retried. Any other error is a bug, and goes to `on_fatal`."""
         try:
             while not self._stopping.is_set():
-                pause_s = self._iterate() if self._is_enabled() else self._stay_disconnected()
-                if pause_s:
-                    self._stopping.wait(pause_s)
+                sleep_s = self._iterate() if self._is_enabled() else self._stay_disconnected()
+                if sleep_s:
+                    self._stopping.wait(sleep_s)
         except Exception as bug:  # noqa: BLE001  it is passed on, never swallowed
             self._on_fatal(THREAD_NAME, bug)
         finally:
@@ -253,14 +253,14 @@ class Projector:
             if self._source.applied_index() is None:
                 self._reset()
                 self._source.pull(None, self._poll_s)  # only waits, until this node may have become leader
-                return IDLE_PAUSE_S
+                return IDLE_SLEEP_S
             if self.state == "disabled":
                 self._end_outage()
 
             writer = self._current_writer()
             is_recheck_due = self._recheck_at_s is not None and self._monotonic_s() >= self._recheck_at_s
             if (is_recheck_due or not self._is_verified) and not self._verify(writer):
-                return IDLE_PAUSE_S
+                return IDLE_SLEEP_S
             if is_recheck_due:
                 self._rewrite_position = 0
                 self._recheck_at_s = None
@@ -269,7 +269,7 @@ class Projector:
             if batch is None:
                 self._watch_checkpoint(writer)
             elif not self._write(writer, batch):
-                return IDLE_PAUSE_S
+                return IDLE_SLEEP_S
         except InterruptedWriteError:
             return 0.0
         except ForeignDataError as error:
@@ -286,7 +286,7 @@ class Projector:
             return self._failed(error)
 
         self._succeeded()
-        return IDLE_PAUSE_S if batch is None else 0.0
+        return IDLE_SLEEP_S if batch is None else 0.0
 
     def _verify(self, writer: LedgerWriter) -> bool:
         """Compare MongoDB with the ledger, and start a rewrite if MongoDB is behind.
@@ -307,44 +307,70 @@ class Projector:
         if applied is None or not cluster_id:
             return False
 
-        stored = 0 if checkpoint is None else checkpoint.applied_index
-        is_ours = checkpoint is None or checkpoint.cluster_id in ("", cluster_id)
-        # A restored cluster takes over its predecessor's database, unless the predecessor has written to the
-        # database since the restore.
-        is_inherited = checkpoint is not None and succeeds(cluster_id, checkpoint.cluster_id)
-        if checkpoint is not None and succeeds(checkpoint.cluster_id, cluster_id):
-            self.successor_id = checkpoint.cluster_id
-        if checkpoint is not None and not is_ours and not (is_inherited and stored <= projected):
-            raise ForeignDataError(
-                f"its checkpoint belongs to the cluster with the id {checkpoint.cluster_id}, not to "
-                f"{cluster_id}, {_author(checkpoint)}"
-            )
-        if checkpoint is not None and checkpoint.history().is_ahead_of(applied, projected):
-            self._note_later_history(checkpoint)
-            raise ForeignDataError(
-                f"its checkpoint is at log index {stored}, {_author(checkpoint)}, but this cluster has "
-                f"written only up to {projected}, and its log ends at {applied}"
-            )
-        if writer.has_reward_beyond(applied):
-            raise ForeignDataError(f"it has followers changed after this cluster's last log index {applied}")
+        self._reject_foreign_data(writer, checkpoint, cluster_id, applied, projected)
 
+        # A new leader takes over the rechecks that the former leader has left unfinished.
         if self._checkpoint is None and checkpoint is not None and checkpoint.look_again:
             self._recheck_delays_s = list(RECHECK_DELAYS_S)
             self._schedule_recheck()
-        writer.ensure_indexes(self._ttl_days, is_inherited=is_inherited)
 
-        expected_index = max(projected, 0 if self._checkpoint is None else self._checkpoint.applied_index)
-        if stored < expected_index:
-            if self._rewrite_position is None:
-                self._log_rewrite(checkpoint, expected_index)
-            # If the checkpoint is unchanged, a rewrite that an outage has interrupted continues.
-            if self._rewrite_position is None or _position(checkpoint) != _position(self._checkpoint):
-                self._rewrite_position = 0
-            self._recheck_delays_s = list(RECHECK_DELAYS_S)
+        is_inherited = checkpoint is not None and succeeds(cluster_id, checkpoint.cluster_id)
+        writer.ensure_indexes(self._ttl_days, is_inherited=is_inherited)
+        self._start_rewrite_if_behind(checkpoint, projected)
 
         self._checkpoint = checkpoint
-        self._is_verified = is_ours or self._write_checkpoint(writer, stored, checkpoint)
+        if checkpoint is None or checkpoint.cluster_id in ("", cluster_id):
+            self._is_verified = True
+        else:  # take over the predecessor's database, by writing this cluster's id into the checkpoint
+            self._is_verified = self._write_checkpoint(writer, checkpoint.applied_index, checkpoint)
         return self._is_verified
+
+    def _reject_foreign_data(
+        self,
+        writer: LedgerWriter,
+        checkpoint: Checkpoint | None,
+        cluster_id: str,
+        applied: int,
+        projected: int,
+    ) -> None:
+        """Raise ForeignDataError if the database belongs to another cluster, or has a later history."""
+        if checkpoint is not None:
+            stored = checkpoint.applied_index
+            if succeeds(checkpoint.cluster_id, cluster_id):
+                self.successor_id = checkpoint.cluster_id
+
+            is_ours = checkpoint.cluster_id in ("", cluster_id)
+            # A restored cluster may take over its predecessor's database, unless the predecessor has written
+            # to the database since the restore.
+            may_take_over = succeeds(cluster_id, checkpoint.cluster_id) and stored <= projected
+            if not is_ours and not may_take_over:
+                raise ForeignDataError(
+                    f"its checkpoint belongs to the cluster with the id {checkpoint.cluster_id}, not to "
+                    f"{cluster_id}, {_author(checkpoint)}"
+                )
+
+            if checkpoint.history().is_ahead_of(applied, projected):
+                self._note_later_history(checkpoint)
+                raise ForeignDataError(
+                    f"its checkpoint is at log index {stored}, {_author(checkpoint)}, but this cluster has "
+                    f"written only up to {projected}, and its log ends at {applied}"
+                )
+
+        if writer.has_reward_beyond(applied):
+            raise ForeignDataError(f"it has followers changed after this cluster's last log index {applied}")
+
+    def _start_rewrite_if_behind(self, checkpoint: Checkpoint | None, projected: int) -> None:
+        """Start a rewrite if the checkpoint is behind the ledger, or behind its own last known value."""
+        expected_index = max(projected, _index(self._checkpoint))
+        if _index(checkpoint) >= expected_index:
+            return
+
+        if self._rewrite_position is None:
+            self._log_rewrite(checkpoint, expected_index)
+        # If the checkpoint is unchanged, a rewrite that a failure has interrupted continues where it was.
+        if self._rewrite_position is None or _position(checkpoint) != _position(self._checkpoint):
+            self._rewrite_position = 0
+        self._recheck_delays_s = list(RECHECK_DELAYS_S)
 
     def _watch_checkpoint(self, writer: LedgerWriter) -> None:
         """Read the checkpoint while there is nothing to write, to notice another writer soon.
@@ -360,19 +386,18 @@ class Projector:
         if checkpoint is not None and checkpoint.cluster_id == self._source.cluster_id():
             self.later_history = checkpoint.history(differs=differs)
 
-    def _lacks_pause(self, checkpoint: Checkpoint | None) -> bool:
-        """Return whether the checkpoint is from before a time during which MongoDB was disabled."""
-        stored = 0 if checkpoint is None else checkpoint.applied_index
-        return any(stored < pause.applied_index for pause in self._known_pauses)
+    def _predates_pause(self, checkpoint: Checkpoint | None) -> bool:
+        """Return whether the checkpoint lacks the changes from a time during which MongoDB was disabled."""
+        return any(_index(checkpoint) < pause.applied_index for pause in self._known_pauses)
 
     def _log_rewrite(self, checkpoint: Checkpoint | None, expected_index: int) -> None:
         # A pause explains the gap only if this leader has not already caught up with that pause. Otherwise
         # MongoDB has lost data since.
-        if self._lacks_pause(checkpoint) and self._lacks_pause(self._checkpoint):
+        if self._predates_pause(checkpoint) and self._predates_pause(self._checkpoint):
             logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
             return
 
-        stored = 0 if checkpoint is None else checkpoint.applied_index
+        stored = _index(checkpoint)
         logger.warning(
             "MongoDB database %s at %s was wiped or restored from a backup: it has log indexes up "
             "to %d, the ledger had written up to %d. All balances, claims, adjustments and terms "
@@ -390,9 +415,9 @@ class Projector:
         """Write a batch, and then the checkpoint, so that a crash in between loses nothing.
 
         Return False if MongoDB must be compared with the ledger again."""
-        was_paused = self._pauses() != self._known_pauses
+        has_new_pause = self._pauses() != self._known_pauses
         checkpoint = writer.read_checkpoint()
-        if was_paused or _position(checkpoint) != _position(self._checkpoint):
+        if has_new_pause or _position(checkpoint) != _position(self._checkpoint):
             # MongoDB was disabled, wiped or restored meanwhile, or has another writer.
             self._is_verified = False
             return False
@@ -420,7 +445,7 @@ class Projector:
         upto = batch.upto_index
         if self._rewrite_position == 0:
             writer.announce_rewrite(upto)
-        if self._lacks_pause(self._checkpoint):
+        if self._predates_pause(self._checkpoint):
             writer.write_pauses(self._known_pauses, batch.rewards)
 
         # Newer rows are still in the outbox, and are written from there.
@@ -458,18 +483,18 @@ class Projector:
     def _write_checkpoint(self, writer: LedgerWriter, upto: int, expected: Checkpoint | None) -> bool:
         """Advance the checkpoint. Return False if the stored checkpoint is not the expected one."""
         cluster_id = self._source.cluster_id()
-        look_again = self._recheck_at_s is not None
+        is_recheck_pending = self._recheck_at_s is not None
         if not writer.write_checkpoint(
             upto,
             self._wall_ms(),
             expected=expected,
             cluster_id=cluster_id,
-            look_again=look_again,
+            look_again=is_recheck_pending,
             projected_index=self._source.projected_index(),
         ):
             return False
 
-        stored = upto if expected is None else max(upto, expected.applied_index)
+        stored = max(upto, _index(expected))
         self._checkpoint = Checkpoint(stored, self._node_id, None, cluster_id)
         return True
 
@@ -546,9 +571,13 @@ class Projector:
     def _back_off(self) -> float:
         """Return the seconds to sleep before the next attempt. The time doubles after each failure."""
         self._is_verified = False
-        pause_s = self._retry_s
+        sleep_s = self._retry_s
         self._retry_s = min(self._retry_s * 2, MAX_RETRY_S)
-        return pause_s
+        return sleep_s
+
+
+def _index(checkpoint: Checkpoint | None) -> int:
+    return 0 if checkpoint is None else checkpoint.applied_index
 
 
 def _position(checkpoint: Checkpoint | None) -> tuple[int, str] | None:

@@ -1,8 +1,11 @@
 """Sends each member's config.yaml to the leader, which proposes the shared settings and the pay periods.
 
-fleet/shared_settings.py decides which settings the files change. While any member still runs release 0.10.0
-(rules version 10), the cluster behaves as that release does: the members send only their pay plans, and the
-leader's file decides the calendar.
+The *shared settings* are stored in the ledger, which is a part of the replicated state.
+fleet/shared_settings.py decides which of them the files change.
+
+The *rules version* is the version of the state machine's behavior that all members apply (runtime/rules.py).
+While any member still runs release 0.10.0, that version is 10, which has no shared settings. The members then
+send only their pay plans, and the leader's file decides the *calendar*: the pay periods' length and zone.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from super_node.fleet.cluster_keys import with_cluster_keys
 from super_node.fleet.messages import Configured
 from super_node.fleet.shared_settings import (
     calendar_of,
-    certain_differences,
+    confirmed_differences,
     due_update,
     present,
     settings_file,
@@ -44,7 +47,7 @@ COMPARE_MS = 250  # how often a node compares its file with the ledger's copy
 
 
 class ConfigFiles:
-    """Keeps the ledger's copy of each member's config.yaml up to date. Only the worker thread uses it."""
+    """Keeps the ledger's copy of each member's config.yaml up to date. Only the Raft loop uses it."""
 
     def __init__(self, settings: Settings, parts: Parts, machine: Machine) -> None:
         self._state = parts.core.state
@@ -52,7 +55,8 @@ class ConfigFiles:
         self._network = parts.network
         self._name = member_name(self._state.node_id)
         self._payouts = settings.payouts
-        self._is_restored = bool(parts.storage.identity.cluster_id)
+        self._is_restored = bool(parts.storage.identity.cluster_id)  # only a restore sets this id
+        # Rules version 11 does not know the cluster keys, so it needs the file without them.
         self._file_of_rules_11 = settings_file(settings, parts.storage.identity.identity)
         self._file = with_cluster_keys(self._file_of_rules_11, settings)
         self._rng = parts.rng
@@ -85,7 +89,7 @@ class ConfigFiles:
 
         missing = self._missing_file()
         if missing is None:
-            self._warn(certain_differences(self._machine.ledger, self._machine.rules))
+            self._warn(confirmed_differences(self._machine.ledger, self._machine.rules))
         elif leader != self._state.node_id:
             self._network.send(leader, Configured(msgspec.json.encode(missing)))
 
@@ -175,7 +179,8 @@ class ConfigFiles:
     def _new_secret(self) -> bytes:
         """Return the secret by which this cluster recognizes a restored copy of itself (ledger/lineage.py).
 
-        The data directory's identity is mixed in, because other values from this generator are public."""
+        Other outputs of `_rng` are public, and could reveal its state. So the data directory's random id is
+        hashed in too."""
         random = self._rng.randbytes(32) + self._file.identity.encode()
         return hashlib.sha256(random).hexdigest().encode()
 

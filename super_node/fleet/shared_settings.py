@@ -2,10 +2,16 @@
 
 For each key, a member's file is in one of three states: it has a value, it had a value that was REMOVED, or
 it never had the key. A setting changes when a majority of the files changes to the same value, or removes the
-key. A restart or a new leader therefore changes nothing.
+key. Only a change to the files counts, not their contents. So neither a restart nor a new leader undoes a
+value that an operator has set with a command.
 
-The first file of a new data directory counts as having removed nothing. So the keys that a new, replaced or
-restored node leaves at their defaults change nothing either.
+A node with a new data directory has no earlier file to compare with. A key that its file lacks counts as
+never set, not as removed. So a new, replaced or restored node does not reset any setting to its default.
+
+Two groups of settings need extra care. The *pay plan* says how much the services earn, and the *calendar* is
+the length of a pay period and its time zone. The ledger (the replicated state) has had shared settings since
+release 0.11.0. Release 0.10.0, which has version 10 of the rules (runtime/rules.py), stored only each file's
+pay plan.
 """
 
 from __future__ import annotations
@@ -35,7 +41,9 @@ log = logging.getLogger(__name__)
 def settings_file(settings: Settings, identity: str) -> SettingsFile:
     """Return the shared settings in a member's config.yaml, in the form that it sends to the leader."""
     values = shared_values(settings)
-    with suppress(ConfigError):  # keys that make no valid plan alone may still fit the current plan
+    # The file's keys may not make a valid pay plan on their own, and yet be valid once merged into the
+    # current plan. They are then sent as they are.
+    with suppress(ConfigError):
         values = with_plan(values, file_of(settings.payouts).plan)
     return SettingsFile(identity, values)
 
@@ -45,11 +53,11 @@ def present(values: Values) -> Values:
     return {key: value for key, value in values.items() if value != REMOVED}
 
 
-def certain_differences(ledger: Ledger, rules: int) -> dict[str, list[str]]:
+def confirmed_differences(ledger: Ledger, rules: int) -> dict[str, list[str]]:
     """Return, by member, the keys in which its file differs. Return nothing until most files have arrived.
 
-    After an upgrade from 0.10.0, the ledger has only the pay plan of a file that has not arrived yet. Such a
-    file would seem to differ."""
+    After an upgrade from 0.10.0, the ledger has only each member's pay plan until that member sends its whole
+    file. Until then, the member's other keys would seem to differ. `rules` is the rules version in force."""
     members = ledger.followers.members
     if rules < Rules.CLUSTER_KEYS:
         return ledger.settings.differing(members)
@@ -72,7 +80,7 @@ def values_of(ledger: Ledger) -> Values:
 
 
 def _planned_calendar(ledger: Ledger) -> Values:
-    """Derive the calendar's settings from the planned periods. Older rules versions store nothing else."""
+    """Derive the calendar from the last planned period, because release 0.10.0 did not store the settings."""
     if not ledger.periods.in_order:
         return {}
     last = ledger.periods.in_order[-1]
@@ -96,8 +104,9 @@ def due_update(
     before = settings.agreed
     changes = {}
 
-    # The first update takes over the state from before the shared settings existed.
-    if not ledger.plans.by_name_since:
+    # The first update takes over what release 0.10.0 has stored. Applying it sets `by_name_since`.
+    is_first_update = not ledger.plans.by_name_since
+    if is_first_update:
         calendar = _planned_calendar(ledger)
         stored_files = {} if is_restored else _files_of_rules_10(ledger, identities)
         before = _values_of_rules_10(ledger.plans.configured) | before
@@ -113,9 +122,11 @@ def due_update(
         if file is not None and identity in ("", file.identity):
             files[member] = file
 
-    # A removed key returns to its default.
+    # Find the keys whose agreed value has changed.
     agreed = _agreed(before, files, len(identities))
-    changes |= {key: value or DEFAULTS[key] for key, value in agreed.items() if value != before.get(key)}
+    for key, value in agreed.items():
+        if value != before.get(key):
+            changes[key] = DEFAULTS[key] if value == REMOVED else value
 
     configured = ledger.configured_plan
     with suppress(ConfigError):
@@ -151,7 +162,9 @@ def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Va
 
 
 def _agreed(before: Values, files: Mapping[str, SettingsFile], member_count: int) -> Values:
-    """Return each key's value in a majority of the files. Without a majority, the earlier value stays."""
+    """Return the value that a majority of the members has for each key.
+
+    Without a majority, the key keeps its value in `before`. If a majority lacks the key, it is left out."""
     agreed = {}
     for key in SHARED_KEYS:
         votes = Counter(file.values.get(key) for file in files.values())
@@ -165,8 +178,8 @@ def _agreed(before: Values, files: Mapping[str, SettingsFile], member_count: int
 def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period: bool) -> PlanFile | None:
     """Return the pay plan with the changed keys, or None if the plan does not change. Raises ConfigError.
 
-    `follows_period` is true if the files contain a plan. Its amounts are then meant for the files' kind of
-    period, so a change from months to weeks, for example, changes the plan too."""
+    A plan's amounts are per period. `follows_period` is true if the files contain a plan. Changing the period
+    in the files, for example from months to weeks, then also makes those amounts weekly."""
     values = values_of(ledger)
     unit = calendar_of(ledger, changes).period
     has_new_period = follows_period and unit != calendar_of(ledger, {}).period

@@ -1,4 +1,4 @@
-"""Samples a node's metrics, and raises alerts for a lost quorum and for bans."""
+"""Samples a node's metrics, and raises alerts for a lost quorum and for a service that is banned."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ MAX_EXPIRING_CERTIFICATES = 5  # only this many are reported, because every pong
 class Monitor:
     """Collects this node's metrics and problems, on the meter thread.
 
-    It also updates the files of a managed node, so that those writes do not block the Raft loop."""
+    It also keeps the files of server/managed.py up to date, so those writes do not block the Raft loop."""
 
     def __init__(
         self,
@@ -77,9 +77,8 @@ class Monitor:
         """Raise an alert when the quorum is lost, and log a message when it is restored."""
         if not self._samples_without_quorum:
             # A quorum counts as lost once it has been missing for longer than an election takes.
-            self._samples_until_lost = 2 + int(
-                2 * status.timing.request_deadline_ms / 1000 / SAMPLE_INTERVAL_S
-            )
+            election_s = 2 * status.timing.request_deadline_ms / 1000
+            self._samples_until_lost = 2 + int(election_s / SAMPLE_INTERVAL_S)
 
         meter = self._meter
         state = self._parts.core.state
@@ -118,13 +117,11 @@ class Monitor:
         """Return the problems that only this node can detect. Its pongs carry them to the peers."""
         if time.monotonic() >= self._next_certificate_check_s:
             self._next_certificate_check_s = time.monotonic() + CERTIFICATE_CHECK_S
-            self._expiring_certificates = expiring_certificates(self._node.settings, time.time())[
-                :MAX_EXPIRING_CERTIFICATES
-            ]
+            expiring = expiring_certificates(self._node.settings, time.time())
+            self._expiring_certificates = expiring[:MAX_EXPIRING_CERTIFICATES]
 
-        disk_problems = (
-            [disk_full(status.sites, status.node_id)] if self._parts.core.state.log.is_nearly_full else []
-        )
+        is_disk_full = self._parts.core.state.log.is_nearly_full
+        disk_problems = [disk_full(status.sites, status.node_id)] if is_disk_full else []
         watch_problems = (problem for watch in self._watches for problem in watch.problems())
         caddy_problems = self._managed_files.problems(status)
         return (

@@ -12,7 +12,7 @@ import pytest
 from super_node.commands import Error
 from super_node.fleet.calendar import due_plan
 from super_node.fleet.cluster_keys import with_cluster_keys
-from super_node.fleet.shared_settings import calendar_of, certain_differences, due_update, settings_file
+from super_node.fleet.shared_settings import calendar_of, confirmed_differences, due_update, settings_file
 from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
 from super_node.operations import settings as shared
@@ -417,7 +417,7 @@ def test_a_file_that_has_yet_to_arrive_after_an_upgrade_is_not_said_to_differ() 
         file = with_cluster_keys(settings_file(settings, "first"), settings)
         update = due_update(members.ledger, {node: file}, members.identities, members.at_ms)
         members.ok("~SETTINGS", msgspec.json.encode(update))
-        return certain_differences(members.ledger, members.rules)
+        return confirmed_differences(members.ledger, members.rules)
 
     assert differences_after_the_file_of("node-1", 5) == {}
     assert differences_after_the_file_of("node-2", 5) == {}

@@ -2,7 +2,7 @@
 
 A configuration is an immutable value. The first configuration lists the founding members. Every later
 configuration is a log entry of the kind CONFIGURATION, and takes effect as soon as it is appended
-(thesis 4.1). All other code asks this module about quorums, instead of counting nodes itself.
+(thesis 4.1).
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ class Server(msgspec.Struct, frozen=True, array_like=True):
     raft_port: int
     client_port: int
     http_port: int
-    # The random name of the member's data directory, or "" until a leader has recorded it. A server that
-    # presents a different identity has lost its disk, and therefore its vote and its log.
+    # The random id of the member's data directory, or "" until a leader has recorded it. A server that
+    # presents a different identity has a new data directory, so it has lost its vote and its log.
     identity: str = ""
 
 
@@ -39,7 +39,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
     voters: tuple[int, ...]  # Voters decide elections and commitment.
     learners: tuple[int, ...] = ()  # Learners only receive the log (thesis 4.2.1).
     servers: tuple[Server, ...] = ()  # the addresses of the voters and learners, sorted by id
-    cluster_id: str = ""  # the random name that the first leader gives the cluster, or "" until then
+    cluster_id: str = ""  # the random id that the first leader gives the cluster, or "" until then
     promote: tuple[int, ...] = ()  # the learners that the leader promotes to voters once they have caught up
 
     def quorum(self) -> int:
@@ -59,7 +59,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
 
         `values` has one value per voter, in any order. This method sorts the list in place."""
         values.sort()
-        return values[-(len(self.voters) // 2 + 1)]
+        return values[-(len(self.voters) // 2 + 1)]  # the smallest of the quorum() largest values
 
     def has(self, node_id: int) -> bool:
         """Return whether the node is a member, either a voter or a learner."""

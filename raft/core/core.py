@@ -1,6 +1,7 @@
 """RaftCore, the entry point of the Raft algorithm. It takes events and returns effects.
 
-The core uses no thread, clock, file or socket. The node (raft/node.py) calls it with these events:
+The core uses no thread, clock, file or socket. The node (raft/node.py) calls it for each event. These are
+the main events:
 
     core.receive(sender, message, now)      A peer's message has arrived.
     core.tick(now)                          Time has passed.
@@ -47,8 +48,8 @@ from super_node.raft.core.messages import (
 from super_node.raft.core.state import CoreOptions, CoreState, Role
 
 # A message whose term is further ahead than this is corrupt: at one election per millisecond, such a jump
-# takes 34 years. A node that adopted the term would spread it to the whole cluster, and no term can follow
-# the largest integer.
+# takes 34 years. A node that adopted a corrupt term would spread it to the whole cluster. If that term were
+# the largest integer, there could be no further election.
 MAX_TERM_JUMP = 2**40
 MAX_TERM = 2**62  # The terms after it still fit into a signed 64-bit integer.
 
@@ -73,7 +74,7 @@ class RaftCore:
         """Create the core from the node's stored state, which is `hard_state` and the log in `reader`.
 
         `rng` must be seeded differently on each node. `now` is a monotonic time in milliseconds.
-        `identity` is the random name of this node's data directory.
+        `identity` is the random id of this node's data directory.
 
         `snapshot_index` is the last entry that the state machine's snapshot covers, or 0 without a snapshot.
         `configuration` is the configuration in effect at that index. `later_configurations` are the log's
@@ -102,6 +103,7 @@ class RaftCore:
         state = self._state_at(now)
         if state.role is Role.LEADER:
             election.check_quorum(state)
+            # check_quorum() may have made this node step down.
             if state.role is Role.LEADER and now >= min(state.heartbeat_due_ms, state.round_due_ms()):
                 replication.broadcast_append_entries(state, heartbeat=True)
             return
@@ -167,7 +169,8 @@ class RaftCore:
     def disk_done(self, index: int, term: int, now: float) -> None:
         """Record that the entries up to `index` are fsynced.
 
-        `term` is the term of the entry at `index`. It reveals whether that entry has since been replaced."""
+        `term` is the term of the entry that was written at `index`. If the log now has another term there,
+        that entry has since been replaced, and the durable index does not advance."""
         state = self._state_at(now)
         if index > state.durable_index and state.log.matches(index, term):
             state.durable_index = index
@@ -177,7 +180,7 @@ class RaftCore:
         state.log.stable_to(min(index, state.durable_index))
 
     def suspect(self, peer: int, now: float) -> None:
-        """Record that the peer's process seems to be dead, according to the pings or the transport."""
+        """Record that the peer's process seems to be dead, because of missed pings or a lost connection."""
         election.suspect_leader(self._state_at(now), peer)
 
     def receiving(self, peer: int, now: float) -> None:
@@ -185,12 +188,14 @@ class RaftCore:
         replication.handle_partial_message(self._state_at(now), peer)
 
     def set_round_trip(self, round_trip_ms: float) -> None:
-        """Extend the configured timeouts for this round trip. Only liveness depends on the value."""
+        """Extend the configured timeouts to allow for the round trip to the farthest peer.
+
+        A wrong value can affect liveness, but not safety."""
         if round_trip_ms != self.state.options.round_trip_ms:
             self.state.options = self.state.options.for_distance(round_trip_ms)
 
     def not_sent(self, peer: int, now: float) -> None:
-        """Record that a message to the peer was dropped, because of a missing connection or a full outbox."""
+        """Record that a message to the peer was dropped, for lack of a connection or of send buffer space."""
         replication.on_message_lost(self._state_at(now), peer)
 
     def disconnected(self, peer: int, now: float) -> None:
@@ -228,6 +233,7 @@ class RaftCore:
         state = self.state
         if state.role is Role.LEADER:
             if state.broadcast_index < state.log.last_index:
+                # Waiting reads need a quorum's replies, so a peer then gets a message even without entries.
                 replication.broadcast_append_entries(state, heartbeat=bool(state.reads))
             if state.reads or state.early_reads or state.options.lease_reads:
                 reads.advance_reads(state)
@@ -245,8 +251,8 @@ class RaftCore:
     def next_deadline_ms(self) -> float:
         """Return the time by which tick() must be called next.
 
-        The result does not include a leader's round_due_ms(). That deadline is always so near that no timer
-        thread is woken for it."""
+        A leader may have to broadcast earlier, at state.round_due_ms(). The caller must check that time
+        separately. It is at most a few milliseconds away, so no timer thread is woken for it."""
         state = self.state
         if state.role is Role.LEADER:
             due_ms = state.heartbeat_due_ms
@@ -254,14 +260,16 @@ class RaftCore:
         return min(state.election_deadline_ms, reads.follower_read_deadline_ms(state))
 
     def check_lease(self, clock_ms: float) -> None:
-        """Drop the lease if it has expired at `clock_ms`, which may be later than the last event's `now`."""
+        """Drop the leader's read lease (thesis 6.4.1) if it has expired at `clock_ms`.
+
+        `clock_ms` may be later than the last event's `now`."""
         if clock_ms >= reads.lease_until_ms(self.state):
             self.state.lease_from_ms = float("-inf")
 
     def _state_at(self, now: float) -> CoreState:
         """Advance the state's time to `now`, and return the state."""
         state = self.state
-        # Every event passes here, and require() would format its message each time.
+        # This check runs for each event. It avoids require(), whose message would be formatted every time.
         if now < state.now:
             raise InvariantViolation(f"time went back from {state.now} to {now}")
 

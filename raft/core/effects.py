@@ -22,7 +22,7 @@ from super_node.raft.core.persistence import AppendLog, HardState, LogOperation,
 __all__ = ["AppendLog", "Effects", "Envelope", "HardState", "LogOperation", "ResetLog", "TruncateLog"]
 
 
-Envelope: TypeAlias = tuple[int, Message]  # (recipient's node id, message)
+Envelope: TypeAlias = tuple[int, Message]  # the recipient's node id, and the message
 
 
 @dataclass(slots=True, init=False)
@@ -39,7 +39,8 @@ class Effects:
     log_lines: list[str]  # lines for the program's log, such as the steps of an election
 
     def __init__(self) -> None:
-        # Default factories would be slower, and each iteration of the node's loop creates one or two Effects.
+        # This constructor is written by hand, because the dataclass's default factories would be slower.
+        # Each pass of the Raft loop creates one or two Effects.
         self.hard_state = None
         self.early_messages = []
         self.log = []

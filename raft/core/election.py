@@ -1,8 +1,11 @@
 """Leader election (paper 5.2, 5.4.1), with PreVote (thesis 9.6) and CheckQuorum (thesis 6.2).
 
 One rule goes beyond the paper. Raft assumes stable storage, so a server that has lost its disk must not vote.
-Each data directory therefore has a random name, its *identity*, which the leader records in the
-configuration. The elections that take place before any identity is recorded *found* the cluster.
+To detect such a loss, each data directory has a random id, its *identity*, which the leader records in the
+configuration. An election that takes place before any identity is recorded *founds* (creates) the cluster.
+
+With *lease reads* (thesis 6.4.1), a leader serves reads without contacting a quorum. In return, each follower
+promises not to vote for some time after each heartbeat.
 """
 
 from __future__ import annotations
@@ -34,7 +37,8 @@ def may_campaign(state: CoreState) -> bool:
     A voter that the newest configuration removes may still campaign until it knows that this configuration
     is committed. It may be the only node with that entry, and then no other node can win (thesis 4.2.2).
     Such a candidate does not count its own vote."""
-    # Only the newest configuration can be uncommitted, so all but the last two are obsolete.
+    # Only the newest configuration can be uncommitted. The one before it is therefore committed, and has
+    # replaced all older configurations.
     for _, configuration in reversed(state.configurations[-2:]):
         if state.node_id in configuration.voters:
             return may_vote_for_itself(state, configuration)
@@ -48,8 +52,10 @@ def may_vote_for_itself(state: CoreState, configuration: Configuration) -> bool:
     not elect itself, even if it was the only voter in one of them.
 
     If the node's identity is not recorded, the node may vote for itself only to found a cluster. A node that
-    has seen an existing cluster belongs to that cluster or will join it, so it must not found another."""
+    has seen an existing cluster (`state.founded`) belongs to that cluster or will join it, so it must not
+    found another."""
     recorded_identity = configuration.identity_of(state.node_id)
+    # A core that was created without an identity may vote as long as none is recorded for it.
     if recorded_identity or not state.identity:
         return recorded_identity == state.identity
 
@@ -64,7 +70,7 @@ def start_pre_vote(state: CoreState) -> None:
         state.effects.log_lines.append(f"{leader} in term {state.term}: asking for pre-votes")
 
     state.become_pre_candidate()
-    if state.configuration.has_quorum((state.node_id,)):
+    if state.configuration.has_quorum((state.node_id,)):  # This node is the only voter.
         start_election(state)
         return
     _ask_for_votes(state, state.term + 1, pre_vote=True)
@@ -74,12 +80,12 @@ def start_election(state: CoreState, *, transfer: bool = False) -> None:
     """Become a candidate and request votes (paper 5.2).
 
     The requests are sent only after the new term and this node's own vote are on disk. `transfer` is true if
-    the leader has requested this election (thesis 3.10).
+    the leader has requested this election, in order to transfer leadership (thesis 3.10).
     """
     state.become_candidate()
     state.effects.log_lines.append(f"candidate in term {state.term}: asking for votes")
 
-    if state.configuration.has_quorum((state.node_id,)):
+    if state.configuration.has_quorum((state.node_id,)):  # This node is the only voter.
         win_election(state)
         return
     _ask_for_votes(state, state.term, pre_vote=False, transfer=transfer)
@@ -109,7 +115,9 @@ def handle_request_vote(state: CoreState, sender: int, request: RequestVote) -> 
         request.term > state.term and would_disrupt_leader(state, sender)
     )
     if protects_leader and not request.transfer:
-        return  # A server that is in contact with its leader ignores candidates (thesis 4.2.3).
+        # A server that is in contact with its leader, or has promised not to vote, ignores candidates. The
+        # exception is an election that the leader has requested (thesis 4.2.3).
+        return
 
     if request.term > state.term:
         state.become_follower(request.term, None, f"term {request.term} begins: {sender} is a candidate")
@@ -175,7 +183,8 @@ def handle_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None
     if granted:
         _withdraw_for_rival(state, sender, request)
     elif willing and (state.role is Role.PRE_CANDIDATE or state.leader_id is not None):
-        # Both nodes have lost the leader, and this node's log is more up-to-date. Campaign at once.
+        # Both nodes have lost the leader, and this node's log is more up-to-date than the sender's. This
+        # node is either in a pre-vote, or has not yet given up on the old leader. Campaign at once.
         state.election_deadline_ms = state.now
     elif sender == state.leader_id and request.term > state.term:
         # The leader has stepped down, so stop following it. Otherwise its partial messages would still count
@@ -188,8 +197,8 @@ def _withdraw_for_rival(state: CoreState, rival: int, request: RequestVote) -> N
     """Abandon this node's pre-vote if the rival has a newer log, or an equal log and a lower id.
 
     Distant nodes often start their pre-votes within one round trip of each other. Both would win the
-    pre-vote, and then split the vote. The rival's request arrives before the rival's reply, so each node can
-    apply this rule in time, and only one of the two continues.
+    pre-vote, and then split the vote. Each node receives the rival's request before the rival's reply to its
+    own request. It can therefore withdraw before it wins the pre-vote, and only one of the two continues.
 
     A rival that cannot reach a majority must not block this node forever. The rule therefore applies only to
     the first attempts after the loss of a leader."""
@@ -197,12 +206,14 @@ def _withdraw_for_rival(state: CoreState, rival: int, request: RequestVote) -> N
         return
 
     same_log = (request.last_log_index, request.last_log_term) == (state.log.last_index, state.log.last_term)
+    # This node has granted the pre-vote, so a rival's log that differs is newer.
     if state.role is Role.PRE_CANDIDATE and (rival < state.node_id or not same_log):
         state.become_follower(state.term, None, f"giving way to node {rival} in term {state.term}")
 
 
 def handle_request_vote_response(state: CoreState, sender: int, response: RequestVoteResponse) -> None:
     """Count a vote or a pre-vote (paper 5.2). Ignore the replies to an earlier campaign."""
+    # A granted pre-vote echoes the next term, which has not begun. So only a rejection reveals a newer term.
     if not response.vote_granted and response.term > state.term:
         state.become_follower(response.term, None, f"term {response.term} seen at {sender}")
         return
@@ -212,6 +223,7 @@ def handle_request_vote_response(state: CoreState, sender: int, response: Reques
     if state.role is not expected_role or (response.vote_granted and response.term != expected_term):
         return
 
+    # A delayed rejection does not cancel a vote that the sender has granted.
     state.votes[sender] = response.vote_granted or state.votes.get(sender, False)
     if not state.configuration.has_quorum(voter for voter, granted in state.votes.items() if granted):
         return
@@ -246,6 +258,7 @@ def suspect_leader(state: CoreState, peer: int) -> None:
         state.leader_suspected = True
         state.effects.log_lines.append(f"leader {peer} of term {state.term} is suspected dead")
 
+    # The random delay keeps the followers from all starting their pre-votes at the same moment.
     deadline_ms = earliest_ms + state.options.heartbeat_interval_ms * state.rng.random()
     state.election_deadline_ms = min(state.election_deadline_ms, deadline_ms)
 

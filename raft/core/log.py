@@ -1,8 +1,8 @@
 """The core's view of the log. The newest entries are in memory, and a LogReader reads the others from disk.
 
 The reader is the node's storage, or a list in a simulation. The core never writes to the storage. It records
-each change as an operation in the effects, and keeps an entry in memory at least until the node reports that
-the entry is durable.
+each change as an operation, which the node executes later (raft/core/effects.py). An entry stays in memory at
+least until the node reports that the entry is durable.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from super_node.raft.core.messages import Entry
 
 # The bytes that an entry takes in addition to its data: an estimate for memory, and an upper bound for disk.
 ENTRY_OVERHEAD: Final = 120
-# The bytes of compacted entries that one call of stable_to() evicts. Freeing memory is slow after the fork
-# for a snapshot, because the kernel then copies each page that changes.
+# About this many bytes of compacted entries are evicted per call of stable_to(). Freeing memory is slow after
+# the process has forked to write a snapshot, because the kernel then copies each page that changes.
 EVICT_BYTES: Final = 1 << 20
 
 
@@ -53,17 +53,16 @@ class RaftLog:
         self.tail: list[Entry] = []
         self.tail_first = reader.last_index + 1  # the index of tail[0]
         self.tail_bytes = 0
-        self.operations: list[LogOperation] = []  # the changes for the next effects
+        self.operations: list[LogOperation] = []  # the changes that the node has yet to take and execute
 
         # Where the log begins after the latest reset(), and the term of the entry before that. The reader
         # cannot supply these values until the node has executed the reset.
         self.floor = 1
         self.floor_term = 0
 
-        self.free_bytes: int | None = (
-            None  # the bytes that still fit on the disk, or None if space is not short
-        )
-        self.is_nearly_full = False  # whether the disk is nearly full
+        # The bytes that still fit on the disk, or None while the disk has plenty of space.
+        self.free_bytes: int | None = None
+        self.is_nearly_full = False  # whether the disk is so full that a leader should accept no more writes
 
     @property
     def first_index(self) -> int:
@@ -93,7 +92,8 @@ class RaftLog:
     def entries(self, lo: int, hi: int, max_bytes: int) -> tuple[Entry, ...]:
         """Return the entries from `lo` to `hi` - 1, as many as fit into `max_bytes` of data.
 
-        Unless the range is empty, the result has at least one entry."""
+        Unless the range is empty, the result has at least one entry. A result that is read from disk ends
+        where the entries in memory begin."""
         if lo >= hi:
             return ()
         if lo < self.tail_first:
@@ -160,10 +160,10 @@ class RaftLog:
         self.operations.append(ResetLog(index, term))
 
     def set_free_space(self, free_bytes: int | None, is_nearly_full: bool) -> None:
-        """Record how many more bytes of the log fit on the disk. None means that space is not short.
+        """Record how many more bytes of the log fit on the disk.
 
-        The pending appends are subtracted from `free_bytes`. If `is_nearly_full` is true, a leader should
-        accept no more writes."""
+        `free_bytes` is None while the disk has plenty of space. Otherwise the pending appends are subtracted
+        from it. If `is_nearly_full` is true, a leader should accept no more writes."""
         if free_bytes is not None:
             for operation in self.operations:
                 if isinstance(operation, AppendLog):
@@ -185,6 +185,7 @@ class RaftLog:
         if self.tail_bytes <= self.cache_bytes and self.tail_first >= first_index:
             return
 
+        # Shrink the tail to 1/32 below the limit, so that the next appends need no eviction.
         kept_bytes = self.cache_bytes - self.cache_bytes // 32
         kept_if_compacted = min(kept_bytes, self.tail_bytes - EVICT_BYTES)
         evicted = 0

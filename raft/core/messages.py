@@ -1,8 +1,11 @@
 """The log entry and the messages of Raft (paper figure 2, and thesis 4.2.3, 6.4 and 9.6).
 
 Each message has its own type, and carries a term. The receiver identifies the sender by the connection, which
-the handshake has authenticated (raft/peers/handshake.py). A type's tag is its name on the wire. For
-compatibility between releases, add a field only at the end of a message, and give it a default.
+the handshake has verified (raft/peers/handshake.py).
+
+A type's `tag` is its name on the wire. `array_like` encodes the fields by position. For compatibility between
+releases, therefore add a field only at the end of a message, and give it a default. `gc=False` exempts a type
+from Python's cyclic garbage collector.
 """
 
 from __future__ import annotations
@@ -39,11 +42,14 @@ class RequestVote(msgspec.Struct, frozen=True, array_like=True, tag="rv", gc=Fal
     last_log_term: int
     # Whether the candidate only asks if the voter would grant a vote (thesis 9.6).
     pre_vote: bool = False
-    # Whether the leader has requested this election (thesis 3.10). If so, voters need not protect the leader.
+    # Whether the leader has requested this election, in order to transfer leadership (thesis 3.10). If so,
+    # a server may vote even though it is in contact with that leader.
     transfer: bool = False
-    # The identity of the voter's data directory in the candidate's configuration, or "" if none is recorded.
+    # The voter's identity (the random id of its data directory), as the candidate's configuration records
+    # it. It is "" if none is recorded.
     voter_identity: str = ""
-    # Whether the candidate's configuration records no voter's identity (raft/core/election.py).
+    # Whether this election would create the cluster, because the candidate's configuration records no
+    # voter's identity yet (raft/core/election.py).
     founding: bool = False
 
 
@@ -110,7 +116,8 @@ class TimeoutNow(msgspec.Struct, frozen=True, array_like=True, tag="tn", gc=Fals
     """The leader's request that a follower start an election at once, without PreVote (thesis 3.10)."""
 
     term: int
-    # Whether a user requested the transfer with RAFT TRANSFER. The core neither sets nor reads this field.
+    # Whether a user requested this leadership transfer with RAFT TRANSFER. Only code outside raft/core sets
+    # and reads this field.
     manual: bool = False
 
 

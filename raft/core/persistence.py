@@ -1,6 +1,6 @@
 """The effects that ask the node to store something. Import these names from raft/core/effects.py.
 
-They are defined here because effects.py is compiled, and mypyc cannot compile a msgspec.Struct.
+They are defined here because effects.py is compiled with mypyc, which cannot compile a msgspec.Struct.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A *round* is one broadcast of AppendEntries. A round is *confirmed* once a quorum has replied to it, which
 proves that this node was still the leader when the round began.
+
+The result of a read appears in the core's effects (raft/core/effects.py), which the node executes.
 """
 
 from __future__ import annotations
@@ -14,8 +16,8 @@ from super_node.raft.core.state import NEVER, ROUND_GAP_MS, CoreState, PendingRe
 def request_read(state: CoreState, request_id: int) -> None:
     """Request a read index for a local read. The result appears in `reads_ready` or `reads_failed`.
 
-    `request_id` must never have been used before, not even by an earlier run of this node. Otherwise a reply
-    that a pause has delayed could be mistaken for the reply to a newer read.
+    `request_id` must never have been used before, not even by an earlier run of this node. Otherwise a
+    long-delayed reply could be mistaken for the reply to a newer read.
     """
     if state.role is Role.LEADER:
         add_read(state, None, request_id)
@@ -79,8 +81,8 @@ def add_read(state: CoreState, origin: int | None, request_id: int) -> None:
 def lease_until_ms(state: CoreState) -> float:
     """Return the monotonic time until which no other leader can be elected (thesis 6.4.1).
 
-    A quorum has acknowledged a round that was sent at lease_from_ms. Those nodes grant no vote for promise_ms
-    after that time. The lease is shortened to allow for clock drift."""
+    A quorum has acknowledged a round that was sent at `lease_from_ms`. Each of those nodes grants no vote for
+    `promise_ms` after it has received the round. The lease is shortened to allow for clock drift."""
     return state.lease_from_ms + state.options.promise_ms * (1 - state.options.lease_drift)
 
 
@@ -122,7 +124,7 @@ def _confirm_rounds(state: CoreState) -> None:
         state.quorum_round = confirmed_round
         while state.rounds_sent and state.rounds_sent[0][0] <= confirmed_round:
             sent_ms = state.rounds_sent.popleft()[1]
-            if not state.lease_void:
+            if not state.lease_void:  # A leadership transfer voids the lease for the rest of the term.
                 state.lease_from_ms = sent_ms
 
     while state.reads and state.reads[0].needed_round <= state.quorum_round:

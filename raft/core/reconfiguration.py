@@ -1,7 +1,8 @@
 """Cluster membership changes, one server at a time (thesis chapter 4).
 
-The leader makes all changes. A server can vote only if the configuration records the identity of its data
-directory, as raft/core/election.py explains.
+The leader makes all changes. Once the cluster exists, a server can vote only if the configuration records its
+*identity*, the random id of its data directory. This keeps a server that has lost its disk from voting
+(raft/core/election.py).
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ def change_configuration(state: CoreState, configuration: Configuration) -> int 
         return f"leadership is being handed over to node {state.transfer_target}"
     if state.commit_index < state.term_first_index:
         return f"nothing of term {state.term} is committed yet"
+    # `departing` is true until _finish_removal() has run, which can be just after the removal is committed.
     if state.configuration_index > state.commit_index or state.departing:
         return f"the change of entry {state.configuration_index} is not committed yet"
 
@@ -40,12 +42,13 @@ def change_configuration(state: CoreState, configuration: Configuration) -> int 
         return "only one voter can come or go at a time"
     if not configuration.voters:
         return "a cluster needs a voter"
+    # A core that was created without an identity does not check identities.
     if state.identity and (refusal := check_voter_identities(state.configuration, configuration)):
         return refusal
 
     data = encode_configuration(configuration)
     try:
-        decode_configuration(data)
+        decode_configuration(data)  # Decoding validates the configuration.
     except ConfigurationFormatError as error:
         return str(error)
 
@@ -92,9 +95,10 @@ def check_removal(state: CoreState, node_id: int) -> str | None:
 
 
 def _is_responsive(state: CoreState, peer: int) -> bool:
-    """Return whether the peer has replied in this term, within an election timeout, and since a disconnect.
+    """Return whether the peer has replied within an election timeout, and since its last disconnect.
 
-    last_contact_ms alone cannot show this, because a new leader initializes it to the current time."""
+    last_contact_ms alone cannot show this, because a new leader initializes it to the current time. An
+    acked_round above 0 proves that the peer has really replied in this term."""
     progress = state.progress[peer]
     since_ms = max(state.now - state.options.election_timeout_max_ms, progress.disconnected_ms)
     return progress.acked_round > 0 and progress.last_contact_ms > since_ms
@@ -103,8 +107,9 @@ def _is_responsive(state: CoreState, peer: int) -> bool:
 def caught_up(state: CoreState, learner: int) -> bool:
     """Return whether the learner is fast enough that it would not delay commits as a voter (thesis 4.2.1).
 
-    Its last catch-up round must have taken less than an election timeout. Its last reply and the start of
-    its current catch-up round must also lie within an election timeout."""
+    In a *catch-up round*, the learner receives all entries that the log had at the round's start. Its last
+    round must have taken less than an election timeout. Its last reply and the start of its current round
+    must also be less than an election timeout ago."""
     progress = state.progress.get(learner)
     cutoff_ms = state.now - state.options.election_timeout_min_ms
     return (
@@ -119,12 +124,13 @@ def may_vote(state: CoreState, learner: int) -> bool:
     """Return whether the learner would grant votes if it were promoted.
 
     A node grants no votes until its identity is recorded (election.identity_allows_vote). Promoting it
-    earlier would only make the quorum larger."""
+    earlier would only make the quorum larger. A core that was created without an identity skips this check.
+    """
     return bool(state.configuration.identity_of(learner)) or not state.identity
 
 
 def is_promotion_due(voters: int, ready_learners: int) -> bool:
-    """Return whether promoting ready learners can result in a larger, odd number of voters.
+    """Return whether enough learners are ready to raise the number of voters to the next odd number.
 
     An even number of voters needs a larger quorum than the odd number below it, and tolerates no more
     failures."""

@@ -7,7 +7,7 @@ from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind
 from super_node.raft.core.state import NEVER, CoreState, Progress, Role
 
-_KINDS = frozenset(map(int, EntryKind))
+_KINDS = frozenset(map(int, EntryKind))  # the entry kinds that this release supports
 
 # --- leader ---------------------------------------------------------------------------------------------
 
@@ -20,7 +20,7 @@ def broadcast_append_entries(state: CoreState, *, heartbeat: bool) -> None:
 
     A commit or a read needs only a majority. For leave_out_ms after a broadcast to all peers, further
     broadcasts therefore go only to the fastest majority. Each skipped peer later receives several entries
-    in one message, and needs only one fsync for them. Raft treats this like a slow network.
+    in one message, and needs only one fsync for them. To Raft, this delay looks like a slow network.
     """
     now = state.now
     options = state.options
@@ -71,13 +71,17 @@ def _fastest_majority(state: CoreState) -> list[int]:
 
 
 def send_append_entries(state: CoreState, peer: int, *, heartbeat: bool = False) -> None:
-    """Send a peer the entries from its next_index on, as far as its in-flight window allows (paper 5.3)."""
+    """Send a peer the entries from its next_index on, up to the limits for unacknowledged data (paper 5.3).
+
+    While the leader is *probing* for the index at which the peer's log matches, it sends one message at a
+    time. If `heartbeat` is true, send a message even without entries."""
     progress = state.progress[peer]
     log = state.log
     options = state.options
 
     if progress.next_index < log.first_index:
-        # The peer's next entry is compacted, so the node streams a snapshot. The heartbeats continue.
+        # The peer's next entry is compacted, so it needs a snapshot, which the node sends outside the core.
+        # The heartbeats continue meanwhile.
         if heartbeat:
             _send(state, peer, log.first_index - 1, 0)
     elif progress.probing:
@@ -190,13 +194,14 @@ def _on_conflict(state: CoreState, peer: int, progress: Progress, response: Appe
     """Handle a rejection: move next_index back, past a whole conflicting term at once (end of paper 5.3)."""
     rejected_index = response.prev_log_index
     was_acknowledged = progress.match_index > 0 and rejected_index <= progress.match_index
+    # A rejection from match_round or earlier may be older than the acknowledgement, so it proves no loss.
     if was_acknowledged and response.round > progress.match_round:
         _on_lost_entries(state, peer, progress, response)
 
     if rejected_index <= progress.match_index or rejected_index >= progress.next_index:
         return  # The reply is stale: that index is known to match, or next_index has already moved back.
     if progress.probing and rejected_index != progress.next_index - 1:
-        return
+        return  # The reply is not for the current probe.
 
     retry_index = response.conflict_index
     if response.conflict_term:
@@ -218,8 +223,8 @@ def _on_lost_entries(
     """Handle a peer that rejects an entry that it had acknowledged earlier. Its disk has lost the entry.
 
     Raft's guarantees do not hold for such a server. But if the leader ignored the rejection, the peer would
-    silently lack the log for the rest of the term. The leader therefore logs the loss and resets the peer's
-    match index, so that replication resumes where the peer's log ends.
+    silently lack the log for the rest of the term. The leader therefore reports the loss and resets the
+    peer's match index, so that replication resumes where the peer's log ends.
     """
     state.effects.log_lines.append(
         f"node {peer} has lost entries that it had acknowledged, from {response.conflict_index} of "
@@ -364,6 +369,7 @@ def append_to_log(state: CoreState, request: AppendEntries) -> AppendEntriesResp
     log = state.log
     prev_index = request.prev_log_index
     entries = request.entries
+    # An earlier entry is committed, and may be compacted. check_committed() has verified it if possible.
     if prev_index >= state.commit_index and not log.matches(prev_index, request.prev_log_term):
         return _rejection(state, request)
 
@@ -385,6 +391,7 @@ def append_to_log(state: CoreState, request: AppendEntries) -> AppendEntriesResp
     if commit_index > state.commit_index:
         state.commit(commit_index)
 
+    # The committed entries match the leader's log too, even if the request ends before them.
     match_index = max(last_new_index, state.commit_index)
     return AppendEntriesResponse(state.term, True, match_index, request.round, full=full)
 

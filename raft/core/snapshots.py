@@ -1,7 +1,7 @@
 """InstallSnapshot, for a follower whose next entry has been compacted (paper section 7, figure 13).
 
 The core decides which follower needs a snapshot, and how a snapshot changes the term, the log, the commit
-index and the configuration. The node transfers the bytes (raft/worker/snapshot_sender.py and
+index and the configuration. The node sends and receives the bytes (raft/worker/snapshot_sender.py and
 raft/worker/snapshot_receiver.py), and notifies the core once a snapshot is durable and loaded.
 """
 
@@ -67,7 +67,7 @@ def handle_install_snapshot_response(
 def snapshot_installed(state: CoreState, index: int, term: int, configuration: Configuration) -> bool:
     """Install a received snapshot that is durable and loaded (paper figure 13, steps 5 to 8).
 
-    Return False, and ignore the snapshot, if the commit index has reached the snapshot's in the meantime."""
+    Return False, and ignore the snapshot, if the commit index has reached `index` in the meantime."""
     accepted = index > state.commit_index
     if accepted:
         require(term <= state.term, f"a snapshot of term {term} in term {state.term}")

@@ -16,6 +16,9 @@ The transitions are those of paper figure 4, with PreVote (thesis 9.6) and Check
 
 The term never decreases. Within a term, the vote can change only from no vote to one candidate.
 
+A *round* is one broadcast of AppendEntries. It is *confirmed* once a quorum has replied to it. The *effects*
+are the work that the node must do for the core (raft/core/effects.py).
+
 One thread owns all of this state. `now` is a monotonic time in milliseconds, which each event supplies.
 """
 
@@ -35,7 +38,7 @@ from super_node.raft.core.log import LogReader, RaftLog
 from super_node.raft.core.messages import Entry, EntryKind, ReadIndexResponse
 
 NEVER: Final[float] = float("inf")
-# The longest that a read waits for its round, a broadcast of AppendEntries, to begin (raft/core/reads.py).
+# The longest that a read waits for the next round to begin (raft/core/reads.py).
 ROUND_GAP_MS: Final[float] = 2.0
 
 
@@ -52,16 +55,16 @@ class Role(Enum):
 class CoreOptions:
     """The core's settings. Times are in milliseconds, and sizes are in bytes of entry data.
 
-    for_distance() derives the times that are in effect from the configured times."""
+    The times in effect are the configured times, which for_distance() has extended for distant peers."""
 
     election_timeout_min_ms: float = 300
     election_timeout_max_ms: float = 600
     heartbeat_interval_ms: float = 60
-    lease_reads: bool = False
+    lease_reads: bool = False  # whether a leader serves reads under a lease, without a round (thesis 6.4.1)
     lease_drift: float = 0.1  # the fraction by which a lease is shortened to allow for clock drift
-    max_append_bytes: int = 1 << 20  # per AppendEntries
-    max_probe_bytes: int = 1 << 16  # per AppendEntries to a peer whose log is not known yet
-    max_append_entries: int = 4096  # per AppendEntries, because empty entries cost memory too
+    max_append_bytes: int = 1 << 20  # the limit for one AppendEntries
+    max_probe_bytes: int = 1 << 16  # the limit for one AppendEntries to a peer whose log is not known yet
+    max_append_entries: int = 4096  # a second limit for one AppendEntries, as empty entries cost memory too
     max_inflight_bytes: int = 16 << 20  # the limit per peer for data that is sent but not acknowledged
     max_inflight_messages: int = 128
     # How long broadcasts may skip a peer that the majority does not need (raft/core/replication.py).
@@ -77,8 +80,8 @@ class CoreOptions:
         shortest election timeout must be longer than that stall.
 
         The heartbeat interval grows to at most half of the configured election timeout, because a peer may
-        not have extended its own timeout yet. With lease reads the interval does not grow at all, because
-        the lease needs every heartbeat."""
+        not have extended its own timeout yet. With lease reads the interval does not grow at all. Heartbeats
+        renew the lease, whose length is not extended."""
         configured = self.configured or self
         heartbeat_ms = configured.heartbeat_interval_ms
         if not configured.lease_reads:
@@ -102,7 +105,9 @@ class CoreOptions:
 
     @property
     def request_deadline_ms(self) -> float:
-        """How long a request may wait. It covers an election, or two round trips with retransmissions."""
+        """How long a client's request may wait.
+
+        This duration covers an election, or two round trips with retransmissions."""
         return self.election_timeout_max_ms + 8 * self.round_trip_ms
 
 
@@ -147,7 +152,7 @@ class Progress:
 
 @dataclass(slots=True)
 class PendingRead:
-    """A read that waits until the leader has confirmed its leadership."""
+    """A read on the leader that waits until the leader has confirmed its leadership."""
 
     origin: int | None  # the peer that requested the read index, or None for a local read
     request_id: int
@@ -175,8 +180,8 @@ class CoreState:
         later_configurations: Sequence[Entry] = (),
     ) -> None:
         self.node_id = node_id
-        self.identity = identity  # the random name of this node's data directory (raft/core/election.py)
-        # Whether a peer has shown that this cluster already exists. If so, this node must not found another.
+        self.identity = identity  # the random id of this node's data directory (raft/core/election.py)
+        # Whether a peer has shown that this cluster already exists. If so, this node must not create another.
         # raft/housekeeping.py sets this flag.
         self.founded = False
 
@@ -203,7 +208,7 @@ class CoreState:
         self.durable_index = self.log.last_index  # the last entry that is fsynced on this node
         self.now = now
         self.last_leader_contact_ms = float("-inf")
-        self.leader_suspected = False
+        self.leader_suspected = False  # whether the leader's process seems to be dead
         self.election_deadline_ms = 0.0
         # With lease reads, the server may have promised not to vote just before it restarted (thesis 6.4.1).
         self.no_votes_before_ms = now + options.promise_ms if options.lease_reads else now
@@ -227,7 +232,7 @@ class CoreState:
         self.broadcast_index = 0  # the log's last index at the latest broadcast
         self.reads: deque[PendingRead] = deque()  # the reads that wait for a round to be confirmed
         self.early_reads: list[PendingRead] = []  # the reads that wait for this term's first commit
-        self.departing = False  # whether the newest configuration removes a peer or this leader
+        self.departing = False  # whether the removal of a peer or of this leader is in progress
         self.transfer_target: int | None = None  # During a leadership transfer, proposals are refused.
         self.transfer_deadline_ms = 0.0
         self.transfer_sent = False  # whether the current transfer has sent TimeoutNow
@@ -401,9 +406,10 @@ class CoreState:
         )
 
     def lease_forbids_vote(self) -> bool:
-        """Return whether a leader's lease may rely on this node's promise not to vote (thesis 6.4.1).
+        """Return whether this node must not vote, because a leader's lease may rely on that (thesis 6.4.1).
 
-        The promise holds until it expires, even if this node learns of a newer term in the meantime."""
+        With each heartbeat, this node promises not to vote for `promise_ms`. The promise holds until it
+        expires, even if this node learns of a newer term in the meantime."""
         if not self.options.lease_reads or self.role is Role.LEADER:
             return False
 
@@ -419,7 +425,7 @@ class CoreState:
     def become_follower(self, term: int, leader_id: int | None, reason: str) -> None:
         """Become a follower in `term` (paper 5.1). A step-down within the same term keeps the vote.
 
-        `reason` is logged if the role, the leader or the term changes."""
+        `reason` is written to the program's log if the role, the leader or the term changes."""
         require(term >= self.term, f"term {term} after {self.term}")
         old_role = self.role
         old_leader = self.leader_id

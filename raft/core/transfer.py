@@ -44,7 +44,9 @@ def begin_transfer(state: CoreState, target: int | None) -> str | None:
 
 
 def _can_take_over(state: CoreState, voter: int) -> bool:
-    """Return whether the voter has disk space, and has replied recently and since its last disconnect."""
+    """Return whether the voter has disk space, and has replied recently.
+
+    A reply from before the voter's last disconnect does not count."""
     progress = state.progress[voter]
     cutoff_ms = state.now - state.options.election_timeout_min_ms
     return (
@@ -74,7 +76,8 @@ def advance_transfer(state: CoreState) -> None:
         send_append_entries(state, target)
     elif not state.transfer_sent:
         # The target may now start an election at any time, even after the leader abandons the transfer.
-        # Voters do not protect the leader in that election, so no lease is safe any more (openraft 1749).
+        # In that election, servers vote even if the leader's read lease relies on their not voting. So no
+        # lease is safe for the rest of this term (openraft 1749).
         state.transfer_sent = True
         state.lease_void = True
         state.lease_from_ms = float("-inf")

@@ -1,4 +1,8 @@
-"""The listener for other nodes. One thread accepts, and a short-lived thread runs each handshake."""
+"""The listener for other nodes. One thread accepts, and a short-lived thread runs each handshake.
+
+The node that connects is the *dialer*. After the handshake, its connection is passed to the worker, the one
+thread that runs the Raft loop.
+"""
 
 from __future__ import annotations
 
@@ -33,10 +37,12 @@ class Acceptor:
     """The listener that accepts connections, and passes those of verified peers to the worker thread.
 
     At most `max_handshakes` handshakes run at a time. To make room for another, the acceptor aborts the
-    oldest handshake of the host with the most handshakes. Silent strangers therefore cannot keep peers out.
+    oldest handshake of the host with the most handshakes. A host that opens many connections and sends
+    nothing therefore displaces its own handshakes, and cannot keep peers out.
 
     The handshake threads call two callbacks. admit(hello, source_host) decides whether to accept a dialer,
     as handshake.receive() describes. on_peer(peer_id) is called after each successful handshake.
+    on_fatal(thread_name, error) is called if one of the threads fails unexpectedly. The node must then stop.
 
     Any thread may call start() and stop().
     """
@@ -117,10 +123,13 @@ class Acceptor:
             daemon=True,
         )
 
+        # ports.share() is the number of file descriptors that the handshakes may use. It is halved because
+        # up to twice the limit can be open, including the aborted handshakes.
         limit = min(self._max_handshakes, ports.share() // 2)
         with self._lock:
             self._make_room(limit)
-            # An aborted thread normally ends at once. Twice the limit bounds the threads even if they stall.
+            # An aborted thread normally ends at once. In case such threads stall, refuse new connections
+            # once the running and the aborted handshakes together reach twice the limit.
             has_room = len(self._handshakes) < 2 * limit and not self._stopping.is_set()
             if has_room:
                 self._handshakes[thread] = sock, host

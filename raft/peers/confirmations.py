@@ -4,8 +4,8 @@ Such a node has forgotten votes and entries that the other nodes rely on (paper 
 
 On a healthy disk, two values never decrease: the term, and the index of the last committed entry. Every node
 records both values, called a *mark*, for each of its peers. Each handshake carries the mark that the sender
-has recorded for the receiver, and the receiver compares that mark with its own disk. The receiver's state is
-always newer than the mark, so a delayed handshake cannot cause a false alarm.
+has recorded for the receiver, and the receiver compares that mark with its own disk. The receiver had reached
+the mark before it was recorded, so even a long-delayed handshake cannot cause a false alarm.
 """
 
 from __future__ import annotations
@@ -24,10 +24,13 @@ MAX_MARKS = 128
 
 
 class Confirmations:
-    """The marks of this node's peers. The worker thread records them, and the handshakes use them.
+    """The marks of this node's peers. The worker, the thread that runs the Raft loop, records them.
 
-    `identity` is the random name of this node's data directory. `marks` are the marks that an earlier run has
-    saved. `syncs` is false for a node that runs without fsync, which promises no durability.
+    The handshake threads send and compare the marks.
+
+    `identity` is the random id of this node's data directory. `marks` are the marks that an earlier run has
+    saved. `syncs` is false for a node that runs without fsync. Such a node promises no durability, so
+    compare() does not check its disk.
     """
 
     def __init__(
@@ -40,7 +43,8 @@ class Confirmations:
         # The marks by the identity of a data directory. This node's own identity is a key only if its disk
         # was found to be outdated. The dictionary is always replaced, and never changed in place.
         self.marks = marks or {}
-        # This node's term and last index. The worker updates them before it sends them to any peer.
+        # This node's term and last log index. The worker updates them before any peer can learn of the new
+        # values, so a peer's mark is never ahead of them on a healthy node.
         self.own = NO_MARK
 
     def mark_of(self, identity: str) -> Mark:
@@ -63,8 +67,9 @@ class Confirmations:
     def note_replication(self, state: CoreState) -> None:
         """On a leader, record the followers' marks. On a follower, record the leader's mark.
 
-        A follower may use its commit index for the leader's mark, because the leader fsyncs an entry before
-        it reads the replies that commit the entry. Followers learn each other's marks from pings."""
+        The leader fsyncs an entry before it reads the replies that commit the entry. Every committed entry is
+        therefore on the leader's disk, and a follower may use its commit index for the leader's mark.
+        Followers learn each other's marks from the replies to pings."""
         identity_of = state.configuration.identity_of
         for peer, progress in state.progress.items():
             if progress.match_index:

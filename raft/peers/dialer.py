@@ -1,6 +1,7 @@
 """The dialers, which keep one outgoing connection to each peer open, each in its own thread.
 
-The Handover passes new connections, both dialed and accepted, to the worker thread.
+The Handover passes new connections, both dialed and accepted, to the worker, the one thread that runs the
+Raft loop.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ from super_node.runtime.rules import FIRST
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import Certificates
 
-# This allows one SYN. TCP would retransmit the SYN after 1 s, and a new dial works just as well.
+# The timeout leaves time for only one SYN. TCP would retransmit the SYN after 1 s, and a new dial works just
+# as well.
 CONNECT_TIMEOUT_S = 1.0
 STABLE_S = 1.0  # A connection that has lasted this long resets the backoff.
 
@@ -59,7 +61,7 @@ class Dialer:
     drops each connection is not dialed in a busy loop.
 
     The thread calls greet(socket, address) for the handshake. That callback raises HandshakeError if either
-    side refuses the other.
+    side refuses the other. If the thread fails unexpectedly, it calls on_fatal(thread_name, error).
 
     Any thread may call start(), stop(), broken() and skip_pause(). None of these methods blocks.
     """
@@ -161,7 +163,7 @@ class Dialer:
         return None
 
     def _dial_at(self, peer_address: Address) -> Outgoing | None:
-        """Dial one address, and return the connection. On a failure, log the reason and return None."""
+        """Dial one address, and return the connection. On failure, log a warning and return None."""
         self._current_address = peer_address
         host, port = peer_address
         peer_name = f"node {self.peer_id} at {host}:{port}"
@@ -179,6 +181,7 @@ class Dialer:
         except HandshakeError as failure:
             self._quiet_log.write(failure.level, failure.cause, peer_name, str(failure))
         except OSError as error:
+            # A refusal suggests that the peer's process is dead, but only at the address that worked last.
             if error.errno == errno.ECONNREFUSED and peer_address == self.address:
                 self._handover.put_refused(self.peer_id)
             if not self._stopped:
@@ -241,9 +244,10 @@ class IncomingConnection(NamedTuple):
     peer_id: int
     run_id: str  # identifies the peer's process
     sock: Stream
-    identity: str = ""  # the random name of the peer's data directory
+    identity: str = ""  # the random id of the peer's data directory
     cluster_id: str = ""  # the peer's cluster id, or "" if the peer has none yet
-    newest_rules: int = FIRST  # the newest rules version that the peer supports (runtime/rules.py)
+    # The newest version of the state machine's behavior that the peer supports (runtime/rules.py).
+    newest_rules: int = FIRST
 
 
 class Outgoing(NamedTuple):
@@ -278,7 +282,7 @@ class Handover:
         self._lock = threading.Lock()
         self._events = ConnectionEvents()
         self._closed = False
-        self.empty = True  # The worker reads this flag in every iteration, without the lock.
+        self.empty = True  # The worker reads this flag in every pass of its loop, without the lock.
 
     def put(self, peer_id: int, connection: IncomingConnection | Outgoing) -> None:
         """Pass a new incoming or outgoing connection to the worker."""
@@ -292,8 +296,8 @@ class Handover:
 
         if stale is not None:
             stale.sock.close()
-        # A replaced dialer can deliver its connection after its successor, and so displace the successor's
-        # connection. The successor must then redial.
+        # When a peer's dialer is replaced, the old dialer can deliver its connection last, and so displace
+        # the new dialer's connection. The new dialer must then redial.
         if isinstance(stale, Outgoing):
             stale.dialer.broken(0.0)
 

@@ -9,13 +9,13 @@ The wire format (all integers are big-endian)
          5     1  type      a FrameType
          6     2  flags     0. A receiver rejects any unknown flag.
          8     4  length    the payload's length in bytes, at most MAX_PAYLOAD_BYTES
-        12     4  head crc  CRC-32C of bytes 0-11. It reveals a corrupt length before the payload is awaited.
+        12     4  head crc  CRC-32C of bytes 0-11. The receiver detects a corrupt length without the payload.
         16     4  crc       CRC-32C of bytes 0-11 and the payload
         20     -  payload   msgpack, whose meaning depends on `type`
 
-On each connection, the dialer sends one HELLO, and the other side replies with one WELCOME or REFUSED
-(raft/peers/handshake.py). The payload of these three types is at most MAX_HELLO_BYTES long. After the
-handshake only the dialer sends, and only MESSAGE frames.
+The *dialer*, the node that has opened the connection, sends one HELLO. The other side replies with one
+WELCOME or REFUSED (raft/peers/handshake.py). The payload of these three types is at most MAX_HELLO_BYTES
+long. After the handshake only the dialer sends, and only MESSAGE frames.
 
 A byte stream that breaks these rules cannot be trusted any more. The receiver closes the connection, and does
 not search the stream for a next frame. Raft sends the lost messages again.
@@ -143,7 +143,7 @@ class FrameDecoder:
 
             # Check the magic and the version first, because another version may define the rest differently.
             if magic != MAGIC:
-                _check_magic(magic)
+                _check_magic(magic)  # This raises BadMagicError.
             if version != WIRE_VERSION:
                 raise BadVersionError(
                     f"the peer speaks wire version {version}, this node speaks {WIRE_VERSION}"
@@ -192,12 +192,13 @@ class MessageError(Exception):
 
 
 class MessageCodec:
-    """The msgpack encoder and decoder of PeerMessages. It is not thread-safe, and the worker thread owns it.
+    """The msgpack encoder and decoder of PeerMessages. Only the thread that runs the Raft loop may use it.
 
     The codec caches the last frame, because the leader sends equal messages to all up-to-date peers.
     """
 
     def __init__(self, message_types: tuple[type[ApplicationMessage], ...] = ()) -> None:
+        # The union of RaftMessage and the application's own message types.
         union: Any = reduce(or_, message_types, RaftMessage)
         self._encode = msgspec.msgpack.Encoder().encode
         self._decode = msgspec.msgpack.Decoder(union).decode

@@ -1,7 +1,7 @@
 """The handshake on a connection between two nodes, in which each side identifies itself to the other.
 
-1. The dialer sends Hello. The accepting side reads no byte beyond that frame, and rejects a payload that is
-   longer than MAX_HELLO_BYTES.
+1. The *dialer*, the node that has opened the connection, sends Hello. The accepting side reads no byte beyond
+   that frame, and rejects a payload that is longer than MAX_HELLO_BYTES.
 2. The accepting side replies with Welcome. Or it replies with Refused, which has the reason, and closes the
    connection.
 3. From then on the connection is one-way: only the dialer sends.
@@ -46,10 +46,13 @@ DEADLINE_S = 2.0
 # A connection is closed and redialed if its data stays unacknowledged for this long. TCP alone doubles its
 # retransmission timer, so after a network partition it could stay silent long after the network has healed.
 USER_TIMEOUT_MS = 2000
-_KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 3))  # seconds, count
+# TCP probes a connection after 2 s of silence, and then once a second, up to 3 times.
+_KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 3))
 
 Address = tuple[str, int]  # a host and a raft port
-Mark = tuple[int, int]  # a term and a log index that a node has confirmed (raft/peers/confirmations.py)
+# A term and a log index that a node has confirmed to be on its disk. If the node later has less, its disk was
+# restored to an older state (raft/peers/confirmations.py).
+Mark = tuple[int, int]
 NO_MARK: Mark = (0, 0)
 
 
@@ -58,7 +61,7 @@ class PeerAddress(NamedTuple):
 
     host: str
     raft_port: int
-    # The random name of the peer's data directory, as recorded in this node's configuration. If it is "",
+    # The random id of the peer's data directory, as recorded in this node's configuration. If it is "",
     # any identity is accepted.
     identity: str = ""
 
@@ -71,14 +74,16 @@ class Hello(msgspec.Struct, frozen=True):
     from_id: int
     to_id: int
     run_id: str  # identifies the dialer's process, and changes with every start
-    identity: str = ""  # the random name of the dialer's data directory
+    identity: str = ""  # the random id of the dialer's data directory
     cluster_id: str = ""  # the cluster's random id, or "" if the dialer has none yet
     host: str = ""  # `host` and `raft_port` are the dialer's own listening address.
     raft_port: int = 0
     # The identity that the dialer has recorded for the accepting node, or "". With this field, a node that
-    # has lost its disk is notified both when it dials and when it is dialed.
+    # has lost its disk detects the loss when it is dialed, and not only when its own dial is refused.
     to_identity: str = ""
-    newest_rules: int = FIRST  # the newest rules version that the dialer supports (runtime/rules.py)
+    # The newest *rules version* that the dialer supports. That is the version of the state machine's behavior
+    # that all members apply (runtime/rules.py).
+    newest_rules: int = FIRST
     confirmed: Mark = NO_MARK  # the mark that the dialer has recorded for `to_identity`
     dialed: Address = ("", 0)  # the address at which the dialer has reached the accepting node
 
@@ -119,7 +124,9 @@ class HandshakeError(Exception):
 
     @property
     def level(self) -> int:
-        """The log level. A lost data directory or an old release is an error, as it needs an operator."""
+        """The log level, which is ERROR for the two causes that need an operator.
+
+        "identity" means a lost data directory, and "rules" means a release that is too old."""
         return logging.ERROR if self.cause in ("identity", "rules") else logging.WARNING
 
 
@@ -263,7 +270,7 @@ def _decode_hello(payload: bytes) -> Hello:
 
 
 def _send(sock: Stream, frame_type: FrameType, content: Hello | Welcome | Refused) -> None:
-    """Send one frame. The new socket's send buffer is empty, so the call neither blocks nor sends a part."""
+    """Send one frame. The new socket's send buffer is empty, so the whole frame fits without blocking."""
     sock.sendall(encode_frame(frame_type, msgspec.msgpack.encode(content), MAX_HELLO_BYTES))
 
 

@@ -1,4 +1,7 @@
-"""The worker thread's two connections with a peer: one that it only reads, and one that it only writes."""
+"""The two connections with a peer: one that this node only reads, and one that it only writes.
+
+They belong to the worker, the one thread that runs the Raft loop. An iteration is one pass of that loop.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +69,9 @@ class IncomingLink:
 
         if len(messages) > MESSAGES_PER_READ:
             self._read_bytes = max(_MIN_READ_BYTES, size * MESSAGES_PER_READ // len(messages))
-        elif 2 * size > self._read_bytes:  # With TLS, even a full read returns fewer bytes than requested.
+        elif 2 * size > self._read_bytes:
+            # Grow the reads once they are more than half full. Waiting for a full read would not work with
+            # TLS, where even a full read returns fewer bytes than requested.
             self._read_bytes = min(2 * size, buffer.size)
 
         self._statistics.bytes_in += size

@@ -1,14 +1,18 @@
-"""The nodes that this node connects to: its members and guests, with one dialer for each.
+"""The nodes that this node connects to: the cluster's members, and guests.
 
-A *guest* is a node that is not in this node's configuration. Guests are admitted only while this node has no
-live leader, because a guest may be a leader that was added while this node was down. This node dials a guest
-at the address in the guest's Hello, in order to reply to it.
+For each of them, a *dialer* thread keeps an outgoing connection open. A connection begins with a handshake,
+in which the dialing node sends a Hello. The connection then belongs to the worker, the one thread that runs
+the Raft loop.
+
+A *guest* is a node that is not in this node's configuration. It may be a leader that was added while this
+node was down. New guests are therefore admitted, but only while this node has no live leader. This node dials
+a guest at the address in the guest's Hello, in order to reply to it.
 
 A member may have moved, so it is dialed at up to three addresses: those in the log, in config.yaml, and in
 the member's own Hello. The handshake verifies that the right node has accepted the connection.
 
-A node's *identity* is the random name of its data directory. A member that presents a different identity than
-the configuration records has lost its disk, and is refused.
+A node's *identity* is the random id of its data directory. A member that presents a different identity than
+the configuration records has lost its disk, and is refused. Peers.follow() describes the exceptions.
 """
 
 from __future__ import annotations
@@ -60,8 +64,8 @@ class _Guest:
 class Peers:
     """The members, the guests and their dialers. Any thread may use this object.
 
-    One lock guards the state, and is never held during I/O. After a change, this object calls
-    Handover.review(). The worker thread then calls may_stay_connected() and dialer() for each connection.
+    One lock guards the tables, and is never held during I/O. After a change, Handover.review() asks the
+    worker to recheck its connections. The worker does that with may_stay_connected() and dialer().
     """
 
     def __init__(
@@ -88,6 +92,7 @@ class Peers:
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
+        # The mode is PRODUCT in the super node program. The other mode is Raft as a library (raft/modes.py).
         self._mode = mode_of(own.cluster)
         self._own = replace(own, newest_rules=self._mode.newest_rules)
         self._handover = handover
@@ -96,7 +101,7 @@ class Peers:
         self._clock = clock
         self._certificates = certificates
 
-        # Whether a peer has shown that a cluster with this name has already been founded.
+        # Whether a peer has shown that a cluster with this name already exists.
         self.cluster_exists = False
         # Whether a peer has expected a different data directory under this node's id.
         self.other_identity_expected = False
@@ -104,8 +109,8 @@ class Peers:
         self.reached = False
         # The peers whose latest reply was that this node is not a member. follow() clears the set.
         self.not_member_according_to: frozenset[int] = frozenset()
-        # The rules version (runtime/rules.py) in effect at this node's applied index. A peer that does not
-        # support this version is refused.
+        # The *rules version* at this node's applied index: the version of the state machine's behavior that
+        # all members apply (runtime/rules.py). A peer that does not support this version is refused.
         self.rules = FIRST
 
         self._leader_id: int | None = None
@@ -203,6 +208,8 @@ class Peers:
             try:
                 check_hello(hello, own)
             except HandshakeError as refusal:
+                # The dialer expects another data directory here. If this node has a live leader, the cluster
+                # is using this directory, so the dialer's record is taken to be outdated.
                 if refusal.cause == "identity" and self._has_leader():
                     raise _outdated_record_error(hello.from_id, own.from_id) from None
                 if refusal.cause == "identity":
@@ -217,6 +224,7 @@ class Peers:
                 self._note_addresses(hello)
             is_new_guest = hello.from_id not in self._members and self._admit_guest(hello, source)
 
+        # `confirmed` describes the directory `to_identity`, so it means nothing without that identity.
         self._check_own_data(hello.from_id, hello.confirmed if hello.to_identity else NO_MARK)
         if is_new_guest:
             text = "node %d: is not a member here, and is accepted as a guest; replying to %s:%d"
@@ -266,8 +274,9 @@ class Peers:
     def _check_identity(self, peer_id: int, recorded: str, presented: str) -> None:
         """Raise HandshakeError if the peer presents a different identity than the recorded identity.
 
-        `super-node replace` gives a member a new identity, which a follower's log may not have yet. A
-        follower therefore reports only that its record may be outdated, and does not advise `replace`."""
+        The error normally advises the command `super-node replace`, which gives a member a new identity. That
+        may have happened already, without a follower's log having the new identity yet. A follower therefore
+        reports only that its record may be outdated."""
         if recorded in ("", presented):
             return
         if self._has_leader() and self._leader_id != self._own.from_id:
@@ -275,19 +284,22 @@ class Peers:
         raise HandshakeError("identity", _lost_directory_text(self._mode, peer_id), peer_id)
 
     def _check_without_cluster_id(self, hello: Hello) -> None:
-        """Check a peer that sends no cluster id to this restored node. This applies even without a leader.
+        """Raise HandshakeError unless a peer without a cluster id is a member with the recorded identity.
 
-        In a restored cluster, every member with data has the cluster id from its snapshot. So this peer is
-        either empty or from the old cluster, and an old node would win an election with its longer log."""
+        This check is for a node that was restored from a backup, and applies even while it has no leader.
+        In a restored cluster, every member with data has the cluster id from its snapshot. So this peer
+        either has no data or is from the old cluster. A node of the old cluster must be kept out, because it
+        would win an election with its longer log."""
         member = self._members.get(hello.from_id)
         if member is None:
             raise non_member_error(hello.from_id, self._own)
         self._check_identity(hello.from_id, member.identity, hello.identity)
 
     def _check_own_data(self, peer_id: int, confirmed: Mark) -> None:
-        """Check this node's disk against the mark that the peer has recorded (raft/peers/confirmations.py).
+        """Check this node's disk against the term and the log index that it once `confirmed` to the peer.
 
-        If the disk has less than it once confirmed, end all connections and raise HandshakeError."""
+        A disk that has less was restored to an older state (raft/peers/confirmations.py). In that case,
+        end all connections and raise HandshakeError."""
         self._confirmations.compare(peer_id, confirmed)
         if self._confirmations.is_outdated:
             with self._lock:
@@ -301,6 +313,8 @@ class Peers:
 
     def _note_addresses(self, hello: Hello) -> None:
         """Record the address that a member announces, and whether it has reached this node's own address.
+
+        Also update the member's dialer with the announced address.
 
         Raise HandshakeError if the same data directory is still connected from another address, which
         suggests a copy of the node. The caller holds the lock."""
@@ -433,7 +447,9 @@ class Peers:
     def _addresses(self, peer_id: int) -> tuple[Address, ...]:
         """Return a member's possible addresses, the most likely first.
 
-        An address on which two sources agree comes first. Otherwise the log's address comes first."""
+        The sources are the Raft log (`logged`), config.yaml (`listed`) and the member's Hello (`announced`).
+        The announced address comes first if another source confirms it. Otherwise the logged address comes
+        first."""
         member = self._members[peer_id]
         logged = member.host, member.raft_port
         listed = self._listed.get(peer_id)
@@ -488,8 +504,8 @@ class Peers:
                 del table[peer_id]
 
 
-# Both nodes log a refusal, because its text is sent in the Refused frame. The texts below therefore name both
-# nodes by their ids, and end with the operator's next step.
+# The text of a refusal is sent to the refused node, so it appears in the program logs of both nodes. The
+# texts below therefore name nodes by their ids. Most of them end with the operator's next step.
 
 _ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # the wildcard addresses, which another node cannot dial
 OUTDATED_DISK = "has less than it once confirmed, as after a return to an older image or copy of its disk"
@@ -500,6 +516,7 @@ def check_hello(hello: Hello, own: Hello) -> None:
 
     The error's cause is "cluster", "target", "sender" or "identity". "identity" means that the dialer expects
     a different data directory on this node."""
+    # The super node program and a program that uses Raft as a library must not connect.
     if owner := other_mode(hello.cluster, own.cluster):
         text = f"node {hello.from_id} belongs to {owner}, as node {own.from_id} does"
         raise HandshakeError("cluster", f"{text}: correct the addresses in config.yaml", hello.from_id)
@@ -582,7 +599,7 @@ def reply_address(hello: Hello, source: str) -> tuple[str, int]:
 
 
 def _outdated_record_error(recorder_id: int, node_id: int) -> HandshakeError:
-    """Return the error that says that the log of `recorder_id` may have an old identity for `node_id`."""
+    """Return the error for a node, `recorder_id`, whose log may have an old identity for `node_id`."""
     text = f"the log of node {recorder_id} has another data directory for node {node_id}"
     return HandshakeError(
         "sender", f"{text}: this resolves when it catches up; otherwise the leader's log has the fix"

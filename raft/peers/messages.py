@@ -1,7 +1,8 @@
 """The messages between nodes that are not part of the Raft algorithm: pings, forwarded commands and digests.
 
-The rules of raft/core/messages.py apply. Each message has its own type, whose tag is its name on the wire.
-The connection identifies the sender. Add a field only at the end of a message, and give it a default.
+As in raft/core/messages.py, each message has its own type, whose `tag` is its name on the wire. The
+connection identifies the sender. `array_like` encodes the fields by position, so add a field only at the end
+of a message, and give it a default. `gc=False` exempts a type from Python's cyclic garbage collector.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from super_node.runtime.figures import Figures
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):
-    """A check that the peer's worker thread is responsive."""
+    """A check that the peer's Raft loop is responsive."""
 
     nonce: int  # matches the Pong to this Ping
     sent_ms: int  # the sender's monotonic clock
@@ -37,7 +38,7 @@ class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
     sent_ms: int
     figures: Figures = Figures()  # the replying node's metrics
     wall_ms: int = 0  # the replying node's wall clock in milliseconds since the epoch, or 0 if unknown
-    identity: str = ""  # the random name of the replying node's data directory
+    identity: str = ""  # the random id of the replying node's data directory
     confirmed: tuple[int, int] = (0, 0)  # the term and the last committed index that are durable on its disk
     moved_to: Server | None = None  # the replying node's addresses, if its log records different addresses
     standing: Standing | None = None  # None if the replying node should not lead now
@@ -51,10 +52,11 @@ class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
     """
 
     request_id: int  # unique until the sender restarts
-    protocol: int  # tells the application how to encode the replies
+    protocol: int  # selects the encoding of the replies, for example the client's RESP version
     commands: list[list[bytes]]
-    # `session` and `number` make it safe to send the message again (raft/sessions.py). They are b"" and 0 for
-    # a control command, which is addressed to the leader itself.
+    # The name of one of the sender's sessions, and a sequence number within that session (thesis 6.3). The
+    # cluster executes each number only once, so the message can safely be sent again (raft/sessions.py).
+    # They are b"" and 0 for a control command, which is for the leader itself instead of the state machine.
     session: bytes = b""
     number: int = 0
 
@@ -62,9 +64,9 @@ class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
 class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
     """The reply to Forward. It has either one encoded reply per command, or one error for all commands.
 
-    `error` is one of the errors in raft/failures.py, and `replies` is then empty. Every error except
-    INDETERMINATE means that this particular message has executed nothing. An error that begins with SESSION
-    means that the session cannot be used.
+    If `error` is set, `replies` is empty. The error's first word is its code (raft/failures.py). After
+    INDETERMINATE, the commands may have been executed. Every other code means that this particular message
+    has executed nothing. SESSION means that the message's session cannot be used.
     """
 
     request_id: int
@@ -73,10 +75,11 @@ class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
 
 
 class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=False):
-    """A hash of the sender's replicated state, by which nodes detect divergence (raft/worker/digests.py).
+    """The sender's *digest*, a hash of its replicated state, which the members compare to detect divergence.
 
-    Release 0.1.0 can set `wanted` to request the receiver's digest, and can reply with the digest "" or "?".
-    This release ignores both, because it sends its reports together with its replies to pings.
+    A node that runs release 0.1.0 can set `wanted` to request the receiver's digest, and can reply with the
+    digest "" or "?". This release ignores such requests and replies. It sends its digest unasked, together
+    with its replies to pings (raft/worker/digests.py).
     """
 
     index: int  # The digest covers the state immediately after this entry.
@@ -85,7 +88,7 @@ class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=Fa
 
 
 class ApplicationMessage(msgspec.Struct, frozen=True, array_like=True):
-    """The base class of an application's messages.
+    """The base class of the messages that the application on top of Raft defines for itself.
 
     Each subclass needs a tag, and must be in the application's `message_types` (raft/application.py)."""
 

@@ -5,8 +5,8 @@ has dialed, and reads only from the connections that its peers have dialed. Two 
 agree on which connection to keep, and a break in either direction is detected.
 
 Until its handshake is complete, a socket belongs to the acceptor's threads or to the peer's dialer thread.
-That thread then puts the socket into the Handover (raft/peers/dialer.py). From then on the socket belongs to
-the *worker*, the thread that runs the node's loop, and the only thread that calls receive() and send().
+That thread then puts the socket into the Handover, a mailbox (raft/peers/dialer.py). From then on the socket
+belongs to the *worker*, the one thread that runs the Raft loop. Only the worker calls receive() and send().
 
 raft/peers/members.py decides which nodes may connect. The network neither retransmits messages nor queues
 them for a disconnected peer, because Raft sends them again.
@@ -36,9 +36,9 @@ from super_node.runtime.sockets import Buffer, Poller, listen
 from super_node.security.tls import Certificates
 
 OUTBOX_BYTES = 64 * 1024 * 1024  # the default limit for the bytes that wait to be sent to one peer
-READ_BYTES = 256 * 1024  # the limit per socket and iteration, so that no peer starves the others
+READ_BYTES = 256 * 1024  # the limit per socket and call of receive(), so that no peer starves the others
 _BACKLOG = 128
-_JOIN_S = 3.0
+_JOIN_S = 3.0  # how long close() waits for each thread
 _LONGEST_ID = "0" * 32  # a placeholder with the length of an identity or a cluster id
 _LONGEST_HOST = "h" * 253  # a placeholder with the maximum length of a host name
 _READABLE = select.EPOLLIN | select.EPOLLRDHUP
@@ -47,7 +47,9 @@ _logger = logging.getLogger(__name__)
 
 
 class PeerNetwork:
-    """This node's connections to the other members and to its guests (raft/peers/members.py)."""
+    """This node's connections to the other members and to *guests*.
+
+    A guest is a non-member that was admitted because it may be a new leader (raft/peers/members.py)."""
 
     def __init__(
         self,
@@ -77,12 +79,13 @@ class PeerNetwork:
                         The node must then stop.
         outbox_bytes    The limit for the bytes that wait to be sent to one peer.
         run_id          Identifies this process to its peers. The default is a new random id.
-        identity        The random name of this node's data directory.
-        restored        Whether the `restore` command has created this node's data directory.
+        identity        The random id of this node's data directory.
+        restored        Whether the `restore` command has created this node's data directory from a backup.
         listen_on       The address to listen on, if it differs from `host`, which the peers dial.
         certificates    The certificates for TLS, or None to run without TLS.
         listed          The nodes' addresses in config.yaml.
-        confirmations   The marks that the handshakes send and compare (raft/peers/confirmations.py).
+        confirmations   The term and the index that each peer has confirmed. The handshakes use them to detect
+                        a disk that was restored to an older state (raft/peers/confirmations.py).
         message_types   The types of the application's own messages.
 
         Raise ValueError if the cluster's name is too long for a Hello.
@@ -125,8 +128,9 @@ class PeerNetwork:
         self.refused: list[int] = []  # the peers at whose address no process was listening
         self.receiving: set[int] = set()  # the peers whose bytes have arrived without completing a message
 
-        # If `batches` is true, messages wait for flush(). TCP's congestion window counts packets. On a lossy
-        # link the window is so small that a burst of short messages would otherwise take several round trips.
+        # If `batches` is true, messages wait for flush(), so that they share packets. TCP's congestion window
+        # counts packets. On a lossy link the window is so small that a burst of short messages would
+        # otherwise take several round trips.
         self.batches = False
         self._batched: set[int] = set()  # the peers whose messages wait for flush()
 
@@ -174,7 +178,8 @@ class PeerNetwork:
     def newest_rules(self, peer_id: int) -> int:
         """Return the newest rules version that the peer supports, or 0 if the peer is not connected.
 
-        runtime/rules.py explains rules versions."""
+        The rules version is the version of the state machine's behavior that all members apply
+        (runtime/rules.py)."""
         link = self._incoming.get(peer_id)
         return 0 if link is None else link.newest_rules
 
@@ -194,7 +199,7 @@ class PeerNetwork:
                         self.receiving.add(link.peer_id)
                     for message in received:
                         messages.append((link.peer_id, message))  # noqa: PERF401 - faster when compiled
-                elif mask & ~select.EPOLLOUT:
+                elif mask & ~select.EPOLLOUT:  # An outgoing socket is readable, closed or has an error.
                     link.check()
                 else:
                     link.flush()

@@ -1,1 +1,1 @@
-"""The durable side of a node. node_storage.py opens it all; the disk format is at the top of record.py."""
+"""A node's files on disk. node_storage.py opens them, and record.py specifies the log's format."""

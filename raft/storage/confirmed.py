@@ -1,12 +1,13 @@
 """The file `confirmed.json`, which stores the term and the index that each peer has confirmed to this node.
 
-raft/peers/confirmations.py explains how these *marks* reveal a node that was restored to an older state.
+Such a pair is a *mark*. If a peer later has less than its mark, its disk was restored to an older state
+(raft/peers/confirmations.py). The marks are stored by *identity*, the random id of a node's data directory.
 
     {"marks": {"identity of a data directory": [term, index], …}, "cluster_id": "…", "crc": CRC32C}
 
-`cluster_id` is "" until the cluster's id is committed. The log also contains the id, but a starting node
-cannot tell from its log which entries are committed. `crc` covers the JSON of `marks`, followed by
-`cluster_id`.
+`cluster_id` is the cluster's random id, or "" until that id is committed. The Raft log also contains the id,
+but a starting node cannot tell from its log whether that entry is committed. `crc` covers the JSON of
+`marks`, followed by `cluster_id`.
 
 Raft does not depend on this file. If the file is missing, the node starts, and collects the marks again from
 its peers.

@@ -1,10 +1,12 @@
 """Disk, the storage's only access to the file system, and helpers that read and replace small files.
 
 Tests and the simulator replace the Disk with one that injects faults. The real Disk is a thin wrapper around
-the system calls. It does not buffer or retry, and it passes OSError on unchanged.
+the system calls. It does not buffer or retry. Unless documented otherwise, a method raises OSError if it
+fails.
 
-The Disk records each call while the call is in progress. A thread that hangs in a system call cannot report
-that itself, so a watchdog thread reads these records (raft/worker/disk_trouble.py).
+The Disk records a system call while the call is in progress. A thread that hangs in a system call cannot
+report that itself, so a watchdog thread reads these records (raft/worker/disk_trouble.py). The calls in
+mkdir() and lock(), and the close in fsync_dir(), are not recorded.
 """
 
 from __future__ import annotations
@@ -25,7 +27,8 @@ FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the only write errors that a n
 LARGE_FILE_BYTES = 64 << 20  # The space of a file this large is freed in the background, after unlink().
 
 T = TypeVar("T")
-# A call in progress: [the operation's name for messages, a path or a descriptor, start in monotonic seconds].
+# The record of a call in progress. Its items are the operation's name for error messages, the path or the
+# descriptor, and the start time in monotonic seconds.
 DiskCall = list[Any]
 
 
@@ -39,16 +42,19 @@ class Disk:
     def __init__(self) -> None:
         # The call in progress in each thread, by thread id. Any thread may read this dictionary.
         self.calls_in_progress: dict[int, DiskCall] = {}
-        self._abandoned: int | None = None  # the id of an abandoned thread, once its call has returned
+        # The id of the last thread that has returned from an abandoned call.
+        self._abandoned: int | None = None
 
     def abandon(self, thread: int) -> bool:
         """Abandon a thread that hangs in a call, so that the caller can take over that thread's state.
 
-        The hanging call raises HungDiskError when it returns, and so do all later calls of that thread.
+        The hanging call raises HungDiskError when it returns. That thread's later recorded calls still run,
+        but then raise HungDiskError too. This applies to only one abandoned thread, the last to return.
+
         Return False, and change nothing, if the thread is not in a call. Any thread may call this method.
 
-        This method races with the return of the call. The first to remove the call's record wins,
-        and dict.pop is atomic."""
+        The call may return at the same moment, so that both threads try to remove the call's record. dict.pop
+        is atomic, so only one of them succeeds. The call is abandoned only if this method succeeds."""
         return self.calls_in_progress.pop(thread, None) is not None
 
     def _raise_abandoned(self) -> NoReturn:
@@ -56,7 +62,9 @@ class Disk:
         raise HungDiskError("the disk responded too late")
 
     def watched(self, operation: str, target: Path | int, call: Callable[..., T], *arguments: object) -> T:
-        """Return call(*arguments), and record the call in `calls_in_progress` while it runs."""
+        """Return call(*arguments), and record the call in `calls_in_progress` while it runs.
+
+        Raise HungDiskError after the call if this thread has been abandoned. See abandon()."""
         thread = get_ident()
         self.calls_in_progress[thread] = [operation, target, monotonic()]
         try:
@@ -66,10 +74,12 @@ class Disk:
                 self._raise_abandoned()
 
     def write(self, fd: int, data: bytes, offset: int, *, sync: bool = False) -> float:
-        """Write `data` with one pwrite. If `sync` is true, also call fdatasync, and return its seconds.
+        """Write `data` with one pwrite. If `sync` is true, also call fdatasync.
 
-        Return 0.0 without `sync`. Raise SyncError if the fdatasync fails, and OSError if the write fails.
-        A short write raises ENOSPC, because on Linux it means that the disk is full."""
+        Return how long the fdatasync took, in seconds, or 0.0 without `sync`.
+
+        Raise SyncError if the fdatasync fails, and OSError if the write fails. A short write raises ENOSPC,
+        because on Linux it means that the disk is full."""
         thread = get_ident()
         call = ["write", fd, monotonic()]
         self.calls_in_progress[thread] = call
@@ -92,8 +102,9 @@ class Disk:
             if self.calls_in_progress.pop(thread, None) is None or thread == self._abandoned:
                 self._raise_abandoned()
 
-    # The two system calls of write(), which a faulty disk overrides. As static methods, the real calls need
-    # no Python frame.
+    # The two system calls of write(). Subclasses override them, for example to inject faults in tests. At run
+    # time they are the functions of `os` themselves, which saves a Python-level call on each write to the
+    # log. The type checker sees ordinary methods.
     if TYPE_CHECKING:
 
         def pwrite(self, fd: int, data: bytes, offset: int) -> int: ...
@@ -197,7 +208,11 @@ class Disk:
 
 
 class ReadOnlyDisk(Disk):
-    """A Disk that changes nothing. It silently skips the repairs of a normal start, and rejects writes."""
+    """A Disk that changes nothing, for reading a backup or the data directory of a stopped node.
+
+    Opening the storage normally removes temporary and obsolete files, truncates a partly written end of the
+    log, and fsyncs. This Disk silently skips those calls. Writing, creating and renaming raise
+    PermissionError."""
 
     def open(self, path: Path, *, create: bool = False) -> int:
         if create:
@@ -246,7 +261,9 @@ def is_full(error: OSError) -> bool:
 
 
 def read_part(disk: Disk, path: Path, count: int | None = None, offset: int = 0) -> bytes:
-    """Open a file and return `count` bytes from `offset`. None reads the whole file. Raise OSError."""
+    """Open a file and return `count` bytes from `offset`. Raise OSError on failure.
+
+    If `count` is None, read to the end of the file."""
     fd = disk.open(path)
     try:
         return disk.pread(fd, disk.size(fd) if count is None else count, offset)
@@ -255,7 +272,7 @@ def read_part(disk: Disk, path: Path, count: int | None = None, offset: int = 0)
 
 
 def ensure_directory(disk: Disk, directory: Path) -> None:
-    """Create the directory and its missing parents, durably. Raise StorageError with the path that failed."""
+    """Create the directory and its missing parents, durably. Raise StorageError on failure."""
     missing = []
     try:
         while not disk.exists(directory):
@@ -329,10 +346,10 @@ def _create_fresh(disk: Disk, path: Path) -> int:
 
 
 def read_file(disk: Disk, path: Path, max_bytes: int) -> bytes | None:
-    """Make a file durable and return its content. Return None if the file does not exist.
+    """Fsync a file and its directory, and return the file's content. Return None if it does not exist.
 
-    A crash between the rename and the directory's fsync can leave content that is not durable yet. The node
-    is about to act on that content, so a later power loss must not undo it.
+    If the process died in replace_file(), between the rename and the directory's fsync, the content is not
+    durable yet. The node is about to act on that content, so a later power loss must not undo it.
 
     Raise StorageError if the file cannot be read or is larger than `max_bytes`.
     """

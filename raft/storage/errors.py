@@ -1,4 +1,8 @@
-"""The errors of a node's storage. Each message names the file, and the byte offset if there is one."""
+"""The errors of a node's storage.
+
+A message about a file names that file, and the byte offset if there is one. An error that a node survives is
+not a StorageError.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ class DamageError(StorageError):
     """Data that was durable on this node's disk is lost or unreadable.
 
     The node must not continue, because it could contradict its earlier votes and acknowledgements.
-    `super-node replace` lets it receive all data again from the other members."""
+    The command `super-node replace` lets the node receive all data again from the other members."""
 
 
 class CorruptFileError(DamageError):
@@ -48,7 +52,9 @@ class SnapshotRefusedError(Exception):
 
 
 class CompactedError(IndexError):
-    """The entry is no longer in the log, because a snapshot covers it. The log never guesses its term."""
+    """The entry is no longer in the log, because a snapshot covers it.
+
+    A request for such an entry's term also raises this error, instead of returning a default such as 0."""
 
 
 class FormatVersionError(StorageError, OtherReleaseError):
@@ -65,7 +71,7 @@ class FormatVersionError(StorageError, OtherReleaseError):
 
 
 class IdentityError(StorageError):
-    """The data directory belongs to another node or cluster, or its owner is unknown."""
+    """The data directory belongs to another node or cluster, or its identity file is missing or unusable."""
 
 
 class DirectoryLockedError(StorageError):
@@ -73,18 +79,24 @@ class DirectoryLockedError(StorageError):
 
 
 class HungDiskError(Exception):
-    """The disk does not respond. The node must stop."""
+    """A disk call has hung for too long. The node must stop.
+
+    This class is not a StorageError, and is handled differently. After a StorageError, the thread that runs
+    the Raft loop fails the clients' requests. After this error it must not touch them, because the watchdog
+    thread has taken them over (raft/worker/disk_trouble.py)."""
 
 
 class DiskFullError(Exception):
     """No space is left (ENOSPC or EDQUOT), and none of the affected data has been acknowledged.
 
     The node can recover. The log is as it was before the failed call, and the same call succeeds once there
-    is space. This class is not a StorageError, so that `except StorageError` always means "stop the node"."""
+    is space. This class is not a StorageError, because a StorageError stops the node."""
 
 
 class NoSnapshotError(Exception):
-    """The state machine cannot provide its state now. The node continues, and keeps its log."""
+    """The state machine cannot provide its state for a snapshot now.
+
+    The node continues, and keeps its log."""
 
 
 class SnapshotFormatError(ValueError):

@@ -42,7 +42,9 @@ def encode_hard_state(state: HardState) -> bytes:
 
 
 def decode_hard_state(content: bytes, file: Path) -> HardState:
-    """Decode the file's content. Raise CorruptFileError or FormatVersionError, which name `file`."""
+    """Decode the file's content. `file` is the path for error messages.
+
+    Raise CorruptFileError if the content is damaged, or FormatVersionError if it has another version."""
     if len(content) != _LAYOUT.size:
         end = min(len(content), _LAYOUT.size)
         raise CorruptFileError(file, end, f"{len(content)} bytes instead of {_LAYOUT.size}")
@@ -59,7 +61,7 @@ def decode_hard_state(content: bytes, file: Path) -> HardState:
 
 
 class HardStateFile:
-    """The file `hard-state` and its current value. The Raft worker thread owns this object.
+    """The file `hard-state` and its current value. The thread that runs the Raft loop owns this object.
 
     The space for the next write is reserved in advance, so that a node can vote while its disk is full."""
 
@@ -71,7 +73,10 @@ class HardStateFile:
         self.state = HardState(0, None)
 
     def load(self) -> HardState:
-        """Read the file, or return HardState(0, None) if it is missing. Raise StorageError if it is bad."""
+        """Return the stored state, or HardState(0, None) if the file is missing.
+
+        Also reserve the space for the next save(). Raise StorageError if the file is damaged or unreadable.
+        """
         content = read_file(self._disk, self.path, 4096)
         self.state = HardState(0, None) if content is None else decode_hard_state(content, self.path)
         self._reserved = reserve_file(self._disk, self.path, _LAYOUT.size)

@@ -1,6 +1,7 @@
-"""The file `identity.json`, which names the owner of a data directory, and the directory's lock.
+"""The file `identity.json`, which names the node that owns a data directory, and the directory's lock.
 
-A node must never run with another node's vote and log.
+A node must never run with another node's vote and log. The file also has the directory's random id, which the
+other modules call the node's *identity*, and the *founding members*, with which the cluster began.
 """
 
 from __future__ import annotations
@@ -49,17 +50,17 @@ class Identity(msgspec.Struct, frozen=True):
     node_id: int
     created_at: str  # in ISO 8601, for information only
 
-    # The random name of this directory. A server that presents another identity under the same node id has
+    # The random id of this directory. A server that presents another identity under the same node id has
     # lost its vote and its log.
     identity: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{32}\Z")]
 
     # The members that config.yaml listed when the directory was created. They are the configuration at index
     # 0. Their ids must never change, or nodes would use different quorums for the same entries. Only
     # correct_addresses() changes their addresses. A node that is not among these members joins their
-    # cluster. Such a node cannot vote until the log makes it a voter, and never founds a cluster.
+    # cluster. Such a node cannot vote until the log makes it a voter, and never creates a cluster.
     founding: tuple[Founder, ...]
 
-    cluster_id: str  # "", unless a restore has given the cluster a new id
+    cluster_id: str  # the new id that a restore from a backup has given the cluster, and otherwise ""
 
     def founding_servers(self) -> tuple[Server, ...]:
         """Return the founding members sorted by id, as a Configuration requires."""
@@ -96,7 +97,9 @@ class DirectoryLock:
 
 
 def decode_identity(content: bytes, file: Path) -> Identity:
-    """Decode the content of identity.json. Raise DamageError or FormatVersionError, which name `file`."""
+    """Decode the content of identity.json. `file` is the path for error messages.
+
+    Raise DamageError if the content is invalid, or FormatVersionError if it has another version."""
     try:
         version = msgspec.json.decode(content, type=_Versioned).format_version
         if version != VERSION:
@@ -114,8 +117,8 @@ def check_identity(
     A new directory gets a new Identity with the members in `founding`. An existing Identity keeps its own
     founding members.
 
-    Raise IdentityError if the directory has another owner. Also raise DamageError, FormatVersionError,
-    StorageError or DiskFullError.
+    Raise IdentityError if the directory belongs to another node or cluster. Other failures raise DamageError,
+    FormatVersionError, StorageError or DiskFullError.
     """
     disk = disk or Disk()
     path = directory / NAME
@@ -130,6 +133,7 @@ def check_identity(
         return new_identity(directory, cluster, node_id, founding=founding, disk=disk)
 
     identity = decode_identity(content, path)
+    # The super node program and a program that uses Raft as a library must not share a directory.
     if owner := other_mode(identity.cluster, cluster):
         raise IdentityError(f"{path}: this directory belongs to {owner}: choose another storage.data_dir")
     if (identity.cluster, identity.node_id) != (cluster, node_id):
@@ -153,8 +157,8 @@ def new_identity(
 ) -> Identity:
     """Write and return a new Identity for a directory without data, replacing any previous Identity.
 
-    `name` is the directory's random name, if that has already been chosen. Identity describes `founding` and
-    `cluster_id`. Raise StorageError or DiskFullError."""
+    `name` is the directory's random id, if that has already been chosen. The class Identity describes
+    `founding` and `cluster_id`. Raise StorageError or DiskFullError on failure."""
     identity = Identity(
         format_version=VERSION,
         cluster=cluster,
@@ -173,9 +177,9 @@ def correct_addresses(
 ) -> Identity:
     """Replace the founding members' stored addresses with those in `founding`, which come from config.yaml.
 
-    Call this function only while the node's log is empty. Without it, a wrong address would keep the cluster
-    from ever electing a leader. A node that joins a cluster keeps the addresses that it received from that
-    cluster.
+    Call this function only while the node's log is empty. Without this correction, a wrong address that was
+    stored at the first start would keep the cluster from ever electing a leader. A node that is not a
+    founding member keeps the addresses that it received from the cluster that it joins.
 
     Return the Identity that is now stored. Raise IdentityError if the members' ids differ."""
     path = directory / NAME
@@ -198,6 +202,7 @@ def correct_addresses(
 
 
 def _founders(servers: Sequence[Server]) -> tuple[Founder, ...]:
+    # A Founder has the first five fields of a Server, which are all but the identity.
     return tuple(Founder(*msgspec.structs.astuple(server)[:5]) for server in servers)
 
 

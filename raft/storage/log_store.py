@@ -1,10 +1,10 @@
 """The durable log of one node. raft/storage/record.py specifies the file format and the crash rules.
 
-The Raft worker thread owns the log. Only the segment preparer (raft/storage/preparer.py) runs in another
-thread. Every change is durable when its method returns.
+The log is a sequence of *segment* files. The thread that runs the Raft loop owns the log. Only the *preparer*
+(raft/storage/preparer.py), which creates the next segment file in advance, runs in another thread. Unless
+fsync is turned off, every change is durable when its method returns.
 
-The store has no cache and always reads from the files, because the core keeps the newest entries in memory
-(raft/core/log.py).
+The store caches no entries, because the Raft core keeps the newest entries in memory (raft/core/log.py).
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class LogStore:
         entry at that index, the log is discarded. Such a log remains when a crash interrupts the installation
         of a leader's snapshot (paper figure 13).
 
-        Raise CorruptLogError, FormatVersionError or StorageError.
+        Raise CorruptLogError, FormatVersionError or StorageError on failure.
         """
         if segment_bytes < HEADER_SIZE + RECORD_OVERHEAD:
             raise ValueError(f"segment_bytes {segment_bytes} has no room for a record")
@@ -80,13 +80,15 @@ class LogStore:
         # The oldest entry that can be read. In an empty log, this is the index after the snapshot's.
         self.first_index = recovery.base_index + 1
         self.last_index = recovery.last_index  # In an empty log, this is first_index - 1.
-        self.torn_tail = recovery.torn_tail  # a description of the torn tail that was truncated, or None
+        # A description of the partly written records that recovery has truncated, or None.
+        self.torn_tail = recovery.torn_tail
         self._segments = recovery.segments  # Only the last segment's file is open.
         self._terms = recovery.terms
         self._preparer = SegmentPreparer(disk, directory, segment_bytes) if prepare_ahead else None
 
     def close(self) -> None:
         """Stop the preparer and close the files."""
+        # Make later changes raise StorageError. An earlier failure keeps its message.
         self._failure = self._failure or StorageError(f"{self._directory}: the log is closed")
         if self._preparer is not None:
             self._preparer.close()
@@ -128,7 +130,7 @@ class LogStore:
         Raise StorageError if the store has failed. A failed fsync is never retried.
         """
         if self._failure is not None or (self._preparer is not None and self._preparer.failure is not None):
-            self.check_alive()
+            self.check_alive()  # This raises the failure.
 
         terms = self._terms
         old_last_index = self.last_index
@@ -145,6 +147,7 @@ class LogStore:
         seconds = 0.0
         while self.last_index < index:
             remaining = entries[self.last_index - old_last_index :]
+            # Each record stores the last index known to be durable. Without fsync, it stores 0.
             synced = self.last_index if self._fsync else 0
             if not self._segments or self._is_sealed():
                 self._roll(remaining[0], synced, old_last_index)
@@ -199,11 +202,11 @@ class LogStore:
 
     def _roll(self, entry: Entry, synced: int, old_last_index: int) -> None:
         """Begin a new segment for `entry`. If the last segment has no records, the new one replaces it.
-
         If the disk is full, truncate the log to `old_last_index` and raise DiskFullError."""
         size = segments.size_for(self._segment_bytes, record_size(len(entry.data)))
         with self._changing_files():
             try:
+                # A prepared file has the standard size, so an oversized entry cannot use it.
                 file = self._preparer.take() if self._preparer and size == self._segment_bytes else None
                 self.check_alive()
                 file = file or segments.new_file(self._disk, self._directory / "prealloc-now.tmp", size)
@@ -252,7 +255,7 @@ class LogStore:
         `upto_index` may therefore remain. An `upto_index` before the log's start changes nothing.
 
         `max_files` limits the segments that this call removes, because each needs an fsync of the directory.
-        Return True if that limit has left segments that could be removed.
+        Return True if the call stopped at that limit, so that another call would remove more.
 
         Raise InvariantViolation if `upto_index` is beyond the log's end, or StorageError if the store fails.
         """

@@ -1,4 +1,11 @@
-"""Everything that a node keeps on disk, opened in this order: lock, identity, hard state, snapshots, log."""
+"""A node's data directory, whose parts are opened in this order:
+
+1. The lock, which keeps a second process out.
+2. The identity file, which names the node that owns the directory.
+3. The hard state, which is the term and the vote.
+4. The snapshots.
+5. The log.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +25,7 @@ from super_node.raft.storage.snapshots import SnapshotStore
 
 @dataclass(eq=False)
 class NodeStorage:
-    """A node's open data directory. Create it with NodeStorage.open(). The Raft worker thread owns it."""
+    """A node's open data directory. Create it with open(). The thread that runs the Raft loop owns it."""
 
     _lock: DirectoryLock
     identity: Identity
@@ -41,11 +48,13 @@ class NodeStorage:
     ) -> NodeStorage:
         """Open the data directory of node `node_id`, and create the directory if it does not exist.
 
-        A new directory records the founding members in `founding`. In an existing directory only their
-        addresses are updated, and only while the log is empty. LogStore describes the later arguments.
+        `founding` has the cluster's initial members, which a new directory records. In an existing directory
+        only their addresses are updated, and only while there is neither a log entry nor a snapshot. LogStore
+        describes the later arguments.
 
-        Raise DirectoryLockedError, IdentityError, FormatVersionError, DamageError or StorageError. Raise
-        DiskFullError only while setting up a new directory. After an error, no file stays open.
+        On failure, raise DirectoryLockedError, IdentityError, FormatVersionError, DamageError or
+        StorageError. Raise DiskFullError if there is no space to write the identity file. After an error, no
+        file stays open.
         """
         disk = disk or Disk()
         ensure_directory(disk, directory)

@@ -1,5 +1,7 @@
 """The segment preparer, a thread that keeps one zero-filled file ready to become the log's next segment.
 
+A segment is one file of the Raft log, which the log store (raft/storage/log_store.py) writes.
+
 The preparer is the first to notice that the disk is full. At that time, the log can still use the rest of its
 last segment. The node can therefore stop accepting entries before a write fails. The preparer keeps retrying
 until there is space again.
@@ -15,9 +17,10 @@ from super_node.raft.storage.disk import Disk, is_full
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.segments import Segment, discard, new_file
 
-SPARE_BYTES = 1 << 20  # the space left free for the node's other files, above all for its hard state
+SPARE_BYTES = 1 << 20  # the space left free for the node's other files, above all for its term and vote
 RETRY_S = 0.2  # the delay before the next attempt on a full disk
-COSTLY_RETRY_S = 5.0  # the delay after an attempt that wrote until it failed, for example at a quota
+# The delay after an attempt that began to write the file and then ran out of space, for example at a quota.
+COSTLY_RETRY_S = 5.0
 # take() waits in steps of this length. The disk's watchdog (raft/worker/disk_trouble.py) then sees many short
 # calls, and does not mistake the wait for one call that hangs.
 WAIT_S = 0.1
@@ -65,6 +68,7 @@ class SegmentPreparer:
 
             file = self._ready
             self._ready = None
+            # Request the next file. On a full disk the thread retries at its own pace instead.
             self._wanted = file is not None
             self._changed.notify_all()
         return file
@@ -101,7 +105,7 @@ class SegmentPreparer:
         with self._changed:
             while not self._stopping and not self._wanted:
                 if not self._changed.wait(self._retry_s if self.full else None):
-                    break
+                    break  # The wait has timed out, so a retry is due.
             return not self._stopping
 
     def _create_file(self) -> Segment | None:
@@ -126,6 +130,6 @@ class SegmentPreparer:
         return self._disk.free_bytes(self._directory) < self._size + SPARE_BYTES
 
     def _log_full(self, reason: str) -> None:
-        """Log that the disk is full, unless it was already full."""
+        """Log a warning that the disk is full, unless it was already full."""
         if not self.full:
             logger.warning("no space for the next log segment: %s", reason)

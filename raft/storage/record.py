@@ -54,21 +54,22 @@ A record is bad in these cases:
 - It consists of zeros, but other bytes follow in the file.
 - It is missing: the next segment does not begin at b.
 
-A bad record is either a tail that a crash has torn, which is normal, or was damaged after it became durable,
-which is corruption. The field `synced` distinguishes the two:
+A bad record has one of two causes. A crash may have interrupted its write, which is normal and leaves a *torn
+tail*. Or the record was damaged after it became durable, which is corruption. The field `synced`
+distinguishes the two:
 
 - If any later valid record or segment header has synced >= b, then entry b had been durable. The log is left
   unchanged, and opening it fails with the file's name and the byte offset.
 - Otherwise the entries from b on count as never acknowledged, and the log is truncated at X.
 
-This rule has one limit. If the last batch was durable but nothing was ever written after it, damage to that
-batch looks like a torn write. Only another member has the evidence that the batch was acknowledged.
+This rule has one limit. If the last write was durable but nothing was ever written after it, damage to its
+records looks like a torn tail. Only another member has the evidence that those entries were acknowledged.
 
 A record with a valid checksum is never a torn write. If such a record has a wrong index, a decreasing term,
 synced >= index or non-zero bytes after `kind`, opening the log always fails.
 
-With storage.fsync off, nothing is known to be durable. `synced` then stays 0, and every bad record counts as
-torn.
+With the setting storage.fsync off, nothing is known to be durable. `synced` then stays 0, and every bad
+record counts as torn.
 """
 
 from __future__ import annotations
@@ -168,7 +169,7 @@ def encode_records(
         length = len(data)
         if length > MAX_DATA:
             raise ValueError(f"entry {entry.index} has {length} bytes of data, the limit is {MAX_DATA}")
-        padding = -length & 7
+        padding = -length & 7  # the bytes up to the next multiple of 8
         if offset + RECORD_OVERHEAD + length + padding > capacity:
             break
 
@@ -257,6 +258,7 @@ def scan_segment(blob: bytes, first_index: int, last_term: int) -> Scan:
         if crc32c(blob[offset + 4 : end]) != crc:
             scan.fault = f"record {expected_index} has a wrong checksum"
             break
+        # `kind` was read together with the 7 bytes after it, so it exceeds 255 unless those are zero.
         if index != expected_index or synced >= index or kind > 255:
             raise FormatError(
                 offset, f"record {index} (synced {synced}) is in the place of record {expected_index}"

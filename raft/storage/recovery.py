@@ -1,6 +1,8 @@
 """Recovery of the log at a node's start. It verifies all records, and truncates a torn tail.
 
-Any other damage is an error. The section "Recovery" in raft/storage/record.py specifies the rules.
+A *torn tail* consists of records whose write a crash has interrupted. Any other damage is an error. To tell
+the two apart, each record and segment header has the field `synced`: the last index known to be durable when
+it was written. The section "Recovery" in raft/storage/record.py specifies the details.
 """
 
 from __future__ import annotations
@@ -61,8 +63,8 @@ class Recovery:
     def run(self, fsync: bool) -> None:
         """Verify the log, truncate a torn tail, and reconcile the log with the snapshot.
 
-        If `fsync` is true, also make the remaining records durable. Raise CorruptLogError, FormatVersionError
-        or StorageError. After an error, no file stays open.
+        If `fsync` is true, also make the remaining records durable. On failure, raise CorruptLogError,
+        FormatVersionError or StorageError. After an error, no file stays open.
         """
         try:
             self._list_files()
@@ -75,7 +77,7 @@ class Recovery:
             if fsync:
                 self._make_durable()
             if self.segments:
-                segments.descriptor(self._disk, self.segments[-1])
+                segments.descriptor(self._disk, self.segments[-1])  # Open the last segment for appends.
         except BaseException as error:
             for segment in self.segments:
                 segments.close(self._disk, segment)
@@ -116,7 +118,9 @@ class Recovery:
         self._files.sort()
 
     def _check_beginning(self) -> None:
-        """Raise CorruptLogError if entries are missing between the snapshot, or index 0, and the log."""
+        """Raise CorruptLogError if there is a gap between the snapshot and the log.
+
+        Without a snapshot, the log must begin at index 1."""
         needed_index = self._snapshot_index + 1
         if not self._files or self._files[0][0] <= needed_index:
             return
@@ -218,7 +222,7 @@ class Recovery:
         segments.cut(self._disk, segment, fault.bad_index)
 
     def _reconcile_with_snapshot(self) -> None:
-        """Discard the log if the snapshot replaces it, and set the log's base.
+        """Discard the log if the snapshot replaces it, and set `base_index` and `last_index`.
 
         A crash can occur after a received snapshot is stored, and before the old log is discarded. That log
         ends before the snapshot's index, or has a different, uncommitted entry at that index. None of its
@@ -251,8 +255,8 @@ class Recovery:
             self.terms.firsts[0] = index
             self.terms.terms[0] = term
         elif first_index > 1:
-            # The term before the first stored entry is unknown. That entry therefore becomes the base, of
-            # which only the term is used.
+            # The term before the first stored entry is unknown. That entry therefore becomes the base:
+            # its term is still used, but the usable entries begin after it.
             self.base_index = first_index
             self.terms.cut_prefix(first_index)
 
@@ -260,8 +264,8 @@ class Recovery:
 def remove_all(disk: Disk, directory: Path, log_segments: list[Segment]) -> None:
     """Delete all segments and empty the list. Raise StorageError if the disk fails.
 
-    The newest segment is deleted first. If a crash interrupts this function, the next recovery then still
-    recognizes the remaining segments as a log that the snapshot replaces."""
+    The newest segment is deleted first, so a crash leaves a prefix of the old log. That prefix still ends
+    before the snapshot's index or differs there, so the next recovery discards it too."""
     while log_segments:
         segments.remove(disk, directory, log_segments[-1])
         log_segments.pop()

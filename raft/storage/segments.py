@@ -26,7 +26,7 @@ from super_node.raft.storage.record import (
 
 _NAME = re.compile(r"log-(\d{16,20})\.seg")
 _TEMPORARY = re.compile(r"prealloc-\w+\.tmp")
-_BLOCK = 4096
+_BLOCK = 4096  # The size of an oversized segment is a multiple of this.
 _ZEROS = bytes(256 << 10)
 # One read() returns at most this many bytes of data, and at most this many bytes of record overhead.
 # A single larger record is still read whole.
@@ -76,7 +76,7 @@ class Segment:
 def new_file(disk: Disk, path: Path, size: int) -> Segment:
     """Create a zero-filled, fsynced file, and return it as a Segment that is not part of the log yet.
 
-    Raise OSError, with ENOSPC if the disk is full, and leave no file behind.
+    On failure, remove the file and raise OSError, with ENOSPC if the disk is full.
 
     The zeros make each later fdatasync cheaper. Unlike a write that extends the file, a write to blocks that
     are already allocated and fsynced changes no metadata.
@@ -186,7 +186,7 @@ def close(disk: Disk, segment: Segment) -> None:
 
 
 def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list[Entry]:
-    """Read and verify the entries from `lo` on. Raise CorruptLogError or StorageError.
+    """Read and verify the entries from `lo` on. Raise CorruptLogError or StorageError on failure.
 
     Stop before `hi`, at the segment's end, or after about `max_bytes` of data, whichever comes first. Always
     return at least one entry."""
@@ -217,8 +217,8 @@ def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list
 class TermIndex:
     """The term of each entry in the log, and of the *base*, which is the entry before the first.
 
-    Terms never decrease along the log, so the index stores only the first entry of each term. The log
-    store's thread owns this object.
+    Terms never decrease along the log, so the index stores only the first entry of each term. It also lists
+    the CONFIGURATION entries. The log store's thread owns this object.
     """
 
     def __init__(self, base_index: int = 0, base_term: int = 0) -> None:

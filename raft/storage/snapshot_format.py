@@ -147,7 +147,7 @@ class SnapshotEncoder:
 def read_header(read_at: ReadAt) -> tuple[SnapshotHeader, bytes]:
     """Read and verify a file's header. Return it both decoded and as bytes.
 
-    Raise FormatError with the offset of the problem, or VersionMismatchError for another format version."""
+    Raise FormatError if the header is invalid, or VersionMismatchError if it has another format version."""
     if not MAGIC.startswith(read_at(0, len(MAGIC))):
         raise FormatError(0, "not a snapshot: wrong magic")
 
@@ -204,7 +204,9 @@ def read_chunks(read_at: ReadAt) -> Iterator[bytes]:
 
 
 def read_footer(read_at: ReadAt, offset: int) -> tuple[int, int, int]:
-    """Return the fields `chunks`, `bytes` and `total` of the footer at `offset`, or raise FormatError."""
+    """Return the fields `chunks`, `bytes` and `total` of the footer at `offset`.
+
+    Raise FormatError if the footer is invalid."""
     blob = _read_exactly(read_at, offset, FOOTER_SIZE)
     crc, zero, chunk_count, data_bytes, total_crc, magic = _FOOTER.unpack(blob)
     if zero != 0 or magic != END_MAGIC or _crc32c(blob[4:]) != crc:

@@ -7,8 +7,8 @@ snapshot is damaged, the node falls back to the previous snapshot, or to no snap
 index 1. The fallback is allowed only if the log still has all entries in between. Otherwise the node would
 lose entries that it has acknowledged.
 
-The Raft worker thread owns the store. A forked child or another thread writes one snapshot through its own
-copy of the store, and the worker then calls adopt().
+The worker, the one thread that runs the Raft loop, owns the store. A forked child or another thread writes
+one snapshot through its own copy of the store, and the worker then calls adopt().
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ KEEP = 2  # the number of snapshots that prune() keeps
 # The bytes written between two fsyncs, so that the log's fsyncs never wait behind a whole snapshot.
 SYNC_BYTES = 1 << 20
 Progress = Callable[[int, int], None]  # a callback that receives the bytes done and the total bytes
-PIECE_BYTES = 256 << 10  # the bytes of a snapshot that a client reads with one command, for a backup
+PIECE_BYTES = 256 << 10  # the bytes that a client receives per command when it downloads a backup
 
 
 class SnapshotStore:
@@ -68,11 +68,11 @@ class SnapshotStore:
     def open(cls, directory: Path, cluster: str, *, disk: Disk | None = None) -> SnapshotStore:
         """Remove unfinished snapshots, find the newest snapshot, and verify every byte of it.
 
-        If the newest snapshot is damaged, log that and fall back as the module's docstring describes. Call
+        If the newest snapshot is damaged, report that and fall back as the module's docstring describes. Call
         check_log() once the log is open.
 
-        Raise CorruptSnapshotError, FormatVersionError or StorageError. Raise IdentityError for a snapshot of
-        another cluster.
+        Raise CorruptSnapshotError, FormatVersionError or StorageError on failure. Raise IdentityError for a
+        snapshot of another cluster.
         """
         store = cls(disk or Disk(), directory, cluster)
         with _as_storage_error(directory, "read the snapshots"):
@@ -99,13 +99,16 @@ class SnapshotStore:
                 )
 
     def writer(self, index: int, term: int, configuration: bytes) -> SnapshotWriter:
-        """Begin a snapshot that covers all entries up to `index`. Raise DiskFullError or StorageError."""
+        """Begin a snapshot that covers all entries up to `index`.
+
+        Raise DiskFullError or StorageError on failure."""
         return SnapshotWriter(self, SnapshotHeader(index, term, self.cluster, configuration))
 
     def new_file(self, index: int, *, incoming: bool) -> NewSnapshotFile:
-        """Create an empty temporary file for the snapshot at `index`. Raise DiskFullError or StorageError.
+        """Create an empty temporary file for the snapshot at `index`.
 
-        `incoming` is true if the snapshot is received from a leader."""
+        `incoming` is true if the snapshot is received from a leader. Raise DiskFullError or StorageError on
+        failure."""
         return NewSnapshotFile(self._disk, self._directory / temporary_name(index, incoming=incoming))
 
     def verify_incoming(self, new_file: NewSnapshotFile, index: int, term: int) -> SnapshotFile:
@@ -132,7 +135,7 @@ class SnapshotStore:
         """Durably give a complete, valid file its final name, and return the newest snapshot.
 
         If the same or a newer snapshot has been stored in the meantime, discard the file instead. Raise
-        DiskFullError or StorageError."""
+        DiskFullError or StorageError on failure."""
         latest = self._latest
         if latest is not None and header.index <= latest.index:
             is_consistent = header.index < latest.index or header.term == latest.term
@@ -149,7 +152,9 @@ class SnapshotStore:
     def adopt(self, index: int) -> SnapshotInfo:
         """Register the snapshot at `index`, which a child or a thread has finished. Return the newest one.
 
-        Normally only the header and the footer are verified, because the file was written a moment ago.
+        Normally only the header and the footer are verified, because the file was written a moment ago. If
+        a file with this name was damaged earlier, every byte is verified.
+
         Raise StorageError if the file is invalid or the disk fails.
         """
         if self._latest is not None and self._latest.index >= index:
@@ -187,7 +192,9 @@ class SnapshotStore:
             return any(snapshot_index < index for snapshot_index, _ in self._list())
 
     def prune(self, keep: int = KEEP) -> None:
-        """Remove all but the newest `keep` undamaged snapshots. Raise StorageError if the disk fails."""
+        """Keep the newest `keep` undamaged snapshots, and remove the other snapshots older than latest().
+
+        Raise StorageError if the disk fails."""
         if self._latest is None:
             return
 
@@ -304,7 +311,7 @@ class NewSnapshotFile:
             raise StorageError(f"{self.path}: cannot write the snapshot: {error}") from error
 
     def write(self, data: bytes) -> None:
-        """Append `data`, and fsync after every SYNC_BYTES. Raise DiskFullError or StorageError."""
+        """Append `data`, and fsync after every SYNC_BYTES. Raise DiskFullError or StorageError on failure."""
         fd = self._descriptor()
         with self._guard():
             sync = self._unsynced + len(data) >= SYNC_BYTES
@@ -313,7 +320,7 @@ class NewSnapshotFile:
             self._unsynced = 0 if sync else self._unsynced + len(data)
 
     def put_in_place(self, path: Path) -> None:
-        """Fsync the file, and durably rename it to `path`. Raise DiskFullError or StorageError."""
+        """Fsync the file, and durably rename it to `path`. Raise DiskFullError or StorageError on failure."""
         fd = self._descriptor()
         with self._guard():
             self._disk.fsync(fd)
@@ -352,7 +359,9 @@ class SnapshotWriter:
         self._file.write(self._encoder.header())
 
     def write(self, chunk: bytes) -> None:
-        """Add a chunk of 1 to 262,144 bytes. Raise ValueError, DiskFullError or StorageError."""
+        """Add a chunk. Raise ValueError unless it has 1 to 262,144 bytes.
+
+        Raise DiskFullError or StorageError if the write fails."""
         self._file.write(self._encoder.chunk(chunk))
 
     def commit(self) -> SnapshotInfo:

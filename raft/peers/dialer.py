@@ -181,8 +181,8 @@ class Dialer:
         except HandshakeError as failure:
             self._quiet_log.write(failure.level, failure.cause, peer_name, str(failure))
         except OSError as error:
-            # A refusal suggests that the peer's process is dead, but only at the address that worked last.
             if error.errno == errno.ECONNREFUSED and peer_address == self.address:
+                # A refusal at the address that worked last suggests that the peer's process is dead.
                 self._handover.put_refused(self.peer_id)
             if not self._stopped:
                 cause = errno.errorcode.get(error.errno or 0, type(error).__name__)

@@ -59,7 +59,8 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
 
         `values` has one value per voter, in any order. This method sorts the list in place."""
         values.sort()
-        return values[-(len(self.voters) // 2 + 1)]  # the smallest of the quorum() largest values
+        # A majority has reached the smallest of the quorum() largest values.
+        return values[-(len(self.voters) // 2 + 1)]
 
     def has(self, node_id: int) -> bool:
         """Return whether the node is a member, either a voter or a learner."""
@@ -83,11 +84,15 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         """Return a copy with `server` as a learner, which catches up before it votes (thesis 4.2.1).
 
         If `promote` is true, the leader promotes the learner to a voter once it has caught up."""
+        learners_to_promote = self.promote
+        if promote:
+            learners_to_promote = (*learners_to_promote, server.id)
+
         return structs.replace(
             self,
             learners=tuple(sorted((*self.learners, server.id))),
             servers=_sorted_by_id((*self.servers, server)),
-            promote=(*self.promote, server.id) if promote else self.promote,
+            promote=learners_to_promote,
         )
 
     def with_voter(self, node_id: int) -> Configuration:

@@ -219,10 +219,13 @@ class Peers:
             check_rules(hello.from_id, hello.newest_rules, self.rules)
             if self._restored and not hello.cluster_id:
                 self._check_without_cluster_id(hello)
+
+            is_new_guest = False
             if hello.from_id in self._members:
                 self._check_identity(hello.from_id, self._required_identity(hello.from_id), hello.identity)
                 self._note_addresses(hello)
-            is_new_guest = hello.from_id not in self._members and self._admit_guest(hello, source)
+            else:
+                is_new_guest = self._admit_guest(hello, source)
 
         # `confirmed` describes the directory `to_identity`, so it means nothing without that identity.
         self._check_own_data(hello.from_id, hello.confirmed if hello.to_identity else NO_MARK)
@@ -419,10 +422,10 @@ class Peers:
         with self._lock:
             return dict(self._statistics)
 
-    # ---- the caller holds the lock -------------------------------------------------------------------------
-
     def _without_self(self, members: Mapping[int, PeerAddress]) -> dict[int, PeerAddress]:
         return {peer_id: member for peer_id, member in members.items() if peer_id != self._own.from_id}
+
+    # ---- the caller holds the lock -------------------------------------------------------------------------
 
     def _is_identity_trusted(self, peer_id: int) -> bool:
         """Return whether the peer may present any identity, because this node's record may be outdated."""
@@ -517,8 +520,8 @@ def check_hello(hello: Hello, own: Hello) -> None:
     The error's cause is "cluster", "target", "sender" or "identity". "identity" means that the dialer expects
     a different data directory on this node."""
     # The super node program and a program that uses Raft as a library must not connect.
-    if owner := other_mode(hello.cluster, own.cluster):
-        text = f"node {hello.from_id} belongs to {owner}, as node {own.from_id} does"
+    if mode_mismatch := other_mode(hello.cluster, own.cluster):
+        text = f"node {hello.from_id} belongs to {mode_mismatch}, as node {own.from_id} does"
         raise HandshakeError("cluster", f"{text}: correct the addresses in config.yaml", hello.from_id)
     if hello.cluster != own.cluster:
         raise HandshakeError(

@@ -22,7 +22,7 @@ from pathlib import Path
 import google_crc32c
 import msgspec
 
-from super_node.raft.storage.disk import Disk, read_file, replace_file
+from super_node.raft.storage.disk import Disk, replace_file, sync_and_read_file
 from super_node.raft.storage.errors import DiskFullError
 
 NAME = "confirmed.json"
@@ -53,7 +53,7 @@ class ConfirmedFile:
         self.marks: Marks = {}
         self.cluster_id = ""
 
-        content = read_file(Disk(), self._path, MAX_BYTES)
+        content = sync_and_read_file(Disk(), self._path, MAX_BYTES)
         if content is None:
             return
 

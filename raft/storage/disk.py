@@ -345,7 +345,7 @@ def _create_fresh(disk: Disk, path: Path) -> int:
     return disk.open(path, create=True)
 
 
-def read_file(disk: Disk, path: Path, max_bytes: int) -> bytes | None:
+def sync_and_read_file(disk: Disk, path: Path, max_bytes: int) -> bytes | None:
     """Fsync a file and its directory, and return the file's content. Return None if it does not exist.
 
     If the process died in replace_file(), between the rename and the directory's fsync, the content is not

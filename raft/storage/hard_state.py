@@ -20,7 +20,7 @@ import google_crc32c
 
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.invariants import require
-from super_node.raft.storage.disk import Disk, read_file, replace_file, reserve_file
+from super_node.raft.storage.disk import Disk, replace_file, reserve_file, sync_and_read_file
 from super_node.raft.storage.errors import CorruptFileError, FormatVersionError, StorageError
 
 __all__ = ["HardState", "HardStateFile", "decode_hard_state", "encode_hard_state"]
@@ -77,7 +77,7 @@ class HardStateFile:
 
         Also reserve the space for the next save(). Raise StorageError if the file is damaged or unreadable.
         """
-        content = read_file(self._disk, self.path, 4096)
+        content = sync_and_read_file(self._disk, self.path, 4096)
         self.state = HardState(0, None) if content is None else decode_hard_state(content, self.path)
         self._reserved = reserve_file(self._disk, self.path, _LAYOUT.size)
         return self.state

@@ -17,7 +17,7 @@ import msgspec
 from super_node.raft.core.configuration import Server
 from super_node.raft.modes import mode_of, other_mode
 from super_node.raft.storage import hard_state, segments, snapshot_format
-from super_node.raft.storage.disk import Disk, read_file, replace_file
+from super_node.raft.storage.disk import Disk, replace_file, sync_and_read_file
 from super_node.raft.storage.errors import (
     DamageError,
     DirectoryLockedError,
@@ -122,7 +122,7 @@ def check_identity(
     """
     disk = disk or Disk()
     path = directory / NAME
-    content = read_file(disk, path, MAX_BYTES)
+    content = sync_and_read_file(disk, path, MAX_BYTES)
     if content is None:
         data_files = sorted(name for name in disk.listdir(directory) if _is_data(name))
         if data_files:
@@ -134,8 +134,10 @@ def check_identity(
 
     identity = decode_identity(content, path)
     # The super node program and a program that uses Raft as a library must not share a directory.
-    if owner := other_mode(identity.cluster, cluster):
-        raise IdentityError(f"{path}: this directory belongs to {owner}: choose another storage.data_dir")
+    if mode_mismatch := other_mode(identity.cluster, cluster):
+        raise IdentityError(
+            f"{path}: this directory belongs to {mode_mismatch}: choose another storage.data_dir"
+        )
     if (identity.cluster, identity.node_id) != (cluster, node_id):
         raise IdentityError(
             f"{path}: this directory belongs to node {identity.node_id} of cluster {identity.cluster!r}, "

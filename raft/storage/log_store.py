@@ -209,7 +209,8 @@ class LogStore:
                 # A prepared file has the standard size, so an oversized entry cannot use it.
                 file = self._preparer.take() if self._preparer and size == self._segment_bytes else None
                 self.check_alive()
-                file = file or segments.new_file(self._disk, self._directory / "prealloc-now.tmp", size)
+                if file is None:
+                    file = segments.new_file(self._disk, self._directory / "prealloc-now.tmp", size)
                 segment = segments.put_in_place(self._disk, self._directory, file, entry.index, synced)
             except OSError as error:
                 path = self._directory / segments.segment_name(entry.index)

@@ -155,7 +155,7 @@ class Recovery:
 
         expected_index = 0
         for position, (first_index, path) in enumerate(self._files):
-            if position and first_index != expected_index:
+            if position > 0 and first_index != expected_index:
                 previous = self.segments[-1]
                 if first_index < expected_index:
                     raise CorruptLogError(

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from super_node.raft.storage.disk import LARGE_FILE_BYTES, Disk, ensure_directory, read_file
+from super_node.raft.storage.disk import LARGE_FILE_BYTES, Disk, ensure_directory, sync_and_read_file
 from super_node.raft.storage.errors import StorageError
 from tests.support.waiting import eventually
 
@@ -22,9 +22,9 @@ def unreadable(tmp_path: Path) -> Path:
 
 
 def test_only_a_missing_file_is_absent(unreadable: Path) -> None:
-    assert read_file(Disk(), unreadable.with_name("missing"), 100) is None
+    assert sync_and_read_file(Disk(), unreadable.with_name("missing"), 100) is None
     with pytest.raises(StorageError, match="vote"):
-        read_file(Disk(), unreadable, 100)
+        sync_and_read_file(Disk(), unreadable, 100)
 
 
 def test_a_directory_that_cannot_be_looked_at_is_named(unreadable: Path) -> None:

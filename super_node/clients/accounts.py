@@ -1,4 +1,7 @@
-"""Verifies the checksum of a payment account. Each library is imported when an account first needs it."""
+"""Verifies the checksum of a payment account, such as an IBAN or an Ethereum address.
+
+Each checksum library is imported when an account first needs it.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ def verify(account: str) -> None:
 
 
 def email_warning(address: str) -> str:
-    """Return a warning if the address has a dot where RFC 5321 forbids one, or else "".
+    """Return a warning if the email address has a dot where RFC 5321 forbids one, or else "".
 
     This is not an error, because a few providers have issued such addresses."""
     if address.startswith(OTHER):
@@ -31,7 +34,8 @@ def email_warning(address: str) -> str:
 def _verify_other(text: str) -> None:
     """Verify an account with the prefix `other:` as an IBAN if it has the exact format of a country's IBAN.
 
-    Otherwise the prefix would be a way to bypass the checksum."""
+    The prefix marks an account that is paid by hand, and may be followed by any text. Without this check, the
+    prefix would be a way to bypass an IBAN's checksum."""
     from stdnum import iban
 
     compact = iban.compact(text).removeprefix("IBAN").removeprefix(":")

@@ -1,7 +1,8 @@
-"""The ACL commands that show users, their permissions and the log of rejected commands.
+"""The ACL commands that show users, their permissions and the ACL log of rejected commands.
 
-security/users.py holds a node's users, and security/permissions.py checks their permissions. ACL SETUSER and
-ACL DELUSER go through the Raft log: prepare_for_log validates them here, and machine/users.py executes them.
+A user is either defined in this node's users file, or replicated through the Raft log. security/users.py
+holds both kinds, and security/permissions.py checks their permissions. ACL SETUSER and ACL DELUSER change the
+replicated users: prepare_for_log validates these commands here, and machine/users.py executes them.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ def prepare_for_log(users: Users, arguments: Arguments) -> Error | None:
     """Validate ACL SETUSER or ACL DELUSER, and replace each password in `arguments` with its hash.
 
     Return the error if this node rejects the command, or else None."""
-    if users.replicated_in_force is None:
+    if users.replicated_in_force is None:  # this node has no users file
         return _NO_FILE
     if len(arguments) > 3 + MAX_ACL_ARGUMENTS:
         return TOO_LONG
@@ -46,7 +47,7 @@ def prepare_for_log(users: Users, arguments: Arguments) -> Error | None:
 
     for position in range(3, len(arguments)):
         try:
-            if arguments[position]:
+            if arguments[position]:  # machine/users.py rejects an empty rule
                 rule = checked_rule(arguments[position].decode("utf-8", "surrogateescape"))
                 arguments[position] = rule.encode("utf-8", "surrogateescape")
         except ValueError as problem:
@@ -84,17 +85,18 @@ def _generate(_connection: Connection, arguments: Arguments) -> Reply:
 def _users(connection: Connection, _arguments: Arguments) -> Reply:
     users = connection.server.users
     replicated = [name for name in list(users.replicated_in_force or ()) if name not in users.by_name]
-    return [*users.by_name, *replicated]
+    return [*users.by_name, *replicated]  # `by_name` has the users from the file
 
 
 @_admin("ACL LIST", arity=2, bulk=True, help="Lists the users and their permissions in ACL file format")
 def _list(connection: Connection, _arguments: Arguments) -> Reply:
     users = connection.server.users
-    # The mapping is copied in one step, because the worker thread may change it.
+    # The mapping is copied in one step, because the thread that runs the Raft loop may change it.
     replicated = dict(users.replicated_in_force or {})
     lines = [user.acl for user in users.by_name.values()]
     lines += [f"user {name} {rules}" for name, rules in replicated.items() if name not in users.by_name]
 
+    # The client would be disconnected for so large a reply. The 16 bytes allow for each line's framing.
     if sum(len(line) + 16 for line in lines) > MAX_UNREAD_BYTES:
         return Error("ERR the list would be too large: ask ACL USERS, and ACL GETUSER for each")
     return [*lines]

@@ -1,8 +1,8 @@
 """Lets code inside a node, such as a web page, send commands as a user.
 
-A UserAsker is a client of the node's own port. It is connected through a socket pair and is already logged
-in. Its commands pass through clients/dispatch.py like those of any client, and it counts toward
-limits.max_clients.
+A UserAsker is a client of the node's own Redis port. It is connected through a socket pair and is already
+logged in. Its commands pass through clients/dispatch.py like those of any client, and it counts toward the
+setting limits.max_clients.
 """
 
 from __future__ import annotations
@@ -28,16 +28,18 @@ _READ_BYTES = 65536
 
 
 class UserAsker:
-    """A BatchAsker (runtime/asking.py) with the replies and errors that a remote client gets.
+    """Sends commands as one user, and returns the replies and errors that a remote client would get.
 
-    An asker belongs to one thread, and blocks until the worker replies. So it must not be used on the worker
-    thread or on the HTTP thread."""
+    The class implements the interface BatchAsker (runtime/asking.py).
+
+    An asker belongs to one thread, and blocks until the worker replies. So it must not be used on the worker,
+    which would wait for itself, or on the HTTP thread, which must not block."""
 
     def __init__(self, user: User, serve: Callable[[socket.socket], None], retry_s: float = 0.0) -> None:
         """Create an asker. `serve` passes a socket to the port, as a connection of this user.
 
-        While the cluster is unavailable, commands are retried for `retry_s` seconds. If `retry_s` is not 0,
-        send only idempotent commands."""
+        While the cluster is unavailable, commands are retried for `retry_s` seconds. A retry repeats the
+        whole pipeline, so send only idempotent commands if `retry_s` is not 0."""
         self._user = user
         self._serve = serve
         self._retry_s = retry_s

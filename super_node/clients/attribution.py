@@ -1,11 +1,12 @@
 """Adds the user's name and role to commands for the ledger.
 
-The ledger needs the user for the audit trail, to record that an admin removed a follower (a scored service),
-and to restrict an owner's login to the owner's own followers.
+The ledger is the part of the replicated state with the scored services (followers), their points and their
+pay. It needs the user for the audit trail, and to record that an admin removed a follower. It also restricts
+an owner, the person who is paid for a follower, to that owner's own followers.
 
-The node wraps such a command as `~BY user role COMMAND…`. A request that only reads uses `~FOR` instead.
-A node without a users file wraps only the commands from its web pages. The ledger attributes an unwrapped
-command to the user `default`.
+The node wraps such a command in the internal command `~BY user role COMMAND…`. A request that only reads uses
+`~FOR` instead. A node without a users file wraps only the commands from its web pages. The ledger attributes
+an unwrapped command to the user `default`.
 
 The functions that take a connection run only on the worker, the thread that runs the Raft loop.
 """
@@ -23,10 +24,10 @@ from super_node.security.permissions import User
 
 def concerns_ledger(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether the ledger needs the user of this command, or of a command inside it."""
-    if not connection.server.users.digest and not connection.is_page:
+    if not connection.server.users.digest and not connection.is_page:  # no digest: no users file
         return False
 
-    if connection.queue is None:
+    if connection.queue is None:  # outside MULTI, only ONCE (Reach.COMMAND) contains another command
         inner_commands = [lookup(arguments[3:]) if command.reach is Reach.COMMAND else command]
     elif command.name == b"EXEC":
         inner_commands = [lookup(queued) for queued in connection.queue.commands]
@@ -36,6 +37,10 @@ def concerns_ledger(connection: Connection, command: Command, arguments: Argumen
 
 
 def _needs_user(user: User, command: Command) -> bool:
+    """Return whether the ledger needs to know that this user has sent the command.
+
+    That applies to an owner's reads and writes of the ledger. For any user, it applies to writes to the
+    ledger, the users or the logins, except for FOLLOWER REPORT, with which a service reports for itself."""
     if user.owner and command.on is Ledger and command.kind in (READ, WRITE):
         return True
     return (
@@ -48,9 +53,11 @@ def _needs_user(user: User, command: Command) -> bool:
 def may_be_behind(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether this node must catch up with the log before it can decide to wrap the command.
 
-    Wrapping requires the rules version Rules.OWNERS (runtime/rules.py). The leader may have activated that
-    version in an entry that this node has not applied yet. The command would then be recorded without its
-    user. FOLLOWER JOIN does not wait, because it needs its user only to reverse a removal."""
+    The rules version is the version of the state machine's behavior that all members apply
+    (runtime/rules.py). Wrapping requires the version Rules.OWNERS. The leader may have activated that version
+    in an entry that this node has not applied yet. The command would then be recorded without its user.
+
+    FOLLOWER JOIN does not wait, because it needs its user only to reverse an admin's removal."""
     backend = connection.server.backend
     return (
         command.name != b"FOLLOWER JOIN"
@@ -62,7 +69,8 @@ def may_be_behind(connection: Connection, command: Command, arguments: Arguments
 def is_wrapped(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether to wrap this command.
 
-    An owner's command is wrapped under any rules version, because only the ledger restricts an owner."""
+    An owner's command is wrapped under any rules version. Without the wrapper, nothing would restrict the
+    owner to the owner's own followers."""
     can_wrap = connection.user.owner or connection.server.backend.rules_in_force() >= Rules.OWNERS
     return bool(can_wrap) and concerns_ledger(connection, command, arguments)
 
@@ -73,7 +81,7 @@ def is_in_browser(connection: Connection) -> bool:
 
 
 def wrapped(user: User, arguments: Arguments, *, logged: bool, in_browser: bool = False) -> Arguments:
-    """Return the command inside ~BY if it is `logged`, or else inside ~FOR.
+    """Return the command inside ~BY if it goes into the Raft log (`logged`), or else inside ~FOR.
 
     A user has the role of an admin if the user may run FOLLOWER RETIRE."""
     role = ADMIN if user.may_run(COMMANDS[b"FOLLOWER RETIRE"]) else USER

@@ -1,8 +1,10 @@
-"""Passes requests with bulk commands, such as KEYS inside MULTI or ONCE, to the log one at a time.
+"""Passes requests with bulk commands, such as KEYS inside MULTI, to the Raft log one at a time.
 
 A bulk command can work through many keys or rows in one call, and every node applies a log entry in one step.
 Without this queue, the bulk commands of many connections would share an entry. No node would then send a
 heartbeat or serve another client until it had run them all.
+
+Only the worker, the thread that runs the Raft loop, may use the queue.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ Admission = Callable[[], Error | None]  # returns the error that rejects a reque
 
 
 class BulkQueue:
-    """The bulk requests that wait for the log. Only the worker thread may use the queue."""
+    """The bulk requests that wait for the log, each with an optional check of its cost."""
 
     def __init__(self, wake: Callable[[], None]) -> None:
         self.waiting: deque[tuple[Request, Admission | None]] = deque()
@@ -28,7 +30,7 @@ class BulkQueue:
     def take(self) -> list[Request]:
         """Return a list with the next request, or an empty list if no request can start now.
 
-        A request starts only after the previous request has ended. Its admission is decided when it starts,
+        A request starts only after the previous request has ended. Its cost is checked when it starts,
         because the data may have grown while the request waited."""
         if not self.waiting or (self._running is not None and not self._running.done):
             return []

@@ -3,9 +3,9 @@
 To catch up, the node makes a linearizable read of the internal command ~VERSION. The read returns once the
 node has applied every entry that was committed before the read began.
 
-A success is valid only for the next command, or for consecutive RAFT BACKUP commands that were read from the
-socket together. A failure is valid for all commands that were read together, so that a pipeline does not wait
-for an unreachable quorum once per command.
+Connection.caught_up holds the outcome. A success is valid only for the next command, or for consecutive RAFT
+BACKUP commands that were read from the socket together. A failure is valid for all commands that were read
+together, so that a pipeline does not wait for an unreachable quorum once per command.
 
 Only the worker, the thread that runs the Raft loop, may call this module.
 """
@@ -33,14 +33,16 @@ class Need(Enum):
 
 def need_of(connection: Connection, command: Command, arguments: Arguments) -> Need | None:
     """Return how much the command needs the node to catch up, or None if the command does not wait."""
-    queued = connection.queue is not None
-    if command.reach is Reach.MESSAGE:
-        # A replicated user may have changed. Inside MULTI, the transaction's log entry checks that.
+    queued = connection.queue is not None  # the client is inside MULTI
+    if command.reach is Reach.MESSAGE:  # PUBLISH or SPUBLISH
+        # Only a replicated user (clients/logins.py) has a rules_hash. Such a user may have lost permissions
+        # in an entry that this node has not applied. Inside MULTI, the transaction's log entry checks that.
         return Need.MUST if connection.user.rules_hash and not queued else None
     if command.name == b"INFO":
         return Need.BRIEFLY if not queued and counts_keys(arguments) else None
     if command.name in _TOPOLOGY_COMMANDS:
-        # Cluster clients request the topology as soon as their node fails, and cache the reply for a while.
+        # Cluster clients request the topology as soon as their node fails, and cache the reply for a while. A
+        # stale reply would keep them on the former leader.
         return None if queued else Need.TRY
 
     if attribution.may_be_behind(connection, command, arguments) or costs.depends_on_data(
@@ -50,12 +52,15 @@ def need_of(connection: Connection, command: Command, arguments: Arguments) -> N
     if not logins.depends_on_users(connection, command, arguments):
         return None
     if command.name in logins.ABOUT_ALL_USERS and not connection.user.rules_hash:
-        return Need.TRY
+        return Need.TRY  # a user from the users file may list the users even without a quorum
     return Need.MUST
 
 
 def request(connection: Connection, briefly: bool) -> Request:
-    """Return a request that catches up, and stores the outcome in `connection.caught_up`."""
+    """Return a request that catches up, and stores the outcome in `connection.caught_up`.
+
+    A failed brief attempt is stored as OK. Its command runs anyway, and the next command that needs the node
+    to catch up makes an attempt of its own."""
 
     def store_outcome(failure: Error | None) -> None:
         connection.caught_up = OK if failure is None or briefly else failure

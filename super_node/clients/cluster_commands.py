@@ -1,6 +1,7 @@
 """The commands that report this node's status: INFO, RAFT INFO, RAFT LEADER, RAFT MEMBERS and CLUSTER.
 
-They read the NodeStatus that the node has published most recently.
+They read the NodeStatus that the node has published most recently. Its field `silent` has the members that
+this node considers unreachable.
 
 A Redis Cluster client sees the whole cluster as one shard. The leader holds all 16384 slots, and every other
 member is its replica. While no leader is known, no node holds a slot, and the client retries.
@@ -145,7 +146,7 @@ def _error_stats(_status: NodeStatus, server: ServerState) -> _Fields:
 
 
 def _replication(status: NodeStatus, _server: ServerState) -> _Fields:
-    """Return the Replication section, which describes Raft in Redis' terms.
+    """Return the Replication section, which describes Raft in Redis' vocabulary.
 
     The leader is the master, and a log index is an offset. `lag` is the number of seconds since the member's
     last reply."""
@@ -257,7 +258,8 @@ def counts_keys(arguments: Arguments) -> bool:
     """Return whether the reply to this INFO command may include the Keyspace section.
 
     If so, the node first tries to catch up with the log, because the leader acknowledges a write before the
-    other nodes have applied it. This function runs in the Raft loop, so it does not parse long commands."""
+    other nodes have applied it. This function runs in the Raft loop, which must not be delayed. So it returns
+    True for a command with very many arguments, without parsing them."""
     return len(arguments) > len(_SECTIONS) or "keyspace" in _wanted_sections(arguments)
 
 
@@ -272,7 +274,9 @@ def _ids(numbers: tuple[int, ...]) -> str:
 def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
     """Return `key:value` lines. Lists are separated by commas, and a node id of 0 means none.
 
-    `threads` names all live threads of this process, so that a missing thread is noticed."""
+    `rules` is the version of the state machine's behavior that all members apply (runtime/rules.py). A digest
+    is a hash that the members compare. `threads` names all live threads of this process, so that a missing
+    thread is noticed."""
     status = connection.server.backend.status()
     fields: _Fields = {
         "node_id": status.node_id,
@@ -310,7 +314,7 @@ def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
         "certificate_expires": status.figures.certificate_expires,
         "users_digest": status.figures.users_digest,
         "backup_at": status.figures.backup_at,
-        # The JSON is ASCII, so it has no line breaks.
+        # json.dumps escapes line breaks, so the value stays on one line.
         "problems": json.dumps(msgspec.to_builtins(connection.server.meter.problems)),
         "uptime_s": status.uptime_s(time.monotonic()),
         "version": status.version,

@@ -1,7 +1,7 @@
 """COMMAND and COMMAND DOCS, which present the descriptions from commands.py in the format of Redis 7.
 
 Cluster clients use these commands to find a command's keys, and redis-cli uses them for its syntax hints. The
-arguments are parsed from the description's `use`, which has this notation:
+arguments are parsed from the description's usage line, `Command.use`, which has this notation:
 
     NX                    a token, which is typed literally
     seconds               a value; _TYPES lists the values that are not plain strings, such as `key`
@@ -220,6 +220,7 @@ def _entry(name: bytes) -> Reply:
     subcommands: list[Reply] = [_fields(description, []) for description in CONTAINERS.get(name, {}).values()]
     if name in COMMANDS:
         return _fields(COMMANDS[name], subcommands)
+    # The name is only a container of subcommands. The arity -2 means at least two arguments.
     return [name.decode().lower(), -2, [], 0, 0, 0, [], [], [], subcommands]
 
 

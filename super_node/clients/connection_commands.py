@@ -1,4 +1,4 @@
-"""Commands that a node executes without the log, such as HELLO, AUTH, CLIENT, SCRIPT and CONFIG GET.
+"""Commands that a node executes without the Raft log, such as HELLO, AUTH, CLIENT, SCRIPT and CONFIG GET.
 
 Each command's function takes the connection and the command's arguments.
 """
@@ -216,6 +216,7 @@ def _quit(connection: Connection, _arguments: Arguments) -> Reply:
 )
 def _reset(connection: Connection, _arguments: Arguments) -> Reply:
     connection.server.subscriptions.remove(connection)
+    # `lookups` limits the work that a client can cause before it logs in, so only a login may clear it.
     if connection.user.logged_in:
         connection.lookups = 0
     connection.reset_session()
@@ -223,7 +224,9 @@ def _reset(connection: Connection, _arguments: Arguments) -> Reply:
 
 
 def _switch_user(connection: Connection, user: User) -> None:
-    """Set the connection's user. A change of user ends the subscriptions, which the new user may not have."""
+    """Set the connection's user.
+
+    A change of user ends the subscriptions, because the new user may lack the permissions for them."""
     if user is not connection.user:
         connection.server.subscriptions.remove(connection)
     connection.user = user
@@ -236,7 +239,7 @@ def _auth(connection: Connection, arguments: Arguments) -> Reply:
     default = connection.server.users.named("default")
     if len(arguments) > 3:
         return SYNTAX_ERROR
-    if len(arguments) == 2 and default is not None and default.open:
+    if len(arguments) == 2 and default is not None and default.open:  # `open` is the ACL rule nopass
         return Error(
             "ERR AUTH <password> called without any password configured for the default user. "
             "Are you sure your configuration is correct?"
@@ -251,8 +254,8 @@ def _auth(connection: Connection, arguments: Arguments) -> Reply:
 def _login(connection: Connection, name: bytes, password: bytes) -> User:
     """Return the user with this name and password, or raise RefusedError.
 
-    The connection is closed after MAX_WRONG_PASSWORDS failures. Later attempts fail without a check, so the
-    limit also holds inside a transaction."""
+    The connection is closed after MAX_WRONG_PASSWORDS failures. A transaction can contain further attempts,
+    which run before the connection closes. They fail without a check of the password."""
     if connection.wrong_passwords < MAX_WRONG_PASSWORDS:
         user = connection.server.users.login(
             name.decode("utf-8", "backslashreplace"),

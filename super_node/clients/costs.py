@@ -1,8 +1,11 @@
 """Estimates how long bulk commands would take on this node's data, and rejects those that would stall it.
 
-A bulk command can work through many keys or rows in one call. The node that receives the command catches up
-with the log, and decides before it passes the command on. So the estimates are not replicated state, and
-nodes of different releases may disagree about them.
+A bulk command can work through many keys or rows in one call. The node that receives the command decides
+whether to pass it on. If that takes an estimate, the node first applies all committed log entries. No other
+node repeats the decision, so nodes of different releases may have different estimates.
+
+Some bulk commands work on the ledger, the part of the replicated state with the scored services (followers),
+their points and their pay.
 
 Costs are in microseconds of uncompiled Python. Only the worker, the thread that runs the Raft loop, may call
 this module.
@@ -37,8 +40,10 @@ from super_node.machine.arguments import scan_options
 from super_node.machine.strings import KeyValue
 
 BUDGET_US = 200_000  # below the shortest election timeout of the default settings
-FEW_BULK = 16  # a transaction may have this many bulk commands, however much data the node has
-# Against a key or channel up to this length, no pattern is much slower than a pattern with MOST_EFFORT.
+FEW_BULK = 16  # in a transaction with at most this many bulk commands, only slow patterns are estimated
+# A pattern's effort is how often matching may examine each byte of a name (commands.Glob). A pattern is
+# *slow* if its effort exceeds MOST_EFFORT. For a key or channel up to this length, even a slow pattern costs
+# little more than a pattern with MOST_EFFORT.
 SHORT_NAME_BYTES = 512
 
 _COMMAND_US = 10  # per bulk command
@@ -69,7 +74,7 @@ def depends_on_data(connection: Connection, command: Command, arguments: Argumen
 
 
 def _without_once(command: Command, arguments: Arguments) -> Arguments:
-    """Return the command inside ONCE, or any other command unchanged."""
+    """Return the command inside `ONCE session seq`, or any other command unchanged."""
     return arguments[3:] if command.reach is Reach.COMMAND else arguments
 
 
@@ -152,9 +157,10 @@ class _Data:
         self._new_followers = 0
 
     def note_write(self, command: Command, arguments: Arguments) -> None:
-        """Add a write's worst-case growth.
+        """Record the most that a write can add to the data.
 
-        A write on keys creates every key that it names. Any other write creates a row per four arguments."""
+        A write on keys, or a script, is assumed to create every key that it names. Any other write is assumed
+        to create one row for every four arguments."""
         if command.on is KeyValue or command.calls is not None:
             keys = command.keys_in(arguments) if command.calls is None else arguments[3:]
             self._new_keys.update((key, None) for key in keys if key not in self._kv.values)
@@ -183,6 +189,7 @@ class _Data:
         compile_us = 30 + 15 * pattern.count(b"*") + 2 * len(pattern)
         cost_us = 0.0 if is_prefix_pattern(pattern) else compile_us
 
+        # Estimating takes time too, so the costly steps are skipped once the budget is exceeded.
         for names in self._names(arguments):
             cost_us += _NAME_US * len(names)
             if glob.effort and cost_us <= BUDGET_US:
@@ -210,6 +217,7 @@ class _Data:
 
         if name == b"SCAN" and (cursor := arguments[1]).isdigit() and len(cursor) <= 20:
             _, count, _ = scan_options(arguments[2:])
+            # Use the actual page if it is smaller than the whole keyspace and is cheap to fetch here.
             if count < len(self._kv.values) + len(self._new_keys) and count * _NAME_US < BUDGET_US / 10:
                 new_keys = [self._longest_new_key] * min(len(self._new_keys), count + _BUCKET)
                 _, page = self._kv.index.page(int(cursor), count)
@@ -218,6 +226,7 @@ class _Data:
 
 
 def _default_cost(_data: _Data, _arguments: Arguments) -> float:
+    """Return the cost of a bulk command that is missing from COSTS."""
     return BUDGET_US / FEW_BULK
 
 
@@ -239,7 +248,8 @@ def _fleet_announce(data: _Data, arguments: Arguments) -> float:
     return cost_us
 
 
-# The cost function of every bulk command that a transaction can contain.
+# The cost function of every bulk command that a transaction can contain. Most costs are the microseconds for
+# one row, multiplied by the number of rows that one call can reach.
 COSTS: dict[bytes, Callable[[_Data, Arguments], float]] = {
     b"KEYS": _Data.matching,
     b"SCAN": _Data.matching,

@@ -21,7 +21,9 @@ from super_node.runtime.sockets import Stream
 from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
 
 DEADLINE_S = 10.0
-MIN_HANDSHAKES = 100  # the room for handshakes even on a full port, provided that descriptors are available
+# This many handshakes may be in progress even if the port has no room for another client. The number is lower
+# if the process has few file descriptors (ports.share).
+MIN_HANDSHAKES = 100
 _NEW_PER_ROUND = 32  # the most handshakes that one call of advance() starts
 _SPEAK_TLS = b"-ERR this port speaks TLS: use redis-cli --tls\r\n"
 
@@ -49,7 +51,7 @@ class Handshakes:
         self._certificates = certificates  # None without TLS; a client is then ready as soon as it connects
         self._on_client = on_client  # is called with the socket and the address of each client that is ready
         self._room = room  # returns how many more clients the port can take
-        self._warn = warn  # ServerState.warn
+        self._warn = warn  # logs a rate-limited warning; takes its cause, the client's address and the text
         self._clients: dict[int, _Client] = {}  # by file descriptor, in the order of their deadlines
 
     def begin(self, sock: socket.socket, address: object) -> None:
@@ -77,7 +79,7 @@ class Handshakes:
         for client in new[_NEW_PER_ROUND:]:  # this node delays these clients, so their deadline is renewed
             fd = client.sock.fileno()
             client.deadline_s = time.monotonic() + DEADLINE_S
-            self._clients[fd] = self._clients.pop(fd)
+            self._clients[fd] = self._clients.pop(fd)  # move the client to the end of the order
 
         started = [client for client in clients if client.tls is not None]
         for client in started + new[:_NEW_PER_ROUND]:
@@ -137,8 +139,8 @@ class Handshakes:
     def _drop(self, client: _Client, problem: str | None) -> None:
         """Close the client's socket, and log the problem.
 
-        `problem` is None if the client has disconnected. That is normal: the program's own commands connect
-        to several nodes, and keep only the connection to the nearest node."""
+        `problem` is None if the client has disconnected. That is normal: this project's command-line tool
+        connects to several nodes, and keeps only the connection to the nearest node."""
         self._forget(client)
         close_gently(client.sock)
         if problem is not None:

@@ -14,7 +14,7 @@ from super_node.clients.subscriptions import MAX_NAME_BYTES
 from super_node.commands import Error, shown
 from super_node.ledger.events import is_own_channel
 
-MAX_PAYLOAD_BYTES = 1024 * 1024  # a heartbeat may have to wait behind one message
+MAX_PAYLOAD_BYTES = 1024 * 1024  # limited, because a Raft heartbeat may have to wait behind one message
 MAX_OUTGOING = 256 * 1024  # publishers wait once the outgoing messages have this total weight()
 _MESSAGE_OVERHEAD = 256
 
@@ -45,9 +45,9 @@ def publish_error(channel: bytes, payload: bytes) -> Error | None:
 class Parcel(NamedTuple):
     """A group of messages from another node."""
 
-    sender: int
+    sender: int  # the node's id
     position: int  # is sent back to the sender as an acknowledgement once the messages are delivered
-    weight: int
+    weight: int  # the total weight() of the messages
     messages: deque[Message]
 
 
@@ -61,7 +61,7 @@ class Mailbox:
         self.outgoing: deque[Message] = deque()  # messages for the other nodes
         self.incoming: deque[Parcel] = deque()  # messages from the other nodes
         self.delivered: deque[Parcel] = deque()  # incoming parcels that the handler has delivered
-        self.work = threading.Event()  # wakes the handler
+        self.work = threading.Event()  # wakes the client-handler thread
         self.lost = 0  # how often a message could not be sent to a member
         self._posted = 0  # the total weight ever added to `outgoing`; only the handler writes it
         self._taken = 0  # the total weight ever removed from `outgoing`; only the worker writes it
@@ -87,6 +87,6 @@ class Mailbox:
             total += weight(messages[-1])
 
         self._taken += total
-        if self._posted - self._taken + total >= MAX_OUTGOING:  # publishers may be waiting for room
+        if self._posted - self._taken + total >= MAX_OUTGOING:  # the mailbox was full, so publishers may wait
             self.work.set()
         return messages, total

@@ -1,6 +1,7 @@
-"""Hides the private parts of a health check in FOLLOWER INFO from clients that have not logged in.
+"""Hides the private parts of a health check in FOLLOWER INFO from clients that act as the user `default`.
 
-The ledger cannot hide them. Its replies are replicated, whereas a client's view depends on its connection.
+FOLLOWER INFO describes a follower, which is a service that the cluster scores. The state machine cannot hide
+these parts, because its reply must not depend on the client's connection.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from super_node.security.permissions import Denied, permitted
 
 
 def _is_follower_info(arguments: Arguments) -> bool:
-    inner = arguments[3:] if arguments[0].upper() == b"ONCE" else arguments
+    inner = arguments[3:] if arguments[0].upper() == b"ONCE" else arguments  # skip `ONCE session seq`
     return len(inner) > 2 and inner[0].upper() == b"FOLLOWER" and inner[1].upper() == b"INFO"
 
 
@@ -64,6 +65,7 @@ def _hider(change: Callable[[str], str]) -> Callable[[bytes], bytes]:
 
 
 _HIDERS = {field: _hider(change) for field, change in PRIVATE_FIELDS.items()}
+# `more_send` is a list of further values of `send`. `also` is a list of further checks of the same service.
 _HIDERS |= {"more_send": _for_each(_HIDERS["send"]), "also": _for_each(_hide_check)}
 
 

@@ -49,7 +49,8 @@ _unsubscribing = partial(_pubsub, arity=(1, ANY), reach=Reach.NOTHING, subscribe
     help="Publishes a message on a shard channel",
 )
 def _publish(connection: Connection, arguments: Arguments) -> Reply:
-    if connection.user.revoked:  # the user may have changed while the message waited for room in the mailbox
+    # The user may have changed while the message waited for room in the mailbox, the queue to other nodes.
+    if connection.user.revoked:
         return CHANGED
 
     name, channel, payload = arguments
@@ -67,9 +68,10 @@ def _publish(connection: Connection, arguments: Arguments) -> Reply:
 def why_not_published(connection: Connection, arguments: Arguments) -> Error | None:
     """Return the error if the message cannot be published, or else None.
 
-    This is checked before MULTI queues a PUBLISH, so that a transaction never writes without its message."""
+    This is checked before MULTI queues a PUBLISH, so that the error aborts the transaction. Otherwise the
+    transaction's writes would be executed without its message."""
     backend = connection.server.backend
-    if backend.known_rules() < Rules.PUBLISH_RELAY:
+    if backend.known_rules() < Rules.PUBLISH_RELAY:  # a member's release cannot relay messages yet
         return _NOT_YET
 
     _, channel, payload = arguments

@@ -1,4 +1,8 @@
-"""ClientRequest: a Raft request (raft/request.py) that holds Redis commands and encodes replies in RESP."""
+"""ClientRequest: a Raft request (raft/request.py) that holds Redis commands and encodes replies in RESP.
+
+The replicated state machine executes most commands. A command of the kind NODE is executed by this node's
+worker, the thread that runs the Raft loop. A command of the kind LEADER is executed by the leader's worker.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,8 @@ _TOO_MUCH: Final = encode_reply(
     Error("ERR the command was carried out, but the answers before it are too large: ask for less at a time"),
     2,
 )
-FOLLOWER_WEIGHT: Final = 4  # a FOLLOWER command takes much longer to apply than a command on a key
+# A FOLLOWER command, which concerns a scored service, takes much longer to apply than a command on a key.
+FOLLOWER_WEIGHT: Final = 4
 
 
 class ExpiryBy(Enum):
@@ -50,7 +55,8 @@ class ClientRequest(Request):
         self.expiry_by: ExpiryBy | None = None  # None until one of the reads finds an expired key
         self.command: Command | None = None  # set if the worker thread executes it, not the state machine
 
-        # A LEADER or NODE command is always the only command of its request.
+        # A LEADER or NODE command counts as a write, and is always the only command of its request. PLAIN has
+        # the simple reads and writes, such as GET and SET, which need no lookup.
         if writes and len(commands) == 1 and commands[0][0] not in PLAIN:
             command = INTERNAL.get(commands[0][0]) or lookup(commands[0])
             if isinstance(command, Command) and command.kind in (LEADER, NODE):
@@ -89,16 +95,18 @@ class ClientRequest(Request):
         return isinstance(command, Command) and command.is_slow(arguments)
 
     def may_forward_reads(self) -> bool:
-        """Return whether a lagging node may forward these reads to the leader, which then logs them.
+        """Return whether a lagging node may forward these reads to the leader, which puts them into the log.
 
-        A slow read in the log would stall every node. An internal read, such as ~VERSION, would stop every
-        node permanently."""
+        A slow read in the log would stall every node. An internal read, such as ~VERSION, is not valid in a
+        log entry, so every node would stop at that entry permanently."""
         if self.must_read_locally or self.is_slow():
             return False
         return all(arguments[0] not in INTERNAL for arguments in self.commands)
 
     def may_be_logged(self, rules: int) -> bool:
-        """Return whether every node that supports this rules version can apply the commands."""
+        """Return whether every node that supports this rules version can apply the commands.
+
+        A rules version is a version of the state machine's behavior (runtime/rules.py)."""
         return all(loggable.may_be_logged(arguments, rules) for arguments in self.commands)
 
 

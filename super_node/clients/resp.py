@@ -275,7 +275,7 @@ class RequestParser:
             raise ProtocolError(f"expected '$', got '{_shown(data[start])}'")
         else:
             length, body = _read_header(data, start, "bulk length")
-            end = body if body > len(data) else body + length + 2
+            end = body if body > len(data) else body + length + 2  # the header may still be incomplete
             if length < 0:
                 raise ProtocolError("invalid bulk length")
             minimum_size = self._parsed_bytes + end - start + (self._arguments_left - 1) * _SMALLEST_ARGUMENT
@@ -354,7 +354,8 @@ def encoded_length(arguments: list[bytes]) -> int:
 def _read_header(data: bytes, start: int, label: str) -> tuple[int, int]:
     """Return the number in a line such as "*3" or "$3", and the position of the next line.
 
-    If the line is incomplete, the position is beyond the end of the data."""
+    If the line is incomplete, the position is beyond the end of the data. Raise ProtocolError, with `label`
+    in its text, if the line is invalid."""
     end = data.find(b"\r\n", start, start + _MAX_HEADER_BYTES)
     if end < 0:
         if len(data) - start >= _MAX_HEADER_BYTES:

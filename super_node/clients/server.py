@@ -39,7 +39,8 @@ OnFatal = Callable[[str, BaseException], None]
 log = logging.getLogger(__name__)
 
 _BACKLOG = 1024
-# Handshakes advance after this many accepts. Otherwise the clients of a burst would evict each other.
+# The TLS handshakes advance after this many accepts. The number of handshakes is limited, so in a burst, new
+# clients would otherwise evict earlier clients whose handshakes had not even started.
 _ACCEPTS_PER_ROUND = 32
 _JOIN_S = 2.0
 _FULL = b"-ERR max number of clients reached\r\n"
@@ -150,9 +151,10 @@ class ClientServer:
         self._accepting.close()
 
     def asker_for(self, user: User, address: str, retry_s: float = 0.0) -> UserAsker:
-        """Return an asker that runs commands as a user whom the caller has authenticated. Close it after use.
+        """Return an in-process client that runs commands as a user whom the caller has authenticated.
 
-        `address` is the user's address, for CLIENT LIST and ACL LOG. UserAsker explains `retry_s`."""
+        Close it after use. `address` is the user's address, for CLIENT LIST and ACL LOG. UserAsker explains
+        `retry_s`."""
         return UserAsker(user, lambda sock: self.serve(sock, address, user), retry_s)
 
     def serve(self, sock: Stream, address: object, user: User | None = None) -> None:
@@ -166,7 +168,7 @@ class ClientServer:
                 self._state.meter.clients_accepted += 1
                 connection = Connection(sock, label, self._state)
                 connection.user = user or connection.user
-                connection.is_page = user is not None
+                connection.is_page = user is not None  # only asker_for() passes a user
                 self._state.connections[connection.number] = connection
                 connection.poke()
                 return

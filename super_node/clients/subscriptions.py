@@ -14,9 +14,10 @@ from super_node.security.permissions import User
 
 MAX_SUBSCRIPTIONS = 10_000  # per connection
 MAX_NAME_BYTES = LONGEST_PATTERN  # limits the name of a channel or a pattern, because names stay in memory
-# Every message is compared with all patterns on the node, so these two limits bound the cost of a PUBLISH.
+# These two limits apply to all patterns on the node together. They bound the cost of a PUBLISH, whose channel
+# is compared with every pattern.
 MAX_PATTERN_BYTES = 1024 * 1024
-MAX_PATTERN_EFFORT = 16_384  # see commands.Glob
+MAX_PATTERN_EFFORT = 16_384  # how often matching may examine each byte of a channel's name (commands.Glob)
 
 
 class SubscriptionKind(Enum):

@@ -8,8 +8,8 @@ after a connection failure. So only the libraries in _LIBRARIES get OK.
 
 A program may also build its own cache on these libraries, for example with emitInvalidate in node-redis. Such
 a cache stores a value only when the reply arrives, and a node cannot detect it from the commands. So the node
-repeats each invalidation after the reply. It does so several times, because an invalidation that the client
-reads together with the reply finds no cached value yet.
+repeats each invalidation after the reply. It does so several times, because the client may process an early
+repeat together with the reply, before the program has stored the value.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _ENTRY_BYTES = 160  # the memory that a repeat needs in addition to its message
 # The oldest supported release of each library. tests/proof/libraries/test_client_caches.py tests the newest.
 _LIBRARIES = {b"node-redis": [6, 4], b"redis-py": [8, 2]}
 
-_connection = partial(command, kind=CONNECTION, group="connection", nested=False)
+_connection = partial(command, kind=CONNECTION, group="connection", nested=False)  # not allowed in MULTI
 
 
 @_connection(
@@ -106,14 +106,14 @@ def _keys_read(description: Command | Error, arguments: Arguments) -> Arguments:
 
 
 def invalidate(connection: Connection, keys: Arguments) -> bytes:
-    """Send the client an invalidation of these keys, and return the encoded message."""
+    """Send the client an invalidation of these keys, and return the encoded message for Repeats.add."""
     message = encode_push([b"invalidate", [*keys]], 3)
     _push(connection, message)
     return message
 
 
 def _push(connection: Connection, message: bytes) -> None:
-    if connection.tracking and not connection.refused:
+    if connection.tracking and not connection.refused:  # refused: the client got a protocol error
         connection.send(message)
         connection.server.meter.bytes_out += len(message)
 

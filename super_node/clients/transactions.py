@@ -1,9 +1,9 @@
 """MULTI, EXEC, DISCARD, WATCH and UNWATCH, and the queueing of commands inside a transaction.
 
 EXEC submits the queued reads and writes as one internal command, ~EXEC, which every node executes atomically.
-Queued commands of the kind CONNECTION, such as PING and INFO, do not go into the log. The client-handler
-thread executes them after ~EXEC, and inserts their replies at the right positions. EXEC always ends the
-transaction, even if it fails.
+Queued commands of the kind CONNECTION, such as PING and INFO, do not go into the Raft log. The client-handler
+thread (clients/handler.py) executes them after ~EXEC, and inserts their replies at the right positions. EXEC
+always ends the transaction, even if it fails.
 
 WATCH reads the applied index with the internal command ~VERSION. ~EXEC executes nothing if a watched key has
 changed after that index.
@@ -39,6 +39,7 @@ from super_node.machine.transactions import encode_transaction
 from super_node.raft.sessions import MAX_NAME_BYTES
 from super_node.security.permissions import Denied, User
 
+# `quick` commands run in the Raft loop's thread. MULTI does not queue a command that is marked as `at_once`.
 _transactions = partial(command, kind=CONNECTION, group="transactions", quick=True)
 
 MAX_COMMANDS = 16_384  # a transaction is applied in one step, which blocks the Raft loop
@@ -67,7 +68,8 @@ class DeferredReply:
         local: LocalCommands | None = None,
         admission: Admission | None = None,
     ) -> None:
-        self.admission = admission  # checks the cost of a ~EXEC; set only if it contains a bulk command
+        # Checks the cost of a ~EXEC. It is set only if a queued command can work through many keys or rows.
+        self.admission = admission
         self.arguments = arguments
         self.writes = writes
         self.finish = finish  # converts the encoded reply of the state machine into the client's reply
@@ -132,7 +134,7 @@ def _discard(connection: Connection, _arguments: Arguments) -> Reply:
     "WATCH key [key ...]",
     arity=(2, ANY),
     keys=ALL,
-    alone=True,
+    alone=True,  # the client's earlier commands must finish before the index is read
     at_once=True,
     help="Makes EXEC abort if one of these keys changes",
 )
@@ -193,7 +195,9 @@ def queue_command(queue: Queue, description: Command, arguments: Arguments) -> R
 def check_and_name_session(user: User, description: Command, arguments: Arguments) -> Error | None:
     """Run the command's `check`. Return the error if the command must not be logged, or else None.
 
-    For ONCE, also rewrite `arguments` so that the session's name includes the user (machine/sessions.py)."""
+    `ONCE session seq COMMAND …` executes a command at most once (machine/sessions.py). For ONCE, also rewrite
+    `arguments` so that the session's name includes the user. No other user can then fetch the stored
+    replies."""
     error = description.check(arguments) if description.check is not None else None
     if error is not None or description.name != b"ONCE":
         return error

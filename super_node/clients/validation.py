@@ -1,10 +1,14 @@
-"""The checks that the receiving node runs before a command may go into the log.
+"""The checks that the receiving node runs before a command may go into the Raft log.
 
-The ledger cannot run them, because its replies must be the same on every node. Whether a JSONPath, an account
-or a time zone is valid depends on the release of a library. All other errors are left to the state machine.
+These commands work on the ledger, the part of the replicated state with the scored services (followers),
+their points and their pay. The ledger's replies must be the same on every node. So the ledger cannot run a
+check that depends on this node's users or on the release of a library. For example, libraries decide whether
+a JSONPath, a payment account or a time zone is valid.
 
-Each verifier returns an error, or None if the command may be logged. `known_rules()` is the newest rules
-version (runtime/rules.py) that all connected members support.
+Some checks reject a feature until all nodes are upgraded. `known_rules()` is the newest rules version, the
+version of the state machine's behavior (runtime/rules.py), that all connected members support.
+
+Each verifier returns an error, or None if the command may go into the log.
 """
 
 from __future__ import annotations
@@ -42,7 +46,9 @@ _NO_PAYEE_DETAILS = Error(
 
 
 def why_not_logged(connection: Connection, command: Command, arguments: Arguments) -> Error | None:
-    """Return an error that the ledger could not detect or explain, or else None. This looks inside ONCE."""
+    """Return the error if this node must keep the command out of the Raft log, or else None.
+
+    For `ONCE session seq COMMAND …`, check the inner command."""
     if command.reach is Reach.COMMAND:
         inner = lookup(arguments[3:])
         if isinstance(inner, Error):
@@ -54,8 +60,9 @@ def why_not_logged(connection: Connection, command: Command, arguments: Argument
     try:
         return None if verify is None else verify(connection, arguments)
     except RefusedError as refused:
-        # The ledger rejects an invalid FOLLOWER CHECK itself, according to the active rules version. But a
-        # leader that runs release 0.8.0 does not accept the command with more than MAX_WORDS_8 arguments.
+        # A verifier could not parse the command. An invalid FOLLOWER CHECK is left to the ledger, which
+        # parses it by the active rules version. The exception is a command with more than MAX_WORDS_8
+        # arguments, because a leader that runs release 0.8.0 would not pass it to the ledger.
         if command.name == b"FOLLOWER CHECK" and len(arguments) <= MAX_WORDS_8:
             return None
         return refused.error
@@ -63,6 +70,7 @@ def why_not_logged(connection: Connection, command: Command, arguments: Argument
 
 def _follower_check(connection: Connection, arguments: Arguments) -> Error | None:
     if connection.server.backend.known_rules() >= Rules.TYPED_CHECKS:
+        # From this version on, the ledger normalizes some spellings before it parses the health check.
         arguments = [*arguments[:3], *words_as_meant(arguments[3:])]
     url = arguments[3]
     check = parse_check(url, arguments[4:])
@@ -71,7 +79,7 @@ def _follower_check(connection: Connection, arguments: Arguments) -> Error | Non
     if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(arguments):
         return _not_upgraded("0.9.0")
 
-    for warning in check_warnings(check):  # warnings are only logged, because programs expect the reply OK
+    for warning in check_warnings(check):  # not sent to the client, because programs expect the reply OK
         log.warning("FOLLOWER CHECK %s: %s", ledger_arguments.follower_id(arguments[2]), warning)
     return None
 
@@ -84,7 +92,7 @@ def _not_upgraded(release: str) -> Error:
 
 
 def _fits_version_8(arguments: Arguments) -> bool:
-    """Return whether rules version 8 accepts this FOLLOWER CHECK."""
+    """Return whether rules version 8, that of release 0.8.0, accepts this FOLLOWER CHECK."""
     try:
         parse_check_8(arguments[3], arguments[4:])
     except RefusedError:
@@ -93,12 +101,13 @@ def _fits_version_8(arguments: Arguments) -> bool:
 
 
 def _follower_set(connection: Connection, arguments: Arguments) -> Error | None:
+    # Parse the command only if it may have a JSONPath, or if some member may not support its health check.
     has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, arguments))
     if not has_paths and connection.server.backend.known_rules() >= Rules.TLS_TEXT:
         return None
 
     settings = roster.parse_settings(arguments[3:])
-    has_url = settings.check and b"/" in settings.check[0]
+    has_url = settings.check and b"/" in settings.check[0]  # CHECK may be missing, or OFF
     return _why_unusable(connection, settings.parse_check()[0]) if has_url else None
 
 
@@ -162,12 +171,13 @@ def _fleet_announce(_connection: Connection, arguments: Arguments) -> Error | No
 def _login(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify a LOGIN command, which also requires the permission for ACL SETUSER.
 
-    A user who can issue logins can become any user, so the rules `+@all -acl` must not permit that."""
+    A user who can issue login links for the web pages can become any user. So the ACL rules `+@all -acl` must
+    not permit these commands."""
     if denied := connection.user.refusal(COMMANDS[b"ACL SETUSER"], arguments):
         return denied
 
     name = arguments[2]
-    rules = arguments[5:]  # only LOGIN ADD has rules
+    rules = arguments[5:]  # only LOGIN ADD has ACL rules
     if rules and name.decode("latin-1") in connection.server.users.by_name:
         return Error(f"ERR the user {name.decode()} already exists in the users file")
     if any(rule.startswith((b">", b"<")) for rule in rules):  # a password must not reach the log
@@ -184,7 +194,9 @@ def _login(connection: Connection, arguments: Arguments) -> Error | None:
 def _settings_set(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify SETTINGS SET, which also requires the permission for PLAN SET or for ACL SETUSER.
 
-    A user who chooses the mail server or the pages' address can receive other users' login links."""
+    A setting under `payouts.` requires PLAN SET, which changes the pay plan. Any other setting requires ACL
+    SETUSER, because a user who chooses the mail server or the web pages' address can receive other users'
+    login links."""
     key = arguments[2].decode("latin-1")
     equivalent = b"PLAN SET" if key.startswith("payouts.") else b"ACL SETUSER"
     if denied := connection.user.refusal(COMMANDS[equivalent], arguments):
@@ -198,9 +210,8 @@ def _settings_set(connection: Connection, arguments: Arguments) -> Error | None:
         value = valid_value(key, decoded)
         if key == PAYER_IBAN and value:
             return _checksum("".join(value.split()).upper())
-    except (
-        RefusedError
-    ) as refused:  # rejected here, because the limit on JSON's nesting differs between nodes
+    except RefusedError as refused:
+        # Invalid JSON is not left to the ledger, because the limit on its nesting differs between nodes.
         return refused.error
     except ConfigError as error:
         return Error(f"ERR {error}")

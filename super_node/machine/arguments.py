@@ -140,7 +140,7 @@ def expiry_ms(time: tuple[bytes, bytes], now_ms: int, command: str) -> int:
         number *= 1000
     if unit in (b"EX", b"PX"):
         number += now_ms
-    if number > MOST:
+    if number > MOST:  # the largest signed 64-bit integer
         raise invalid_expire_time(command)
     return number
 

@@ -191,8 +191,8 @@ class ExpiryTimes:
     """The expiry time of each key that has one.
 
     A heap finds the earliest time. For every key with an expiry, the heap has an item at that time or at an
-    earlier time. An item that is too early is corrected only when it reaches the top. So a key whose expiry
-    is extended often does not fill the heap.
+    earlier time. Extending an expiry adds no item: the item that is now too early is corrected when it
+    reaches the top. So a key whose expiry is extended often does not fill the heap.
     """
 
     __slots__ = ("_heap", "at_ms")
@@ -234,9 +234,9 @@ class ExpiryTimes:
     def take_due(self, now_ms: int) -> list[bytes]:
         """Return the keys that expire at or before `now_ms`, earliest first, and forget their expiry times.
 
-        The keys are recorded in KeyVersions in this order, so the order must be the same on every node. They
-        are sorted for that reason. The heap's own order depends on calls of next_ms(), which are not
-        replicated, and on when the node last loaded a snapshot."""
+        The keys are recorded in KeyVersions in this order, and that table is replicated state. They are
+        therefore sorted. The heap's own order differs between nodes, because it depends on calls of next_ms()
+        and on when the node last loaded a snapshot."""
         due: list[tuple[int, bytes]] = []
         heap = self._heap
         while heap and heap[0][0] <= now_ms:
@@ -291,7 +291,7 @@ class KeyVersions:
         self.turned = 0  # the index of the last rotation; `recent` has only changes after it
         self.weighed = 0  # how many keys of `recent` are counted in `weight`
         self.weight = 0  # the total length of those keys
-        self.limit = _WEIGHED_AT_ONCE  # the size of `recent` at which the machine must call rotate_if_full()
+        self.limit = _WEIGHED_AT_ONCE  # the size of `recent` at which rotate_if_full() must be called
 
     def last_change(self, key: bytes) -> int:
         """Return the index of the key's last change, or an upper bound if that change has been discarded."""

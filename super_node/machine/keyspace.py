@@ -44,6 +44,7 @@ _STRING = Simple("string")
 _NONE = Simple("none")
 _NO_SUCH_KEY = Error("ERR no such key")
 
+# A command's `rules` option is the version of the state machine's behavior that added it (runtime/rules.py).
 _generic = partial(command, on=KeyValue, group="generic")
 _server = partial(command, on=KeyValue, group="server")
 
@@ -122,7 +123,7 @@ def _expire(kv: KeyValue, arguments: Arguments, from_ms: int, unit_ms: int) -> R
     conditions = expire_conditions(arguments[3:])
     duration_ms = integer(arguments[2]) * unit_ms
     expires_at = from_ms + duration_ms
-    if duration_ms < LEAST or expires_at > MOST:
+    if duration_ms < LEAST or expires_at > MOST:  # outside the signed 64-bit range
         raise invalid_expire_time(arguments[0].decode().lower())
 
     if key not in kv.values or not conditions.hold(expires_at, kv.expiries.get(key)):
@@ -192,9 +193,9 @@ def copy(kv: KeyValue, arguments: Arguments) -> Reply:
         return 0
 
     value = kv.values[source]
-    kv.copied.spend(kv.entry, len(value))
-    # The bytes are really copied. A node that shared them would need more memory after a restart than it
-    # appears to need now.
+    kv.copied.spend(kv.entry, len(value))  # raises RefusedError if this log entry has copied too much
+    # The bytes are really copied. A snapshot stores each key's value separately, so a node that shared the
+    # bytes would need more memory after a restart than it appears to need now.
     kv.put_until(destination, memoryview(value).tobytes(), kv.expiries.get(source))
     return 1
 
@@ -298,6 +299,7 @@ def _seconds(ms: int) -> int:
 
 @_server("DBSIZE", READ, arity=1, help="Returns the number of keys")
 def dbsize(kv: KeyValue, _arguments: Arguments) -> Reply:
+    # Do not count the keys that have expired, but that no log entry has removed yet.
     hidden = sum(at_ms <= kv.reader_ms for at_ms in kv.expiries.values()) if kv.hides_any() else 0
     return len(kv.values) - hidden
 

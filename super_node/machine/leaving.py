@@ -2,6 +2,9 @@
 
 OWNER UNSETTLED lists what is still open for the owner, such as enrolled services or unpaid periods. OWNER
 ERASE erases the owner's personal data, and requires that nothing is open.
+
+Both work on the ledger, the part of the replicated state with the services, their points and their pay. The
+ledger also calls a service a *follower*.
 """
 
 from __future__ import annotations
@@ -36,18 +39,19 @@ KEPT = (
     "earlier backups, sheets, downloaded files, mails and the log of notifications: delete these yourself",
 )
 
+# These commands are not allowed in MULTI (`nested`), and need every member to support Rules.ERASURE.
 _owner = partial(handler, group="fleet", admin=True, nested=False, rules=Rules.ERASURE)
 
 
 def _unsettled(ledger: Ledger, context: Context, owner: str) -> Unsettled:
     """Return everything that is still open for the owner. Raise RefusedError if there is no such owner."""
-    booking.require_current(ledger)
+    booking.require_current(ledger)  # raises RefusedError while a payout is still being booked
     if owner not in ledger.owners:
         raise RefusedError(f"ERR there is no owner {owner}: OWNER LIST has the ids")
 
-    interval = ledger.intervals.open
+    interval = ledger.intervals.open  # the current round of health checks, or None
     enrolled = []
-    checking = []
+    checking = []  # the retired services that still have a slot in that round
     for name in erasure.services_of(ledger, owner):
         if not ledger.timesheet_of(ledger.known(name)).retired:
             enrolled.append(name)
@@ -87,7 +91,7 @@ def _pending_payouts(ledger: Ledger, owner: str) -> Iterator[str]:
 
 def _ever_owned(ledger: Ledger, owner: str) -> Iterator[str]:
     """Yield the services that the owner has or had, also through a correction. A name may repeat."""
-    for name, terms in ledger.terms.latest.items():
+    for name, terms in ledger.terms.latest.items():  # a service's terms include its owner
         if terms.owner == owner or owner in [former.owner for former in terms.former_owners]:
             yield name
     for name, corrections in ledger.corrections.by_follower.items():
@@ -98,7 +102,8 @@ def _ever_owned(ledger: Ledger, owner: str) -> Iterator[str]:
 def _unpaid_periods(ledger: Ledger, context: Context, owner: str) -> Iterator[str]:
     """Yield the pay periods in which the owner has a share, and which have no complete payout yet.
 
-    Periods before the first pay plan and the first payout are skipped, because nobody will pay them."""
+    Expired periods are skipped. So are the periods before the first one that has a pay plan or a payout,
+    because nobody will pay them."""
     followers = [ledger.known(name) for name in dict.fromkeys(_ever_owned(ledger, owner))]
     payouts = payouts_by_period(ledger)
 

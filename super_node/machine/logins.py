@@ -1,10 +1,17 @@
 """Logins to the web pages: invitations, single-use links, sessions, and the forms that users have completed.
 
-This state is replicated, so a session is valid on every node, and a logout ends it everywhere. The log
-contains only hashes of the secrets. All commands are idempotent. web/sessions.py sends the internal commands,
-whose names begin with "~". A link, a session and a completed form are each stored as a Ticket.
+A *user* is a name with ACL rules. A user's *login* is the record of that user's access to the pages: a role,
+an email address, and the tickets. A Ticket is a link, a browser session or a completed form.
+
+The logins are stored in the ledger, the part of the replicated state that also has the scored services and
+their pay. So a session is valid on every node, and a logout ends it everywhere. The Raft log contains only
+hashes of the secrets. All commands are safe to retry. web/sessions.py sends the internal commands, whose
+names begin with "~".
 
 An *owner* runs services and is paid for them. The *staff* are all users who do not belong to an owner.
+
+A parameter named `rules` holds ACL rules. In contrast, `context.rules` and Rules are the rules version, the
+version of the state machine's behavior that all members apply (runtime/rules.py).
 """
 
 from __future__ import annotations
@@ -51,13 +58,14 @@ SESSION_S = 12 * 3600
 MAX_LINKS = 5
 MAX_SESSIONS = 10
 MAX_FORMS = 100
-# The most mails to one user within LINK_S. A user who is denied another mail therefore has a valid link.
+# The most mails to one user within LINK_S, which is how long a mailed link is valid. A user who is denied
+# another mail has therefore been sent a link that has not expired.
 MAX_MAILS = 3
 MAX_USERS_OF_ADDRESS = 20
 MAX_PROPOSALS = 20
 USERS_PER_PAGE = 1000
-_ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # an ACL key pattern for one owner or one follower
-# The internal writes that a node may submit for its web pages, and forward to the leader.
+_ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # an ACL key pattern for one owner or one service
+# The internal writes that a node may submit and forward to the leader. Not all of them come from web pages.
 FROM_PAGES = (
     b"~LOGIN",
     b"~LOGOUT",
@@ -93,7 +101,7 @@ class Directory(NamedTuple):
 
         The user's name is not enough: the user's ACL rules must also be limited to that owner."""
         owner = self.ledger.owners.get(user.removeprefix(OWNER_PREFIX))
-        if owner is None or owner.id == user:
+        if owner is None or owner.id == user:  # if they are equal, the name lacks OWNER_PREFIX
             return None
         return owner if rights_of(self.users.lines.get(user, "")).keys == [f"owner:{owner.id}"] else None
 
@@ -110,7 +118,9 @@ class Directory(NamedTuple):
 
     @property
     def requires_second_user(self) -> bool:
-        """Whether the command comes from a web page while payouts require approval. See machine/staff.py."""
+        """Whether changes to the staff's logins need a second user's confirmation (machine/staff.py).
+
+        They do if the command comes from a web page while payouts require approval."""
         context = self.context
         is_page = context.actor.in_browser and context.rules >= Rules.TWO_PEOPLE
         return is_page and self.ledger.requires_approval(context.at_ms)
@@ -164,7 +174,10 @@ class Directory(NamedTuple):
         self.note_change(user, before, notifies=notifies)
 
     def note_change(self, user: str, before: str | None, *, notifies: bool = True) -> None:
-        """If the user's rules differ from `before`, record that in the audit trail and log the user out."""
+        """If the user's ACL rules differ from `before`, record that in the audit trail and log the user out.
+
+        Also drop the proposed logins by and for the user. With `notifies`, notify the staff if the user is
+        one of them. `before` is None for a new user."""
         after = self.users.lines.get(user)
         if before == after:
             return
@@ -182,17 +195,18 @@ class Directory(NamedTuple):
         if before is None or after is None:  # the next user with this name may be another person
             logins.by_user.pop(user, None)
         if after is None and user.startswith(OWNER_PREFIX):
-            logins.of(user).deleted = True
+            logins.of(user).deleted = True  # no invitation may create this user again
         if self.is_revoked(user):
             self.login(user).email = ""
         if after is None or after.startswith("off"):
-            void_proposals(self.ledger, self.context, user)
+            void_proposals(self.ledger, self.context, user)  # the user's proposed payment accounts and URLs
         logins.log_out(user)
 
     def mail(self, kind: NoticeKind, user: str) -> bool:
-        """Ask the `notify` program to mail a login link, and return whether a mail was requested.
+        """Ask `notify`, the separate program that sends mail, to mail a login link.
 
-        No mail is requested if the user has no address, or has recently been sent too many mails."""
+        Return whether a mail was requested. No mail is requested if the user has no address, or has recently
+        been sent too many mails."""
         now = self.context.at_ms
         email = self.email(user)
         recent = [mailed_at for mailed_at in self.login(user).mailed_at if now < mailed_at + 1000 * LINK_S]
@@ -209,8 +223,10 @@ class Directory(NamedTuple):
     @property
     def is_mailing(self) -> bool:
         """Whether a `notify` program is running that can mail login links."""
-        if self.ledger.lineage.successor is not None:
+        if self.ledger.lineage.successor is not None:  # a restored cluster has replaced this cluster
             return False
+
+        # The program holds a lease. If it can mail links, it stores the lease's generation under LINKS_MARK.
         lease = self.ledger.notices.lease
         if lease is None or lease.until <= self.context.at_ms:
             return False
@@ -249,6 +265,8 @@ UserName = Annotated[str, _parse_user]
 Email = Annotated[str, parse_email]
 LinkSeconds = Annotated[int, WithLedger(_parse_link_seconds)]
 
+# No command here is allowed in MULTI (`nested`). `granted_with` names another command whose permission also
+# grants this command.
 _command = partial(handler, on=Directory, nested=False, rules=Rules.LOGINS)
 _admin = partial(_command, group="fleet", admin=True, granted_with="acl|setuser")
 _internal = partial(_command, group="internal")
@@ -279,6 +297,7 @@ def _needs_second_user(directory: Directory, user: str, email: str, rules: Seque
     """Return whether the change could let the acting user log in as another user."""
     if user == directory.context.actor.user or _is_sole_staff_member(directory):
         return False
+    # With ACL rules, the command may create the user. Without them, it can only create the user's login.
     is_new = user not in (directory.users.lines if rules else directory.ledger.logins.by_user)
     return is_new or directory.is_revoked(user) or email != directory.login(user).email
 
@@ -289,6 +308,7 @@ def _is_sole_staff_member(directory: Directory) -> bool:
     Nobody could then confirm a proposal, so this user may add the first colleague alone."""
     ledger = directory.ledger
     approval = ledger.settings.values.get(APPROVAL)
+    # Collect the staff except auditors, the user who set the approval, and all who made or approved a payout.
     users = {user for user, login in ledger.logins.staff().items() if login.role != LoginRole.AUDITOR}
     users.add(approval.user if approval else "")
     for book in ledger.books.payouts.values():
@@ -317,7 +337,7 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
 
     ledger.audit(context, AuditAction.USER_PROPOSE, None, {"name": user, "email": email})
     waiting[user] = Proposal(
-        serial=ledger.audit_trail.newest,
+        serial=ledger.audit_trail.newest,  # the number of the audit entry above
         by=context.actor.user,
         until=context.at_ms + PROPOSAL_MS,
         user=user,
@@ -408,9 +428,10 @@ def register_link(
 
 @_admin("LOGIN REVOKE user", WRITE, help="Turns a user off, and ends its sessions and links")
 def revoke(directory: Directory, context: Context, user: UserName) -> Reply:
-    """Revoke a user. A user from the users file cannot be disabled here, and loses only the login.
+    """Revoke a user.
 
-    The login consists of the user's address, sessions and links."""
+    A user from a node's users file is not replicated, so it cannot be disabled here. It loses only its login,
+    which consists of its address, sessions and links."""
     ledger = directory.ledger
     if user in directory.users.lines:
         directory.change_user(user, [b"off", b"resetpass"])
@@ -420,7 +441,7 @@ def revoke(directory: Directory, context: Context, user: UserName) -> Reply:
         del ledger.logins.by_user[user]
         ledger.audit(context, AuditAction.USER_LOGOUT, None, {"name": user})
 
-    void_proposals(ledger, context, user)
+    void_proposals(ledger, context, user)  # the user's proposed payment accounts and URLs
     return OK
 
 
@@ -433,7 +454,7 @@ def restore(directory: Directory, _context: Context, user: UserName) -> Reply:
 
 
 def restore_user(directory: Directory, user: str) -> None:
-    """Apply LOGIN RESTORE without asking for a second user."""
+    """Undo a user's revocation, as LOGIN RESTORE does, but without asking for a second user."""
     directory.login(user).deleted = False
     if user in directory.users.lines:
         directory.change_user(user, [b"on"])

@@ -1,13 +1,18 @@
 """The replicated state machine, which holds the keys, the ledger, the sessions and the users.
 
+The ledger has the services that the cluster scores (followers), their points and their pay. A session stores
+the replies to recent commands, so that a retry is not executed twice. `Machine.rules` is the rules version,
+the version of the machine's behavior that all members apply (runtime/rules.py). Commands whose names begin
+with "~" are internal: only nodes send them.
+
 The state changes only by applying log entries in order. The machine is deterministic: the same entries give
 the same state and the same replies on every node (paper section 2). The time is the leader's timestamp inside
 the entry, never this node's clock. This module stores nothing on disk, so a restarted node applies its log
 again.
 
 A logged command with invalid arguments gets an Error reply, which is the same on every node. It must not
-raise an exception, because that entry would stop every node permanently. The machine raises only for an entry
-that this release cannot understand, because the node would diverge if it continued.
+raise an exception, because that entry would stop every node permanently. Applying raises only for an entry
+that is out of order or that this release cannot understand, because the node would diverge if it continued.
 
 Only the worker, the thread that runs the Raft loop, may call the machine's methods.
 """
@@ -82,7 +87,8 @@ from super_node.security.rights import mark_of
 _Row = tuple[Callable[[Arguments], Reply], int, int, bool]
 _Table = dict[bytes, _Row]  # by the command's name, in upper case and in lower case
 
-# Up to these limits, computing a digest takes no longer than forking a child to compute it. See is_small().
+# Up to these limits, computing a digest (a hash of the state) takes no longer than forking a child to compute
+# it. The weight counts rows, and the ledger's followers and claims count extra. See is_small().
 SMALL_WEIGHT = 10_000
 SMALL_BYTES = 1 << 20
 _LEDGER_ROW_WEIGHT = 10
@@ -107,7 +113,7 @@ class Machine(ReplicatedMachine):
     """Applies log entries and serves reads.
 
     `kv`, `ledger`, `sessions` and `users` are the replicated state. `cluster_name` is part of the digest.
-    Only tests change the inherited `newest_rules`.
+    The inherited `newest_rules` is the newest rules version that this release supports. Only tests change it.
     """
 
     def __init__(self, cluster_name: str) -> None:
@@ -143,7 +149,7 @@ class Machine(ReplicatedMachine):
             for spelling in (name, name.lower()):
                 if description.nested:
                     self._nested[spelling] = row
-                if description.nested or writes:
+                if description.nested or writes:  # a read may be logged only if MULTI accepts it
                     self._logged[spelling] = row
                 if not writes:
                     self._reads[spelling] = row
@@ -153,9 +159,11 @@ class Machine(ReplicatedMachine):
         return Context(self.applied_index, self.applied_term, self.kv.at_ms, self.rules, self._actor)
 
     def _with_ledger(self, description: Command, arguments: Arguments) -> Reply:
-        """Execute a command of the ledger. An owner's login may name only the owner's own followers."""
-        self.ledger.events.worked_on += 1
-        if description.name in REFUSED_COMMANDS:
+        """Execute a command of the ledger.
+
+        An owner, who is paid for some followers, may name only those followers."""
+        self.ledger.events.worked_on += 1  # a measure of work, which server/application.py reads
+        if description.name in REFUSED_COMMANDS:  # these fail once a restored cluster has replaced this one
             self.ledger.lineage.require_not_superseded()
         if self._actor is not UNNAMED and self._actor.owner and description.reach is Reach.FOLLOWER:
             follower_id = arguments[2]
@@ -212,9 +220,9 @@ class Machine(ReplicatedMachine):
         """Apply the next entry, and return one reply for each command. `at_ms` is the leader's timestamp.
 
         If `want_replies` is False, skip the reads and return []. Raise OutOfOrderError, UnknownCommandError
-        or PrereleaseError, which are all fatal.
+        or PrereleaseError if the entry cannot be applied. All three are fatal.
         """
-        # Only the first reward policy in the log is checked for data from before release 0.1.0.
+        # A log from before release 0.1.0 is recognized by its first reward policy (the settings for scoring).
         if self.ledger.policy is None and has_prerelease_policy(commands):
             raise PrereleaseError(f"entry {index} of this cluster's log")
         if index != self.applied_index + 1:
@@ -244,7 +252,9 @@ class Machine(ReplicatedMachine):
         return replies if want_replies else []
 
     def _find(self, table: _Table, arguments: Arguments) -> _Row:
-        """Return the row of a subcommand, or of a command in mixed case. Raise UnknownCommandError."""
+        """Return the row of a subcommand, or of a command in mixed case.
+
+        Raise UnknownCommandError if the table has no such command."""
         name = arguments[0].upper()
         if name in CONTAINERS and len(arguments) > 1:
             name += b" " + arguments[1].upper()
@@ -277,6 +287,7 @@ class Machine(ReplicatedMachine):
         description = lookup(arguments)
         if not isinstance(description, Command) or description.on is not KeyValue:
             return False
+        # A command that names no key, such as KEYS or DBSIZE, may touch any key.
         return description.keys == NO_KEY or any(kv.hides(key) for key in arguments[1:])
 
     def _execute(self, table: _Table, arguments: Arguments) -> Reply:
@@ -321,7 +332,7 @@ class Machine(ReplicatedMachine):
         return self.kv.expiry.next_ms()
 
     def digest(self) -> str:
-        """Return the SHA-256 of all replicated state, in hex.
+        """Return the digest, which is the SHA-256 of all replicated state, in hex.
 
         The digest is equal on all nodes that have applied the same entries. Raise InvariantError if the
         ledger is inconsistent."""
@@ -484,12 +495,15 @@ def as_user(machine: Machine, arguments: Arguments) -> Reply:
     mark = arguments[2]
     if mark_of(machine.users.lines.get(name, "")) != mark:
         return CHANGED
+    # `forwarded` accepts every command that a log entry may contain, such as ~EXEC.
     return machine.run_inside([arguments[3:]], forwarded=True)[0]
 
 
 @_internal("~BY user role", WRITE, arity=(4, ANY), rules=Rules.OWNERS, help="Carries out a user's command")
 def by_user(machine: Machine, arguments: Arguments) -> Reply:
-    """Execute `~BY user role COMMAND ...`. See clients/attribution.py."""
+    """Execute `~BY user role COMMAND ...`, which names the command's user for the ledger.
+
+    ~FOR does the same for a read outside the log. See clients/attribution.py."""
     return machine.run_as(arguments, logged=True)
 
 
@@ -508,6 +522,7 @@ def version(machine: Machine, _arguments: Arguments) -> Reply:
 
 @_internal("~EXPIRE", WRITE, arity=1, help="Lets due keys go, as the beginning of every entry does")
 def expire_due(_machine: Machine, _arguments: Arguments) -> Reply:
+    """Do nothing. Applying the entry has already advanced the log time and removed the expired keys."""
     return OK
 
 
@@ -530,12 +545,15 @@ def raise_rules(machine: Machine, arguments: Arguments) -> Reply:
 
 
 def activate_rules(machine: Machine, version: int) -> None:
-    """Activate a rules version unless a newer version is active, and migrate the state to that version."""
+    """Activate a rules version unless a newer version is active, and migrate the state to that version.
+
+    runtime/rules.py describes the feature behind each name in Rules."""
     before = machine.rules
     machine.rules = max(before, version)
 
     if before < Rules.BOOKS <= version:
         booking.catch_up(machine.ledger, machine.context())
+    # The upgrade is from release 0.9.0, and skips 0.10.0.
     if before == Rules.OWNERS and version >= Rules.OWN_COLUMNS:
         machine.ledger.followers_of_0_9 = len(machine.ledger.followers.in_order)
     # A new cluster starts with the first version, so that step does not count as an upgrade.
@@ -548,6 +566,7 @@ def activate_rules(machine: Machine, version: int) -> None:
         complete_revocations(machine.directory())
     if before < Rules.FORMER_DOMAINS <= version:
         catch_up_with_url(machine.ledger, machine.context().at_ms)
+    # The upgrade skips release 0.12.0.
     if Rules.FIRST < before < Rules.NOTICE_DETAILS and version >= Rules.WEBHOOK_TITLES:
         machine.ledger.keeps_titles_of_0_11 = True
 

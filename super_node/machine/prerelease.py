@@ -1,8 +1,11 @@
-"""Loads the state of commit 74e8c6b, the program before release 0.1.0, for `restore`.
+"""Loads the state of commit 74e8c6b, the program before release 0.1.0, for the command `restore`.
 
-That program scored followers (the monitored services) by other rules. Applying its log under the current
-rules would change balances, so a node refuses to run on that log. Instead, `restore` imports the state after
-the log's last entry.
+That program scored followers (the monitored services) differently. Applying its Raft log with the current
+code would change their balances of points, so a node refuses to run on that log. Instead, `restore` imports
+the state after the log's last entry.
+
+The followers are stored in the ledger, a part of the replicated state. An *interval* is one round of scoring,
+in which each follower has a slot, its *turn*. A *claim* is a follower's request to redeem points.
 
 The state is a sequence of frames, which is split into chunks at arbitrary positions. A frame consists of the
 content's length (u32, little endian), a section number (u8), and the content in msgpack:
@@ -11,7 +14,7 @@ content's length (u32, little endian), a section number (u8), and the content in
     2  values    [keys, values]
     3  expiries  [keys, times in ms]
     4  versions  the recent changes for WATCH; ignored, because they mean nothing to a new cluster
-    5  sessions  a list of sessions, [name, last used, [[number, reply], ...]],
+    5  sessions  a list of ONCE's sessions (raft/sessions.py), [name, last used, [[number, reply], ...]],
                  and of tombstones, [hour, 8 bytes for each tombstone]
     6  ledger    [kind, content]; see _import_ledger
     7  end       always the last frame
@@ -228,7 +231,7 @@ def _import_claim(ledger: Ledger, old: _Claim) -> None:
         ledger.claims[key(claim.node, claim.id)] = claim
     else:
         ledger.refused_claims[claim.node] = claim
-    if claim.applied_index > ledger.outbox.projected_index:
+    if claim.applied_index > ledger.outbox.projected_index:  # the claim is not in MongoDB yet
         ledger.outbox.rows.append(claim)
 
 
@@ -267,7 +270,9 @@ def _import_follower(ledger: Ledger, old: _Follower) -> None:
             follower.excused += 1
     follower.balance = old.balance
     if old.earned and not follower.answered:
-        follower.answered = 1  # a follower that has never reported could be evicted to make room for another
+        # The follower has earned points, so it has reported before its latest turns. With a count of 0, it
+        # could be evicted to make room for another follower.
+        follower.answered = 1
 
     if old.state == ACTIVE:  # schedule the follower in the first interval that still has room
         follower.next_turn = ledger.intervals.last + 1 + followers.counts[ACTIVE] // MAX_TURNS

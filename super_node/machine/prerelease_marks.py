@@ -30,7 +30,8 @@ class PrereleaseError(OtherReleaseError):
 def has_prerelease_policy(commands: list[list[bytes]]) -> bool:
     """Return whether an entry's commands contain a reward policy of 74e8c6b.
 
-    Every leader puts its policy into its first entry."""
+    The policy holds the settings for scoring. Every leader puts its policy into its first entry. ~TERM and
+    ~OPEN are the internal commands that can contain a policy."""
     return any(
         arguments[0] in (b"~TERM", b"~OPEN") and _POLICY_KEY in b" ".join(arguments) for arguments in commands
     )

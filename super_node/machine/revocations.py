@@ -1,6 +1,10 @@
 """Reapplies the revocations of users that the audit trail records.
 
-This is needed after a restore from a backup, and on activating certain rules versions (runtime/rules.py).
+A user is revoked by being disabled or deleted. A user's *login* is the record of its access to the web pages
+(machine/logins.py). An *owner* is a person who is paid for services.
+
+Reapplying is needed after a restore from a backup. It is also needed on activating certain rules versions,
+which are versions of the state machine's behavior (runtime/rules.py).
 """
 
 from __future__ import annotations
@@ -21,7 +25,7 @@ class _User(msgspec.Struct, frozen=True):
     """A user as `audited_change` in machine/users.py describes it."""
 
     name: str
-    rules: str = ""
+    rules: str = ""  # the ACL rules, without passwords
     passwords: int = 0
     new_passwords: int = 0
 
@@ -62,8 +66,8 @@ def remember_deleted_owners(directory: Directory) -> None:
 def complete_revocations(directory: Directory) -> None:
     """Complete the revocations that still apply. This runs when Rules.LASTING_REVOCATIONS is activated.
 
-    Older rules left a revoked user's proposals open. An older `restore` marked a login as revoked, but left
-    its user enabled."""
+    Older rules versions did not reject a revoked user's open proposals of a new payment account or URL. An
+    older release's `restore` marked a login as revoked, but left its user enabled."""
     latest = {change.user: change for change in _changes(directory, "user")}
     proposers = {request.user for request in directory.ledger.requests.open.values()}
     for user, change in latest.items():
@@ -77,8 +81,8 @@ def complete_revocations(directory: Directory) -> None:
 def after_restore(directory: Directory, serial: int) -> None:
     """Log out all users, and reapply the changes to users that happened after the backup.
 
-    These changes are the entries of the audit trail after the number `serial`. Every user that they name
-    also loses the stored email address."""
+    `restore` has added these changes to the audit trail, as the entries after the number `serial`. Every user
+    that they name also loses the stored email address."""
     logins = directory.ledger.logins
     logins.proposals.clear()
     for login in logins.by_user.values():
@@ -100,13 +104,13 @@ def after_restore(directory: Directory, serial: int) -> None:
 
 
 def _reapply(change: _Change, lines: dict[str, str]) -> None:
-    """Apply a change from the audit trail to the users' rules in `lines`.
+    """Apply a change from the audit trail to the users' ACL rules in `lines`.
 
     The audit trail records only the number of passwords. If a password was removed, it could have been any
     of the user's passwords, so all of them are dropped."""
     old = change.old
     new = change.new
-    if old is None or new is None:
+    if old is None or new is None:  # the user was created or deleted, so no earlier user of that name remains
         lines.pop(change.user, None)
     elif change.user in lines:
         rights = rights_of(new.rules)

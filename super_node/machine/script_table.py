@@ -3,8 +3,8 @@
 machine/scripts.py implements each script in Python.
 
 To add a script, run `make libraries NEWEST=1`, which names the unknown scripts and prints their text. Add a
-row under a new rules version (runtime/rules.py), so that all nodes support the script from the same log entry
-on. A row that has been released must never change.
+row under a new rules version, which is a version of the state machine's behavior (runtime/rules.py). All
+nodes then support the script from the same log entry on. A row that has been released must never change.
 """
 
 from __future__ import annotations
@@ -76,7 +76,8 @@ TABLE: dict[Rules, list[tuple[str, Script, str]]] = {
 
 KNOWN = {sha.encode(): (script, rules) for rules, rows in TABLE.items() for sha, script, _ in rows}
 
-# A session may store these replies, which makes them replicated state. So their text must never change.
+# ONCE stores a command's reply in the replicated state, for retries. The text of these replies must therefore
+# never change, or nodes of different releases would have different states.
 UNKNOWN = "ERR unknown script"
 _INSTEAD = (
     "a super node runs no Lua, only the scripts of the libraries in docs/redis.md. Use a release named "

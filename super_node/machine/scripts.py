@@ -2,8 +2,8 @@
 
 machine/script_table.py maps each script to a function here. The function returns the reply that Redis returns
 for the script. One difference is that an invalid argument is rejected before anything changes, whereas the
-Lua script would stop halfway. A function that has been released must never change, so a script that behaves
-differently gets a new function.
+Lua script would stop halfway. Nodes of different releases must apply a log entry alike, so a released
+function must never change. A script that behaves differently gets a new function.
 
 The docstrings refer to a script's arguments by the names in `takes`. Only the thread that applies log entries
 may call these functions.
@@ -125,7 +125,7 @@ def delete_all_locks(kv: KeyValue, _keys: Arguments, _arguments: Arguments) -> R
 
 
 def _delete_prefix(kv: KeyValue, prefix: bytes) -> int:
-    kv.searched.spend(kv.entry, len(kv.values))
+    kv.searched.spend(kv.entry, len(kv.values))  # raises RefusedError if this log entry searches too much
     matching = [key for key in kv.values if key.startswith(prefix)]
     for key in matching:
         kv.remove(key)
@@ -510,6 +510,6 @@ def _window_ms(kv: KeyValue, seconds: bytes) -> int:
 def _slide(kv: KeyValue, previous: bytes, current: bytes, window_ms: int) -> None:
     """If the current window has ended, make it the previous window and start a new current window."""
     ttl_ms = kv.ttl_ms(current)
-    if 0 < ttl_ms < window_ms:
+    if 0 < ttl_ms < window_ms:  # a key lives for two windows, so its first window has ended
         rename(kv, [b"RENAME", current, previous])
         kv.put_until(current, b"0", kv.at_ms + ttl_ms + window_ms)

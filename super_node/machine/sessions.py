@@ -5,12 +5,13 @@ again, even if that reply was an error. A client's newest number may be up to KE
 oldest number whose reply is still outstanding. A reply larger than MAX_STORED_REPLY_BYTES is returned only
 once, and a retry gets an error. raft/sessions.py defines both limits.
 
-A node with a users file logs `ONCE user:session …`, and a node without a users file logs `Once session …`.
-Every release executes both spellings as the same command. The spelling distinguishes the session "a:b" on a
-node without users from the session "b" of the user "a".
+A node with a users file (which defines its ACL users) writes `ONCE user:session …` to the Raft log. A node
+without that file writes `Once session …`. Every release executes both spellings as the same command. The
+spelling distinguishes the session "a:b" on a node without users from the session "b" of the user "a".
 
-From rules version 4 on (runtime/rules.py), the table stores the session of `Once a:b` as "default:a:b". From
-that version on, the sessions "s" and "default:s" also share their replies.
+The rules version is the version of the state machine's behavior that all members apply (runtime/rules.py).
+From version 4 on, the table stores the session of `Once a:b` as "default:a:b". The sessions "s" and
+"default:s" then also share their replies, so the user `default` has the same sessions on both kinds of node.
 """
 
 from __future__ import annotations
@@ -69,6 +70,7 @@ def session_names(table: SessionTable, spelling: bytes, logged: bytes) -> tuple[
     if b":" in bare:  # the name without the prefix may be another user's session
         return logged, [logged]
     if logged in table.by_name and bare not in table.by_name:
-        # If `bare` has expired, looking it up would hit its tombstone and reject this live session.
+        # An expired session leaves a tombstone, which rejects its name from then on. If `bare` has expired,
+        # looking it up would therefore reject the command, although the session `logged` is live.
         return logged, [logged]
     return logged, [logged, bare]

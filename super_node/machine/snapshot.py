@@ -1,6 +1,9 @@
 """Writes and loads the replicated state for snapshots (paper section 7), and computes the state's digest.
 
-The stream is a sequence of frames, which is split into chunks at arbitrary positions. A frame consists of the
+The *machine* is the replicated state machine. The *digest* is a hash of its state, which the members compare.
+The *ledger* is the part of the state with the scored services, their points and their pay.
+
+A snapshot is a sequence of frames, which is split into chunks at arbitrary positions. A frame consists of the
 content's length (u32, little endian) and the content, which is a msgpack array:
 
     [MAGIC, format, cluster, total rows]      the first frame
@@ -8,12 +11,14 @@ content's length (u32, little endian) and the content, which is a msgpack array:
                                               takes several frames, so that it is never in memory twice
     ["digest", SHA-256]                       the last frame, with the hash of all earlier frames' contents
 
-So equal states have equal digests, and a modified or incomplete snapshot is rejected. A loaded machine
-behaves exactly like the machine that was dumped, including the pages that SCAN returns.
+The digest is the hash in the last frame. Equal states give the same frames, and therefore the same digest.
+load() verifies the hash, so it rejects a modified or incomplete snapshot. A loaded machine behaves exactly
+like the machine that was dumped, including the pages that SCAN returns.
 
-The active rules version (runtime/rules.py) determines the format. Rules version 1 uses format 3, version 2
-uses format 4, and so on. So nodes of two releases write the same bytes, have the same digest, and can load
-each other's snapshots.
+The format depends on the rules version, the version of the machine's behavior that all members apply
+(runtime/rules.py). Rules version 1 uses format 3, version 2 uses format 4, and so on. The format does not
+depend on a node's release. So members with different releases write the same bytes, have the same digest, and
+can load each other's snapshots.
 
 Only the thread that applies log entries may call this module, or a forked child with its copy of the state.
 """
@@ -100,7 +105,8 @@ _attributes = {f"ledger.{path}": f"ledger.{name}" for path, name in replicated.A
 GETTERS = {path: attrgetter(_attributes.get(path, path)) for path in REPLICATED}
 _tables = {path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)}
 _first_version = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
-# Hashers are copied from this one. To create a hasher, OpenSSL takes locks, which a forked child must not do.
+# Hashers are copied from this one, because OpenSSL takes locks to create a hasher. In a forked child, such a
+# lock may be held forever by a thread that exists only in the parent.
 _sha256 = hashlib.sha256()
 
 
@@ -265,6 +271,7 @@ def _read(machine: State, frames: Iterator[bytes], on_progress: Progress | None)
     for content in frames:
         path, value = _frame.decode(content)
         if path == _DIGEST:
+            # The digest must match, and no frame may follow it.
             if content != _encode((_DIGEST, hasher.digest())) or any(True for _ in frames):
                 raise SnapshotFormatError("the snapshot of the machine is not what was written: wrong digest")
             return

@@ -1,9 +1,9 @@
 """The key-value store, and Redis' string commands on it.
 
-The commands are deterministic: they use no clock, no configuration and no random numbers. The time comes from
-the log. At the start of every entry, `advance` sets the time and removes every key that has expired. So while
-an entry is applied, every key in `values` exists. The order of `values` is the order in which the keys were
-created, and is also replicated state.
+The commands are deterministic: they use no clock, no configuration and no random numbers. Their time is the
+*log time*, the leader's clock as stamped into the log entries. At the start of every entry, `advance` sets
+that time and removes every key that has expired. So while an entry is applied, no key in `values` has
+expired. The order of `values` is the order in which the keys were created, and is also replicated state.
 
 A read outside the log may use a later time. It hides the keys that have expired by then, but removes none.
 
@@ -58,7 +58,8 @@ class WorkBudget:
     """Limits how much of one kind of work a log entry may cause.
 
     A short command such as COPY can cause much work. Every node does that work, and does it again after a
-    restart. The budget is not replicated state, because an entry is always applied in one step."""
+    restart. A snapshot need not store the budget, because the budget starts afresh with each entry, and no
+    snapshot is taken in the middle of an entry."""
 
     __slots__ = ("_entry", "_error", "_limit", "_spent")
 
@@ -81,7 +82,7 @@ class WorkBudget:
 class KeyValue:
     """The keys with their values, their expiry times and their recent changes.
 
-    Code that only inspects a machine must not change these attributes.
+    Code that only inspects the state must not change these attributes.
     """
 
     __slots__ = (
@@ -231,6 +232,7 @@ class KeyValue:
         return at_ms if at_ms < 0 else at_ms - max(self.at_ms, self.reader_ms)
 
 
+# A command's `rules` option is the version of the state machine's behavior that added it (runtime/rules.py).
 _string = partial(command, on=KeyValue, group="string")
 
 
@@ -440,7 +442,7 @@ def incrby(kv: KeyValue, arguments: Arguments) -> Reply:
 def decrby(kv: KeyValue, arguments: Arguments) -> Reply:
     key = arguments[1]
     decrement = integer(arguments[2])
-    if decrement == LEAST:
+    if decrement == LEAST:  # the negation of -2**63 does not fit into 64 bits
         return Error("ERR decrement would overflow")
     return kv.add(key, -decrement)
 

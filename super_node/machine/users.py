@@ -19,7 +19,7 @@ from super_node.runtime.rules import Rules
 from super_node.security.rights import NAME, Rights, rights_of
 
 MAX_USERS = 1_000_000
-MAX_USER_BYTES = 8192  # the limit for a user's rules, as ACL LIST shows them
+MAX_USER_BYTES = 8192  # the limit for a user's ACL rules, as ACL LIST shows them
 MAX_ACL_ARGUMENTS = 256  # the most rules in one ACL SETUSER, and the most names in one ACL DELUSER
 
 # A rule has no spaces or control characters. It does not begin with < or >, which mark a plaintext password.
@@ -38,7 +38,8 @@ class UserTable:
 
     def __init__(self) -> None:
         self.lines: dict[str, str] = {}  # each user's rules in the format of Rights.line(), by user name
-        self.changed: set[str] = set()  # the changed and deleted users; server/application.py empties it
+        # The changed and deleted users, whose connections must be closed. server/application.py empties it.
+        self.changed: set[str] = set()
 
 
 def wrong_rule(position: int, problem: object) -> Error:
@@ -96,8 +97,8 @@ _acl = partial(
     arity=(3, ANY),
     group="server",
     admin=True,
-    nested=False,
-    rules=Rules.CLUSTER_USERS,
+    nested=False,  # not allowed inside MULTI or another command
+    rules=Rules.CLUSTER_USERS,  # not ACL rules: the version of the state machine that added these commands
 )
 
 

@@ -5,8 +5,11 @@ at most one batch in progress. During a batch, nothing more is read from the soc
 the kernel and TCP applies back-pressure. Reading also pauses while the client leaves output unread.
 
 The worker, which is the thread that runs the Raft loop, owns a connection. The exception is a batch that the
-worker has passed to the client-handler thread (clients/handler.py). That thread then owns the session state
-until it calls deliver(). Any thread may call send(), drop() and poke().
+worker has passed to the client-handler thread (clients/handler.py). That thread then owns the session state,
+which reset_session() lists, until it calls deliver(). Any thread may call send(), drop() and poke().
+
+A *replicated user* is stored in the replicated state, not in the node's users file. Before the node looks up
+such a user, it must *catch up*, which means applying all committed log entries (clients/logins.py).
 
 This module also defines Queue, which holds a transaction's commands, and ServerState, which all connections
 of the port share.
@@ -75,8 +78,10 @@ class Connection:
         self.last_command = b""
         self.is_page = False  # the client is one of this node's web pages (clients/asker.py)
         self.wrong_passwords = 0
-        self.lookups = 0  # how often the node has caught up with the log while the client was not logged in
-        self.caught_up: Reply = None  # the outcome of catching up: OK or an error (clients/catching_up.py)
+        self.lookups = 0  # how often the node has tried to catch up while the client was not logged in
+        # The outcome of the node's attempt to catch up for the next command (clients/catching_up.py). It is
+        # OK, an error, or None if there is no current attempt.
+        self.caught_up: Reply = None
         self.reset_session()
 
         self.backlog: list[Arguments] = []  # parsed commands that wait for the current batch to end
@@ -87,7 +92,7 @@ class Connection:
         self.request: Request | None = None  # the reads and writes of the batch in progress
         self.registered = False  # the socket is registered with the worker's poller
         self.poked = False  # the connection is in ServerState.ready
-        self.waiting = False  # the kernel may have unread input
+        self.may_have_input = False  # the socket may have unread input
         self.hangup = False  # the client has closed its side, so the socket must be read to its end
         self.refused = False  # the client has been sent a protocol error
         self.closing = False  # the connection is to be closed once all output has been sent
@@ -104,11 +109,11 @@ class Connection:
         """Reset the session state to that of a new connection. The caller must end subscriptions first."""
         name = "" if self.tls is None else self.tls.user(self.server.settings.cluster.name)
         users = self.server.users
-        # The replicated user that the client's certificate names. It is set only until the node has caught up
-        # with the log and looked the user up (clients/logins.py).
-        self.certificate_user = name if users.may_be_replicated(name) else ""
+        # The name in the client's certificate, if it may be the name of a replicated user. It is set only
+        # until the node has caught up and looked the user up.
+        self.pending_certificate_user = name if users.may_be_replicated(name) else ""
         self.lookup_error: Error | None = None  # set if that lookup has failed
-        self.user: User = users.default if self.certificate_user else users.initial_user(name)
+        self.user: User = users.default if self.pending_certificate_user else users.initial_user(name)
 
         self.protocol = 2
         self.name = b""
@@ -157,7 +162,9 @@ class Connection:
     def _buffer_output(self, data: bytes) -> None:
         self.output += data
         if len(self.output) == len(data):
-            self.poke()  # epoll may have reported the socket as writable while the buffer was still empty
+            # The buffer was empty until now. epoll may already have reported the socket as writable, and it
+            # does not repeat that event.
+            self.poke()
 
         limit = MAX_PUSH_BYTES if self.subscribed else MAX_UNREAD_BYTES
         if not self.user.logged_in:
@@ -176,9 +183,9 @@ class Connection:
     def deliver(self, replies: list[bytes]) -> None:
         """Send a batch's replies, and free the connection for the next batch.
 
-        No wake-up is lost when the client-handler thread calls this method. The worker writes `waiting` and
-        then reads `busy`, while this method writes `busy` and then reads `waiting`. So at least one thread
-        sees the other thread's write, as in Dekker's algorithm.
+        No wake-up is lost when the client-handler thread calls this method. The worker writes
+        `may_have_input` and then reads `busy`, while this method writes `busy` and then reads
+        `may_have_input`. So at least one thread sees the other thread's write, as in Dekker's algorithm.
         """
         data = replies[0] if len(replies) == 1 else b"".join(replies)
         self.reply_bytes = len(data)
@@ -187,8 +194,9 @@ class Connection:
 
         self.request = None
         self.busy = False
-        has_input = self.waiting or bool(self.backlog) or self.parser.ready
+        has_input = self.may_have_input or bool(self.backlog) or self.parser.ready
         must_close = self.closing or self.server.stopping or self.parser.error is not None
+        # For a client that is not logged in, the worker must enforce the time limit (clients/port.py).
         if has_input or must_close or not self.user.logged_in:
             self.poke()
 
@@ -236,7 +244,7 @@ class Queue:
         self.commands: list[list[bytes]] = []  # the reads and writes, which go into the log
         self.local: LocalCommands = {}  # the commands that the client-handler thread executes
         self.size = size  # the bytes of the commands and of the watched keys
-        self.bulk = 0  # the number of bulk commands (clients/bulk_queue.py)
+        self.bulk = 0  # the number of commands that can work through many keys or rows, such as KEYS
         self.aborted = False  # EXEC will fail, so no more commands are stored
         self.subscribes = False  # one of the commands subscribes to a channel or a pattern
 
@@ -263,7 +271,7 @@ class Queue:
 class Backend(Protocol):
     """The parts of the node that the client port uses."""
 
-    mailbox: Mailbox
+    mailbox: Mailbox  # carries published messages to and from the other nodes
     machine: Machine  # the replicated state machine, which only the worker may read
 
     def status(self) -> NodeStatus:
@@ -272,7 +280,7 @@ class Backend(Protocol):
     def known_rules(self) -> int:
         """Return the newest rules version that this node and all connected members support.
 
-        runtime/rules.py explains rules versions."""
+        A rules version is a version of the state machine's behavior (runtime/rules.py)."""
 
     def rules_in_force(self) -> int:
         """Return the rules version that is active as of the last entry that this node has applied."""
@@ -330,7 +338,7 @@ class ServerState:
         run_start = 0
         for run_end in range(1, len(commands) + 1):
             name = commands[run_start][0]
-            if name not in PLAIN:
+            if name not in PLAIN:  # PLAIN has the simple one-word commands, such as GET and SET
                 name = name_of(commands[run_start])
             elif run_end < len(commands) and commands[run_end][0] == name:
                 continue
@@ -342,7 +350,7 @@ class ServerState:
         meter = self.meter
         request = connection.request
         meter.bytes_out += connection.reply_bytes
-        for reply in replies:
+        for reply in replies:  # a batch whose replies are all OK has no errors, hits or misses to count
             if reply is not OK_BYTES:
                 self._record_outcomes(connection, replies, reads=request is not None and not request.writes)
                 break
@@ -352,7 +360,7 @@ class ServerState:
         took_s = monotonic() - connection.last_s
         count = request.count
         if took_s >= SLOW_S and name_of(request.commands[0]) in (b"FLEET TEST", b"FLEET TESTALL"):
-            return  # the probed service was slow, not this node
+            return  # these commands wait for a monitored service, so their time says nothing about this node
 
         times = meter.writes if request.writes else meter.reads
         times.add(took_s, count)
@@ -365,7 +373,7 @@ class ServerState:
     def _record_outcomes(self, connection: Connection, replies: list[bytes], reads: bool) -> None:
         """Count the errors among the replies. If the batch only reads, also count its hits and misses.
 
-        Log the error about an unknown script, because some libraries hide that error from their users."""
+        Log a warning for an unknown Lua script, because some libraries hide that error from their users."""
         meter = self.meter
         for reply in replies:
             if not reply:
@@ -373,7 +381,7 @@ class ServerState:
             kind = reply[0]
             if kind == _MINUS:
                 meter.failed(reply)
-                # NOSCRIPT is not logged, because a library then sends the script's text.
+                # NOSCRIPT gets no warning, because a library then retries with the script's text.
                 if reply.startswith(_UNKNOWN_SCRIPT):
                     self.warn("script", connection.address, f"was answered: {reply[1:].decode().strip()}")
             elif reads and kind in (_DOLLAR, _UNDERSCORE):
@@ -387,12 +395,12 @@ class ServerState:
         arguments = unwrapped(arguments)
         name = name_of(arguments)
         if name.upper() == b"ONCE":
-            name = name_of(arguments[3:])  # the command inside ONCE
+            name = name_of(arguments[3:])  # the command inside `ONCE session seq`
         elif name == b"ACL SETUSER":
             arguments = arguments[:3]  # only users who may run ACL LIST may see password hashes
         if name in _WITH_SECRETS:
             arguments = name.split()
-        if not name:  # EXEC is submitted as ~EXEC, whose arguments are internal
+        if not name:  # an internal command, such as the ~EXEC that is submitted for EXEC
             name = connection.last_command
             arguments = [name]
 
@@ -401,7 +409,7 @@ class ServerState:
 
 
 # The slow log shows these commands without arguments. An address, a URL or a header can contain a secret, and
-# an owner's account is private.
+# the payment account in OWNER SET is private.
 _WITH_SECRETS = (
     b"FOLLOWER NOTIFY",
     b"FOLLOWER CHECK",

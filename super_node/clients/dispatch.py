@@ -1,16 +1,20 @@
-"""Runs commands as a user. Every command of a user reaches the log through Dispatcher.run_as_user.
+"""Runs commands as a user. Every command of a user reaches the Raft log through Dispatcher.run_as_user.
 
 The dispatcher serves the clients of the Redis port, and code inside the node that acts for a user
 (clients/asker.py). Each command passes these steps:
 
 1. permissions (security/permissions.py), after catching up with the log if needed (clients/catching_up.py);
 2. validation (clients/validation.py) and the limit on its cost (clients/costs.py);
-3. attribution, which adds the user's name for the ledger (clients/attribution.py).
+3. attribution (clients/attribution.py), which adds the user's name to commands for the ledger. The ledger is
+   the part of the replicated state with the scored services, their points and their pay.
 
-The reads and writes of a batch (clients/connection.py) then become a Request for the worker, the thread that
-runs the Raft loop. Commands of the kind CONNECTION, such as PING and INFO, need no Request. The worker
-executes them if they are marked as `quick`. The client-handler thread (clients/handler.py) executes the
-others, so that no client can delay Raft.
+A *batch* is a run of commands from one connection that are replied to together. Its reads and writes become a
+Request for the worker, the thread that runs the Raft loop. Commands of the kind CONNECTION, such as PING and
+INFO, need no Request. The worker executes them if they are marked as `quick`. The client-handler thread
+(clients/handler.py) executes the others, so that no client can delay Raft.
+
+A *bulk* command, such as KEYS, can work through many keys or rows in one call. If a request with such a
+command goes into the log, it first waits in the BulkQueue, which lets one request through at a time.
 """
 
 from __future__ import annotations
@@ -55,7 +59,9 @@ from super_node.machine.users import CHANGED, UserTable
 from super_node.raft.request import Request
 from super_node.security.permissions import permitted
 
-MAX_PLANNED: Final = 256  # the most commands in a _Plan; it is low because ledger commands take longer
+# The most commands that a _Plan passes on for execution. This is below the limit of the fast path, because
+# commands for the ledger take longer than commands on keys.
+MAX_PLANNED: Final = 256
 
 
 class Dispatcher:
@@ -108,7 +114,7 @@ class _Plan:
         self._handler = handler
         self._repeats = repeats
         self._bulk = bulk
-        self._has_bulk = False  # the request has a bulk command, possibly inside ONCE or a transaction
+        self._has_bulk = False  # the request has a bulk command, possibly inside another command
         self._admission: Admission | None = None  # checks the cost of a transaction with bulk commands
         self._user = connection.user
         # One item for each command that is not in `_local`. Bytes are a finished reply. None is a placeholder
@@ -116,8 +122,10 @@ class _Plan:
         self._replies: list[bytes | DeferredReply | None] = []
         self._request_commands: list[Arguments] = []
         self._wrapped: list[int] = []  # the positions in `_request_commands` that need attribution
-        self._writes = False
-        self._bypasses_log = False  # the request is a LEADER or NODE command, which the worker executes
+        self._writes = False  # the request has a command other than a read
+        # The request has a command of the kind LEADER or NODE. The worker of the leader, or of this node,
+        # executes such a command without the log.
+        self._bypasses_log = False
         # The end of the batch, for the client-handler thread: one command, or several commands that publish.
         self._local: LocalCommands = {}
         self._need: Need | None = None  # whether the command that was checked last needs the node to catch up
@@ -161,7 +169,10 @@ class _Plan:
 
         request = ClientRequest(self._request_commands, self._writes, connection.protocol, self._on_replies)
         connection.request = request
-        # Only a replicated user has a rules_hash. clients/logins.py explains these two cases.
+        # A user that is stored in the replicated state has a hash of its ACL rules. The user may have changed
+        # in an entry that this node has not applied yet. So reads run on this node, which checks the user
+        # afterwards. Writes are wrapped in the internal command ~AS, which checks the hash when it is
+        # applied.
         if self._user.rules_hash and not self._writes:
             request.must_read_locally = True
             request.on_done = self._on_replies_unless_revoked
@@ -187,7 +198,7 @@ class _Plan:
         connection.last_command = b"" if isinstance(command, Error) else command.name
 
         if connection.lookup_error is not None and logins.relies_on_certificate(connection, arguments):
-            command = connection.lookup_error
+            command = connection.lookup_error  # the node could not look up the user in the certificate
             connection.closing = True
         elif not isinstance(command, Error) and not self._local:  # a run of PUBLISH catches up only once
             self._need = catching_up.need_of(connection, command, arguments)
@@ -195,8 +206,9 @@ class _Plan:
                 return False
             if self._need is Need.MUST and isinstance(connection.caught_up, Error):
                 command = connection.caught_up
+        # Having caught up counts for only one command, except that consecutive RAFT BACKUP commands share it.
         if connection.caught_up is OK and connection.last_command != b"RAFT BACKUP":
-            connection.caught_up = None  # this command has used up the success
+            connection.caught_up = None
 
         if not isinstance(command, Error) and command.reach is Reach.MESSAGE:
             command = pubsub.why_not_published(connection, arguments) or command
@@ -207,12 +219,12 @@ class _Plan:
         reply: Reply
         if isinstance(command, Error):
             reply = refused(connection, command, arguments)
-        elif connection.queue is not None and not command.at_once:
+        elif connection.queue is not None and not command.at_once:  # at_once: EXEC, DISCARD and the like
             reply = queue_command(connection.queue, command, arguments)
         elif connection.protocol == 2 and connection.subscribed and not command.subscribed:
             reply = _not_while_subscribed(command)
         elif self._request_commands and self._needs_next_batch(command, arguments):
-            return False  # this must come before _prepare, which changes the arguments
+            return False  # the next batch checks the command again, so _prepare must not have rewritten it
         elif command.check is not None and (error := _prepare(connection, command, arguments)) is not None:
             reply = error
         else:
@@ -223,8 +235,8 @@ class _Plan:
     def _needs_next_batch(self, command: Command, arguments: Arguments) -> bool:
         """Return whether the command cannot join the batch's request.
 
-        If a request has a write, its reads are logged too. So a write must not share a request with a bulk
-        read."""
+        If a request has a write, its reads go into the log too, and every node may have to execute them. So a
+        write must not share a request with a bulk read."""
         if _needs_own_batch(command, arguments):
             return True
         if command.kind is WRITE or command.name == b"EXEC":
@@ -248,12 +260,13 @@ class _Plan:
             self._add_to_request(arguments, writes, placeholder, wraps)
         elif not command.quick:
             self._local[len(self._replies) + len(self._local)] = (command, arguments)
-            return command.reach is Reach.MESSAGE
+            return command.reach is Reach.MESSAGE  # only another PUBLISH or SPUBLISH may follow
         elif isinstance(reply := execute_locally(self._connection, command, arguments), DeferredReply):
             self._add_to_request(reply.arguments, reply.writes, reply, wraps)
             if reply.admission is not None:
                 self._has_bulk = True
                 self._admission = reply.admission
+            # An EXEC ends the batch if it has commands for the client-handler thread, or bulk commands.
             return not (alone or reply.local or reply.admission)
         else:
             self._replies.append(reply)
@@ -269,7 +282,7 @@ class _Plan:
         self._writes = self._writes or writes
 
     def _on_replies_unless_revoked(self, request_replies: list[bytes]) -> None:
-        """Finish the reads of a replicated user, or fail them if the user has changed.
+        """Finish the reads of a user from the replicated state, or fail them if the user has changed.
 
         This check has to wait until now, when the node has applied all entries before the reads."""
         changed = self._user.revoked
@@ -306,7 +319,9 @@ class _Plan:
 
 
 def _needs_own_batch(command: Command, arguments: Arguments) -> bool:
-    """Return whether the command needs a batch of its own, because it bypasses the log or takes long."""
+    """Return whether the command needs a batch of its own, because it bypasses the log or takes long.
+
+    WATCH, which is marked as `alone`, needs one because the earlier commands must have finished first."""
     if command.kind is CONNECTION:
         return command.alone or not command.quick
     if command.kind is READ:
@@ -318,8 +333,11 @@ def _prepare(connection: Connection, command: Command, arguments: Arguments) -> 
     """Run the command's `check`, and rewrite its arguments in place into the form that is logged.
 
     Return the error if the command must not be logged, or else None."""
-    error = prepare_for_log(connection.server.users, arguments) if command.on is UserTable else None
-    return error or check_and_name_session(connection.user, command, arguments)
+    if command.on is UserTable:  # ACL SETUSER or ACL DELUSER
+        error = prepare_for_log(connection.server.users, arguments)
+        if error:
+            return error
+    return check_and_name_session(connection.user, command, arguments)
 
 
 def _is_array(reply: bytes) -> bool:

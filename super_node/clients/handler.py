@@ -4,12 +4,12 @@ The worker, which is the thread that runs the Raft loop, must never wait for suc
 executes the commands about a connection or about this node, such as HELLO, AUTH, INFO, CLIENT LIST and
 SUBSCRIBE. It also owns the subscriptions, and sends published messages to the subscribers.
 
-The worker passes a connection to this thread together with the batch in progress. Connection.deliver returns
-the connection to the worker.
+The worker passes a connection to this thread together with its *batch*, the run of commands that are replied
+to together. Connection.deliver returns the connection to the worker.
 
 Commands and events have priority. An *event* is a message that the node itself publishes. The messages that
-clients publish, on this node or on another, get a short time slice in each round. A client that publishes
-faster than its messages can be delivered has to wait.
+clients publish, on this node or on another, get a short time slice in each round, which is one call of
+Handler.work. A client that publishes faster than its messages can be delivered has to wait.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 
 MAX_EVENTS = 100_000  # the most events that may wait for this thread
 _EVENTS_S = 0.005  # the time slice for events in each round
-_MESSAGES_S = 0.0005  # the time slice for other nodes' messages; local publishers get an equal slice
+_MESSAGES_S = 0.0005  # the time slice for other nodes' messages; this node's publishers get another
 # The pause after a full slice of messages. Without it, the worker waits 5 ms for the GIL after each syscall.
 _PAUSE_S = 0.0001
 _TOO_MUCH = encode_reply(Error("ERR not carried out: the answers before it are too large"), 2)
@@ -44,10 +44,11 @@ class Handler:
         self._server = server
         # A connection has at most one batch here, and one final job that ends its subscriptions.
         self._jobs: deque[Callable[[], None]] = deque()
-        self._events: deque[tuple[bytes, bytes]] = deque(maxlen=MAX_EVENTS + 1)  # channel, payload
+        # An item is a channel and a payload. The one extra item shows that the limit has been exceeded.
+        self._events: deque[tuple[bytes, bytes]] = deque(maxlen=MAX_EVENTS + 1)
         self._publishers: deque[_Batch] = deque()  # batches whose next command publishes, served round-robin
-        self._mailbox = server.backend.mailbox
-        self._work = self._mailbox.work
+        self._mailbox = server.backend.mailbox  # carries messages to and from the other nodes
+        self._work = self._mailbox.work  # the threading.Event that wakes this thread
         self._stopping = False
 
     def finish(self, connection: Connection, replies: list[bytes], local: LocalCommands) -> None:
@@ -64,7 +65,7 @@ class Handler:
     def publish(self, channel: str, payload: str) -> None:
         """Send an event to every subscriber of the channel on this node."""
         name = channel.encode()
-        # Check before queueing: one round of scoring can publish 10,000 events, usually to no subscriber.
+        # Check before queueing: the node can publish 10,000 events at once, usually to no subscriber.
         if self._server.subscriptions.may_have_subscriber(name):
             self._events.append((name, payload.encode()))
             self._work.set()
@@ -88,7 +89,8 @@ class Handler:
             self._deliver_events()
 
         more_incoming = self._deliver_incoming()
-        if self._serve_publishers() or more_incoming:
+        more_outgoing = self._serve_publishers()
+        if more_outgoing or more_incoming:
             self._work.set()
             time.sleep(_PAUSE_S)
 
@@ -190,7 +192,7 @@ class _Batch:
         position, (command, arguments) = self.local.popleft()
         try:
             reply = execute_locally(self.connection, command, arguments) if self.room > 0 else _TOO_MUCH
-            assert isinstance(reply, bytes)  # only quick commands defer their reply, and MULTI queues none
+            assert isinstance(reply, bytes)  # only EXEC and WATCH defer a reply, and the worker runs them
         except Exception:
             log.exception("%r: closed after an error", self.connection)
             self.connection.drop("its command failed")
@@ -201,7 +203,9 @@ class _Batch:
 
 
 def execute_locally(connection: Connection, command: Command, arguments: Arguments) -> bytes | DeferredReply:
-    """Execute a command of the kind CONNECTION. Return its encoded reply, or a DeferredReply."""
+    """Execute a command that needs no Raft log (the kind CONNECTION), and return its encoded reply.
+
+    Return a DeferredReply instead if the reply depends on a request to the state machine."""
     reply: Reply | Raw | DeferredReply
     try:
         reply = command.function(connection, arguments)

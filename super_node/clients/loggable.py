@@ -1,6 +1,11 @@
-"""Decides which commands the leader may append to the log.
+"""Decides which commands the leader may append to the Raft log.
 
-A node stops at a logged command that it does not know, and stops there again after every restart.
+A node stops at a logged command that it does not know, and stops there again after every restart. The
+commands that a node knows depend on the rules versions that it supports. A rules version is a version of the
+state machine's behavior (runtime/rules.py).
+
+Names that begin with "~" are internal commands, which only nodes send. ~EXEC contains a transaction. ~AS and
+~BY each wrap a command, which begins at their fourth argument, and name its user.
 """
 
 from __future__ import annotations
@@ -13,12 +18,13 @@ from super_node.runtime.rules import NEWEST
 
 
 def may_be_logged(arguments: Arguments, rules: int = NEWEST) -> bool:
-    """Return whether every node that supports this rules version (runtime/rules.py) can apply the command."""
+    """Return whether every node that supports this rules version can apply the command."""
     if not arguments:
         return False
 
     name = arguments[0]
-    row = PLAIN.get(name) if rules == NEWEST else None  # begins with the minimum and the maximum arity
+    # PLAIN has the simple one-word commands, but not their versions. A row begins with the range of arities.
+    row = PLAIN.get(name) if rules == NEWEST else None
     if row is not None and row[0] <= len(arguments) <= row[1]:  # the common case
         return True
 
@@ -31,17 +37,17 @@ def may_be_logged(arguments: Arguments, rules: int = NEWEST) -> bool:
             and may_be_logged(arguments[3:], rules)
         )
     if name == b"~BY":
-        is_plain = arguments[3:4] not in ([b"~AS"], [b"~BY"])
-        return rules >= INTERNAL[name].rules and is_plain and may_be_logged(arguments[3:], rules)
-    if name in FROM_PAGES:
+        is_innermost = arguments[3:4] not in ([b"~AS"], [b"~BY"])
+        return rules >= INTERNAL[name].rules and is_innermost and may_be_logged(arguments[3:], rules)
+    if name in FROM_PAGES:  # the other internal writes that a node may forward to the leader
         return rules >= INTERNAL[name].rules
 
     command = lookup(arguments)
     if not isinstance(command, Command) or command.kind not in (READ, WRITE) or command.rules > rules:
         return False
-    if command.kind is READ and not command.nested:
+    if command.kind is READ and not command.nested:  # only reads that MULTI accepts may be logged
         return False
-    if command.reach is Reach.COMMAND and not may_be_logged(arguments[3:], rules):
+    if command.reach is Reach.COMMAND and not may_be_logged(arguments[3:], rules):  # ONCE wraps a command
         return False
     return command.check is None or command.check(arguments) is None
 

@@ -1,13 +1,14 @@
 """Prevents a node that lags behind the log from acting on an outdated copy of a replicated user.
 
-A replicated user is created with ACL SETUSER and stored in the state machine (machine/users.py). Before such
-a user logs in, the node catches up with the log (clients/catching_up.py). The user's later reads and writes
-need no extra wait (clients/dispatch.py):
+A replicated user is created with ACL SETUSER and stored in the state machine (machine/users.py). Only such a
+user has a `rules_hash`, the hash of its ACL rules. Before the user logs in, the node catches up, which means
+that it applies all committed log entries (clients/catching_up.py). The user's later reads and writes need no
+extra wait (clients/dispatch.py):
 
 - A linearizable read catches up anyway. It is rejected if the newly applied entries have revoked the user.
-- A write is wrapped in ~AS, which checks the user when the entry is applied.
+- A write is wrapped in the internal command ~AS, which checks the user when the entry is applied.
 
-Users from the users file never wait, so they can log in without a quorum.
+Users from the node's users file log in without catching up, so they can log in without a quorum.
 
 Only the worker, the thread that runs the Raft loop, may call this module.
 """
@@ -28,6 +29,7 @@ _ABOUT_ONE_USER = (b"ACL GETUSER", b"ACL DRYRUN")
 
 def depends_on_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether the command depends on the replicated users, so that the node must catch up first."""
+    # `replicated_in_force` is None on a node without a users file, which accepts no replicated users.
     if command.kind is READ or command.kind is WRITE or connection.server.users.replicated_in_force is None:
         return False
 
@@ -43,8 +45,8 @@ def _needs_latest_users(connection: Connection, command: Command, arguments: Arg
     if command.name in _LOGINS:
         return any(map(connection.server.users.may_be_replicated, _names_in(arguments)))
     if connection.user.rules_hash and (command.admin or command.kind is not CONNECTION):
-        # RAFT REMOVE, RAFT BACKUP, SLOWLOG and similar commands are neither logged nor linearizable reads, so
-        # nothing else would notice that the user has changed.
+        # RAFT REMOVE, RAFT BACKUP, SLOWLOG and similar commands are neither Raft log entries nor linearizable
+        # reads, so nothing else would notice that the user has changed.
         return True
     if command.name in _ABOUT_ONE_USER:
         name = arguments[2].decode("latin-1")
@@ -69,8 +71,8 @@ def look_up_certificate(connection: Connection) -> Request:
 
     def log_in(failure: Error | None) -> None:
         users = connection.server.users
-        name = connection.certificate_user
-        connection.certificate_user = ""
+        name = connection.pending_certificate_user
+        connection.pending_certificate_user = ""
 
         if failure is None:
             connection.user = users.initial_user(name)
@@ -91,7 +93,10 @@ def relies_on_certificate(connection: Connection, arguments: Arguments) -> bool:
 def read_version(
     connection: Connection, on_outcome: Callable[[Error | None], None], briefly: bool = False
 ) -> Request:
-    """Return a request that catches up with the log, and then calls `on_outcome` with an error or None."""
+    """Return a request that catches up with the log, and then calls `on_outcome` with an error or None.
+
+    The request is a linearizable read of the internal command ~VERSION, whose value is ignored. With
+    `briefly`, the request does not wait for an election."""
 
     def on_done(replies: list[bytes]) -> None:
         reply = replies[0]

@@ -1,11 +1,11 @@
 """Reads from the clients' sockets, and turns their input into requests.
 
-The worker, which is the thread that runs the Raft loop, calls this module between two iterations. A
-connection has one batch of commands in progress at a time. clients/dispatch.py runs the batch as the
-connection's user.
+The worker, which is the thread that runs the Raft loop, calls this module between two iterations of that
+loop. A *batch* is a run of commands from one connection that are replied to together. A connection has at
+most one batch in progress, which clients/dispatch.py runs as the connection's user.
 
-epoll is edge-triggered. An event only sets Connection.waiting, and the input is read once the connection has
-no batch in progress.
+epoll is edge-triggered, so it does not repeat an event. An event therefore sets Connection.may_have_input,
+and the input is read once the connection has no batch in progress.
 """
 
 from __future__ import annotations
@@ -38,7 +38,8 @@ log = logging.getLogger(__name__)
 
 READ_BYTES: Final = 65536
 MAX_BATCH_COMMANDS: Final = 1024
-SERVE_S: Final = 0.004  # the time for clients between two iterations, so that they cannot delay heartbeats
+# The time budget for each of the two steps of receive(), so that clients cannot delay heartbeats.
+SERVE_S: Final = 0.004
 _EVENTS: Final = select.EPOLLIN | select.EPOLLOUT | select.EPOLLRDHUP | select.EPOLLET
 _HANGUP: Final = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
 _TLS_HANDSHAKE: Final = 0x16  # the first byte of every TLS connection; no command begins with it
@@ -55,19 +56,24 @@ class ClientPort:
         # The deadlines of the connections that have had a protocol error or are not logged in. The values are
         # in time.monotonic(), and the earliest comes first.
         self._close_at: dict[Connection, float] = {}
-        self._repeats = tracking.Repeats()
-        self._bulk = BulkQueue(server.poller.wake)
-        self._dispatcher = Dispatcher(server, handler, self._repeats, self._bulk)
+        # The cache invalidations of CLIENT TRACKING that must be sent to their clients again.
+        self._repeated_invalidations = tracking.Repeats()
+        # The requests with bulk commands, which can work through many keys or rows, such as KEYS in MULTI.
+        # These requests go into the Raft log one at a time.
+        self._bulk_queue = BulkQueue(server.poller.wake)
+        self._dispatcher = Dispatcher(server, handler, self._repeated_invalidations, self._bulk_queue)
 
     def receive(self, events: list[tuple[int, int]]) -> list[Request]:
         """Serve the connections that have an event or were poked, and return their requests.
 
-        Stop after SERVE_S. An exception while serving a connection closes only that connection."""
+        First spend up to SERVE_S on the invalidations that are due. Then spend up to another SERVE_S on the
+        connections, and leave the remaining connections for the next call. An exception while serving a
+        connection closes only that connection."""
         ready = self._server.ready
         for fd, mask in events:
             connection = self._by_fd.get(fd)
             if connection is not None:
-                connection.waiting = True
+                connection.may_have_input = True
                 if mask & _HANGUP:
                     connection.hangup = True
                 if not connection.poked:
@@ -76,9 +82,9 @@ class ClientPort:
 
         if self._close_at:
             self._close_overdue()
-        if self._repeats.size:
+        if self._repeated_invalidations.size:
             now = monotonic()
-            self._repeats.send_due(now, until=now + SERVE_S)
+            self._repeated_invalidations.send_due(now, until=now + SERVE_S)
 
         requests: list[Request] = []
         deadline = 0.0
@@ -100,8 +106,8 @@ class ClientPort:
                 if request is not None:
                     requests.append(request)
 
-        if self._bulk.waiting:
-            requests += self._bulk.take()
+        if self._bulk_queue.waiting:
+            requests += self._bulk_queue.take()
         return requests
 
     def close(self) -> None:
@@ -114,8 +120,10 @@ class ClientPort:
         if connection.closed:
             return None
 
-        if not connection.registered or not connection.user.logged_in:  # a revoked user is not logged in
-            self._watch(connection)
+        if not connection.registered:
+            self._register(connection)
+        if not connection.user.logged_in:  # a revoked user is not logged in
+            self._enforce_login(connection)
         if connection.output:
             connection.flush()
 
@@ -126,14 +134,14 @@ class ClientPort:
             pass  # the connection is served again when its batch ends or its socket becomes writable
         elif connection.closing or self._server.stopping:
             self._close(connection)
-        elif connection.certificate_user:
+        elif connection.pending_certificate_user:  # the user in the TLS certificate must be looked up first
             return logins.look_up_certificate(connection)
         elif commands := connection.backlog or self._read(connection):
             connection.last_s = now
             return self._dispatcher.run_as_user(connection, commands)
         elif connection.parser.error is not None:
             self._refuse(connection)
-        elif connection.waiting or connection.parser.ready:
+        elif connection.may_have_input or connection.parser.ready:
             connection.poke()
         return None
 
@@ -142,18 +150,20 @@ class ClientPort:
 
         Batches grow while their replies are small, and shrink when the replies are large. Back-pressure works
         only between batches, so the node may have to buffer a whole batch's replies for a client."""
-        # An earlier failure to catch up with the log does not apply to new commands (clients/catching_up.py).
+        # Some commands wait until this node has applied all committed entries (clients/catching_up.py).
+        # Forget the outcome of the last such wait, so that the node tries again for the new commands.
         connection.caught_up = None
 
         parser = connection.parser
         data = b""
-        if connection.waiting and not parser.ready and (parser.error is None or connection.refused):
+        # After a protocol error, reading pauses until _refuse() has sent the error to the client.
+        if connection.may_have_input and not parser.ready and (parser.error is None or connection.refused):
             try:
                 data = receive_bytes(connection.sock, self._buffer)
             except BlockingIOError:
-                connection.waiting = False
+                connection.may_have_input = False
                 return []
-            except OSError as error:
+            except OSError as error:  # `data` stays empty, so the connection is closed below
                 log.debug("%r: reading failed: %s", connection, error.strerror)
 
             if (
@@ -173,7 +183,8 @@ class ClientPort:
             self._server.meter.bytes_in += len(data)
             # After a short read, the kernel has no more input, and epoll will report any later input.
             has_more = len(data) == READ_BYTES if connection.tls is None else connection.tls.more
-            connection.waiting = connection.hangup or has_more
+            # After a hangup, no further event comes. Reading must continue until it finds the end of input.
+            connection.may_have_input = connection.hangup or has_more
 
         if not connection.user.logged_in:
             return _take_before_login(connection, data)
@@ -191,17 +202,18 @@ class ClientPort:
 
     # --- Opening and closing connections ---
 
-    def _watch(self, connection: Connection) -> None:
-        """Register a new connection with epoll, and handle a connection that is not logged in.
+    def _register(self, connection: Connection) -> None:
+        """Register a new connection with epoll."""
+        fd = connection.sock.fileno()
+        self._server.poller.epoll.register(fd, _EVENTS)
+        self._by_fd[fd] = connection
+        connection.registered = True
+        connection.may_have_input = True
 
-        A client has GRACE_S to log in. A connection whose user was revoked is closed."""
-        if not connection.registered:
-            fd = connection.sock.fileno()
-            self._server.poller.epoll.register(fd, _EVENTS)
-            self._by_fd[fd] = connection
-            connection.registered = True
-            connection.waiting = True
+    def _enforce_login(self, connection: Connection) -> None:
+        """Give a client that is not logged in GRACE_S to log in.
 
+        If the client's user was revoked, which means changed or deleted, begin to close the connection."""
         if connection.user.revoked and not connection.closing:
             log.warning("%r: closed: the rights of user %s have changed", connection, connection.user.name)
             self._handler.unsubscribe(connection)
@@ -224,11 +236,11 @@ class ClientPort:
         if not connection.output:
             with suppress(OSError):
                 connection.sock.shutdown(socket.SHUT_WR)
-            if connection.waiting:
+            if connection.may_have_input:
                 connection.poke()
 
     def _start_grace_period(self, connection: Connection) -> None:
-        self._close_at.pop(connection, None)
+        self._close_at.pop(connection, None)  # reinserting keeps the dict in the order of the deadlines
         self._close_at[connection] = monotonic() + GRACE_S
 
     def _close_overdue(self) -> None:
@@ -258,8 +270,8 @@ class ClientPort:
 def _take_before_login(connection: Connection, data: bytes) -> list[Arguments]:
     """Return at most one command from a client that has not logged in, within the PRE_AUTH limits.
 
-    Only one command is parsed, because the command after AUTH may exceed those limits. It also means that the
-    node buffers at most one reply for such a client."""
+    Only one command is parsed. If it is AUTH, the command after it is then no longer subject to those limits.
+    The node also buffers at most one reply for such a client."""
     commands = connection.parser.take(data, 1, PRE_AUTH_ARGUMENTS * PRE_AUTH_ARGUMENT_BYTES)
     for arguments in commands:
         if len(arguments) > PRE_AUTH_ARGUMENTS or max(map(len, arguments)) > PRE_AUTH_ARGUMENT_BYTES:

@@ -1,8 +1,11 @@
 """Proposed staff logins, which wait for a second user's confirmation.
 
-While payouts require approval, a second user must confirm each staff login that is set up on a web page.
-Otherwise one operator could approve payouts alone, by inviting a second account or by redirecting another
-user's login links.
+The *staff* are the users who operate the cluster. A *login* is a user's account for the web pages, with a
+role and the email address to which sign-in links are mailed.
+
+While payouts require a second user's approval, a second user must also confirm a new staff login, or a
+colleague's new address, that is entered on a web page. Otherwise one operator could approve payouts alone, by
+creating a second login or by redirecting a colleague's links.
 
 `LOGIN ADD` in machine/logins.py stores the proposal. Nothing else changes until a user confirms the proposal
 with `LOGIN DECIDE`.
@@ -24,14 +27,15 @@ from super_node.ledger.state import Context
 from super_node.machine.logins import Directory, check_login, restore_user, set_login
 from super_node.runtime.rules import Rules
 
-_approver = partial(
+# The decorator for this module's commands. commands.py explains its options.
+_proposal_command = partial(
     handler,
     on=Directory,
-    nested=False,
-    rules=Rules.TWO_PEOPLE,
+    nested=False,  # not allowed inside MULTI or another command
+    rules=Rules.TWO_PEOPLE,  # the version of the state machine's behavior that added these commands
     group="fleet",
     admin=True,
-    granted_with="money|approve",
+    granted_with="money|approve",  # an ACL rule that permits MONEY APPROVE also permits these commands
 )
 
 
@@ -42,11 +46,12 @@ def _parse_decision(raw: bytes) -> bool:
     return decision == b"CONFIRM"
 
 
+# A handler's annotations name the functions that parse its arguments. A serial is a proposal's number.
 Serial = Annotated[int, arguments.integer_named("serial", low=1)]
 IsConfirmed = Annotated[bool, _parse_decision]
 
 
-@_approver(
+@_proposal_command(
     "LOGIN PROPOSALS",
     READ,
     as_json=True,
@@ -57,7 +62,7 @@ def list_proposals(directory: Directory, context: Context) -> OpenProposals:
     return OpenProposals(proposals=directory.ledger.logins.open_proposals(context.at_ms))
 
 
-@_approver(
+@_proposal_command(
     "LOGIN DECIDE serial CONFIRM|REJECT",
     WRITE,
     help="Confirms or rejects a proposed staff login; returns 0 if the proposal is no longer open",
@@ -81,8 +86,10 @@ def _confirm(directory: Directory, context: Context, proposal: Proposal) -> None
     if proposal.by == context.actor.user:
         raise RefusedError(f"ERR {proposal.by} has proposed this login: another user must confirm it")
 
-    rules = [rule.encode() for rule in proposal.rules]
-    check_login(directory, proposal.user, proposal.role, proposal.email, rules)
+    acl_rules = [rule.encode() for rule in proposal.rules]
+    check_login(directory, proposal.user, proposal.role, proposal.email, acl_rules)
+
+    # The proposal may invite a user again whose access was revoked. set_login would reject a revoked user.
     restore_user(directory, proposal.user)
-    set_login(directory, proposal.user, proposal.role, proposal.email, rules)
+    set_login(directory, proposal.user, proposal.role, proposal.email, acl_rules)
     directory.mail(NoticeKind.INVITED, proposal.user)

@@ -70,7 +70,7 @@ def test_a_send_to_a_client_that_is_gone_is_a_failure_and_a_poke(
 
 def test_answers_after_close_are_dropped(server: ServerState, pair: tuple[Connection, Wire]) -> None:
     connection, wire = pair
-    connection.busy = connection.waiting = True
+    connection.busy = connection.may_have_input = True
     connection.close()
     connection.close()
     connection.deliver([b"+OK\r\n"])

@@ -9,14 +9,14 @@ if TYPE_CHECKING:
 
 __all__ = ["RaftNode", "raft_node_worker"]
 
-if __name__ == "raft":  # imported by its folder's name in a checkout
+if __name__ == "raft":  # a checkout allows `import raft`, which must give the same module as super_node.raft
     from super_node.runtime.old_names import become_alias
 
     become_alias(__name__)
 
 
 def __getattr__(name: str) -> Any:
-    """Import the node on first use, so that importing raft.core or the settings does not load all of it."""
+    """Import node.py on first use, so that importing only raft.core does not load the whole node."""
     if name in __all__:
         from super_node.raft import node
 

@@ -2,7 +2,8 @@
 
 A subclass must implement the methods that raise NotImplementedError. The other methods are optional. In the
 other direction, an application calls RaftNode.submit and the parts in raft/worker/parts.py. The *worker* is
-the thread that runs the node's loop (raft/node.py).
+the one thread that runs the Raft loop (raft/node.py), and an *iteration* is one pass of that loop. The
+*machine* is the replicated state machine. A *digest* is a hash of its state, which the members compare.
 
 Times are in milliseconds. `now` is monotonic. `at_ms` is *log time*: the wall clock that the leader stamps
 into each entry, so that all nodes apply the entry with the same time.
@@ -28,17 +29,19 @@ from super_node.runtime.sockets import Stream
 from super_node.security.tls import Certificates
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
+@mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, but not every subclass
 class ReplicatedMachine:
     """The state machine of the paper: the same entries give the same state and replies on every node."""
 
     def __init__(self) -> None:
         self.applied_index = 0
         self.applied_term = 0
-        self.rules = FIRST  # the rules version in force: see raft/worker/versions.py
+        # The *rules version* is the version of the machine's behavior that all members apply.
+        self.rules = FIRST  # the version in force: see raft/worker/versions.py
         self.newest_rules = NEWEST  # the newest version that this node supports
-        self.sessions = SessionTable()  # a part of the state, so dump() and digest() must include it
-        self.digest_due = False  # the last entry contained ~DIGEST: see raft/worker/digests.py
+        # The sessions detect resent commands. They are a part of the state, so dump() must include them.
+        self.sessions = SessionTable()
+        self.digest_due = False  # the last entry asked for a digest: see apply_commands
 
     @property
     def at_ms(self) -> int:
@@ -55,14 +58,16 @@ class ReplicatedMachine:
     ) -> list[Reply]:
         """Apply the next entry, set applied_index and applied_term, and return a reply for each command.
 
-        The Raft logs two commands itself. ~ONCE wraps forwarded writes, and must be passed to
-        sessions.apply_once. ~DIGEST asks the nodes to compare their states, and must set digest_due."""
+        The Raft itself appends two internal commands to the log. ~ONCE wraps forwarded writes, and must be
+        passed to sessions.apply_once. ~DIGEST asks the nodes to compare their states, and must set
+        digest_due. If `want_replies` is false, the caller discards the replies."""
         raise NotImplementedError
 
     def freeze(self) -> ReplicatedMachine | None:
-        """Return a copy on which a thread calls dump() or digest(). Raises NoSnapshotError.
+        """Return a copy on which a background thread calls dump() or digest().
 
-        If the result is None, a forked child calls those methods on this machine (raft/worker/child.py)."""
+        If the result is None, a forked child calls those methods on this machine (raft/worker/child.py).
+        Raise NoSnapshotError if the state cannot be copied."""
         return None
 
     def dump(self) -> Iterator[bytes]:
@@ -95,9 +100,12 @@ class Application:
         self.services = Services()
         self.mode = PRODUCT
         self.log_cache_bytes = 64 << 20  # the cache of recent entries; older entries are read from disk
-        self.uses_sessions_on_leader = False  # if True, the leader's own writes are resent after a failover
+        # If True, the leader wraps its own clients' writes in ~ONCE too, so it can resend them after a
+        # failover. Otherwise those writes fail with INDETERMINATE.
+        self.uses_sessions_on_leader = False
         self.message_types: tuple[type[ApplicationMessage], ...] = ()  # the application's own peer messages
-        self.stall_tolerance_ms = NEVER  # an idle node wakes at least this often, to notice a pause
+        # An idle node wakes at least this often, so that it can detect that its process was suspended.
+        self.stall_tolerance_ms = NEVER
 
     def new_machine(self) -> ReplicatedMachine:
         """Return the machine as it is before the first entry."""
@@ -106,21 +114,25 @@ class Application:
     def load_machine(
         self, chunks: Iterable[bytes], source: str, on_progress: Callable[[int, int], None] | None
     ) -> ReplicatedMachine:
-        """Return the machine whose dump() produced these chunks. Raises SnapshotFormatError. Any thread."""
+        """Return the machine whose dump() produced these chunks. Any thread may call this.
+
+        Raise SnapshotFormatError if the chunks are invalid. `source` names the snapshot in messages."""
         raise NotImplementedError
 
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
         """Return a request for the commands that another node has forwarded, or None if they are invalid.
 
-        An unknown `protocol` is invalid."""
+        `protocol` selects the encoding of the replies. Also return None if it is unknown."""
         raise NotImplementedError
 
     def read(self, request: Request, at_ms: int) -> None:
-        """Reply to a read-only request whose read index is applied, or pass the request to Reads.repeat."""
+        """Reply to a read-only request, now that the machine has applied its read index (thesis 6.4).
+
+        To wait for another read index instead, pass the request to Reads.repeat (raft/worker/reads.py)."""
         raise NotImplementedError
 
     def execute(self, request: Request, now: float) -> None:
-        """Execute a request whose target is not the machine. The reply may follow later."""
+        """Execute a request for a node or the leader, not for the machine. The reply may follow later."""
         raise NotImplementedError
 
     def read_clients(self, events: list[tuple[int, int]]) -> list[Request]:
@@ -131,7 +143,9 @@ class Application:
         """Close the clients' sockets, because the worker is stopping."""
 
     def after_apply(self) -> int:
-        """React to an applied entry or snapshot. Return its extra cost, counted in ordinary commands."""
+        """React to an applied entry or snapshot. Return its extra cost, counted in ordinary commands.
+
+        The worker applies a limited cost in each iteration (raft/worker/applier.py)."""
         return 0
 
     def flush(self, now: float) -> float:
@@ -163,7 +177,7 @@ class Application:
         """React to a pause of this process that was longer than an election timeout."""
 
     def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:
-        """Handle a message of another node. Raises ProtocolViolation."""
+        """Handle a message of another node. Raise ProtocolViolation if no correct node would send it."""
 
     def disconnected(self, peer: int) -> None:
         """React to a broken connection. Messages to or from this peer may have been lost."""

@@ -12,7 +12,9 @@ class BatchFormatError(ValueError):
 
 
 class CommandBatch(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):
-    """The content of an entry. An entry with more fields comes from a newer release, and is refused."""
+    """The content of an entry, encoded as an array of its fields.
+
+    An entry with more fields comes from a newer release, and is refused."""
 
     at_ms: int  # log time: the leader's wall clock, in ms since the epoch
     commands: list[list[bytes]]  # each is a name and its arguments
@@ -29,7 +31,7 @@ def encode_batch(at_ms: int, commands: list[list[bytes]]) -> bytes:
 
 
 def decode_batch(data: bytes) -> CommandBatch:
-    """Return the batch in an entry's data. Raises BatchFormatError."""
+    """Return the batch in an entry's data. Raise BatchFormatError if the data is invalid."""
     try:
         batch = _batch_decoder.decode(data)
     except (msgspec.DecodeError, RecursionError) as error:
@@ -42,12 +44,12 @@ def decode_batch(data: bytes) -> CommandBatch:
 
 
 def encode_commands(commands: list[list[bytes]]) -> bytes:
-    """Return the commands as one argument of the command ~ONCE (raft/sessions.py)."""
+    """Encode the commands as one argument of ~ONCE, the internal command that wraps forwarded writes."""
     return _encode(commands)
 
 
 def decode_commands(data: bytes) -> list[list[bytes]]:
-    """Return the commands inside a ~ONCE. Raises BatchFormatError."""
+    """Return the commands that encode_commands() has encoded. Raise BatchFormatError if they are invalid."""
     try:
         commands = _commands_decoder.decode(data)
     except (msgspec.DecodeError, RecursionError) as error:
@@ -57,6 +59,6 @@ def decode_commands(data: bytes) -> list[list[bytes]]:
 
 
 def require_names(commands: list[list[bytes]]) -> None:
-    """Raise BatchFormatError if a command is empty."""
+    """Raise BatchFormatError if a command is an empty list, and so lacks even a name."""
     if not all(commands):
         raise BatchFormatError("an empty command stands among the commands")

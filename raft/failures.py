@@ -4,8 +4,8 @@
     INDETERMINATE       the commands may have been executed
     ERR                 a retry does not help
 
-These texts are a part of the protocol between nodes. They are sent in ForwardReply, and released nodes
-compare some of them in full, so they must not change.
+These texts are a part of the protocol between nodes. The leader sends them to a node that has forwarded a
+request. Nodes of earlier releases compare some of the texts in full, so the texts must not change.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ NO_SPACE = Error(
     "CLUSTERDOWN the disk of the leader, or of a majority of the nodes, is full; the command was not executed"
 )
 STOPPING = Error("CLUSTERDOWN this node is shutting down; the command was not executed")
+# The rules version is the version of the state machine's behavior that all members apply (runtime/rules.py).
 RULES_PENDING = Error(
     "CLUSTERDOWN the cluster is starting, and takes this command once all members have connected and agreed "
     "on a rules version; the command was not executed"

@@ -1,4 +1,4 @@
-"""Runs and schedules the worker's periodic work, which is called *housekeeping*.
+"""Runs and schedules *housekeeping*: the periodic work of the worker, the one thread that runs the Raft loop.
 
 A busy node does its housekeeping every HOUSEKEEPING_MS. A node *rests* while its log is unchanged and only
 heartbeats and pings arrive. A resting node postpones housekeeping for up to MAX_WAIT_MS. A resting leader
@@ -21,7 +21,8 @@ MAX_WAIT_MS = 500.0
 class Housekeeping:
     """The periodic work of one node. Owned by the worker.
 
-    `now` is an iteration's monotonic time, and `at_ms` is its log time (raft/worker/clock.py)."""
+    An iteration is one pass of the worker's loop. `now` is its monotonic time. `at_ms` is its log time, which
+    is the leader's clock as stamped into log entries."""
 
     def __init__(self, node: OwningNode, parts: Parts, publish_status: Callable[[], None]) -> None:
         self._node = node
@@ -34,16 +35,19 @@ class Housekeeping:
         self._lone_wait_ms = min(parts.application.stall_tolerance_ms, MAX_WAIT_MS)
         self._last_run_ms = 0.0  # the time of the last housekeeping
         self._last_run_index = 0  # the applied index at that time
-        self.due_ms = 0.0
+        self.due_ms = 0.0  # when the next housekeeping is due
         self.is_done = False  # the last iteration ran housekeeping and left no work
         self.rests = False
         self.skips_heartbeats = False
 
     def before_effects(self, now: float, at_ms: int) -> None:
-        """Do the work that can produce effects, so that this iteration executes them."""
+        """Do the work that can make the core produce effects, such as messages and writes to the log.
+
+        The same iteration then executes those effects."""
         parts = self._parts
         state = self._state
         if parts.network.peers.cluster_exists:
+            # A handshake has shown that the cluster exists already.
             state.founded = True
 
         parts.digests.poll(now)
@@ -58,13 +62,17 @@ class Housekeeping:
             can_commit = state.has_recent_quorum() and not parts.full_disk.blocked
             is_up_to_date = self._application.leader_tick(now, at_ms)
             if can_commit and is_up_to_date and parts.digests.due(now):
+                # This internal command makes all members compare a hash of their state.
                 self._router.proposals.add_system([b"~DIGEST"])
 
+        # Retry the requests that wait for a leader.
         for request in self._router.requests.take_held():
             self._router.route(request)
 
     def after_effects(self, now: float, at_ms: int) -> None:
-        """Do the remaining work. It comes last because a fork must not see half-executed effects."""
+        """Do the remaining work, after the effects have been executed.
+
+        This work may fork a child for a snapshot, and the child must not see half-executed effects."""
         parts = self._parts
         state = self._state
         self.due_ms = now + HOUSEKEEPING_MS
@@ -78,7 +86,8 @@ class Housekeeping:
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
         parts.network.update_admission(state.leader_id, leaderless, parts.machine.rules)
         self._publish_status()
-        parts.snapshots.deliver()  # after publishing, because a client may read the status after its reply
+        # Reply to requests for a snapshot only now, because their clients may read the status next.
+        parts.snapshots.deliver()
 
         self.rests = self.is_done and self._is_settled()
         self.skips_heartbeats = self.rests and self._needs_no_heartbeats()
@@ -88,7 +97,9 @@ class Housekeeping:
             self.due_ms = self.next_work_ms(now, now, at_ms)
 
     def next_work_ms(self, waits_from_ms: float, now: float, at_ms: int) -> float:
-        """Return the time at which housekeeping is next due, if no event arrives earlier."""
+        """Return the time at which housekeeping is next due, if no event arrives earlier.
+
+        `waits_from_ms` is the time at which the worker begins to wait."""
         due_ms = min(
             waits_from_ms + (self._lone_wait_ms if self.skips_heartbeats else MAX_WAIT_MS),
             self._router.requests.next_deadline(),
@@ -99,7 +110,7 @@ class Housekeeping:
         return max(self._last_run_ms + HOUSEKEEPING_MS, due_ms)
 
     def longest_gap_ms(self) -> float:
-        """Return the longest normal gap between two iterations. A longer gap counts as a stall."""
+        """Return the longest normal gap between two iterations. A longer gap means the process stalled."""
         gap_ms = self._state.options.election_timeout_min_ms
         return gap_ms + self._lone_wait_ms if self.skips_heartbeats else gap_ms
 

@@ -20,11 +20,15 @@ from super_node.raft.worker.parts import OwningNode, Parts
 
 log = logging.getLogger(__name__)
 
-DIGEST_EVERY_PINGS = 5  # the latest digest is sent again with every fifth pong, in case it was lost
+# A digest is a hash of the replicated state, which the members compare. The latest digest is sent again with
+# every fifth pong, in case it was lost.
+DIGEST_EVERY_PINGS = 5
 
 
 class Inbox:
-    """Dispatches peer messages. Owned by the worker. `now` is the iteration's monotonic time in ms."""
+    """Dispatches peer messages. Owned by the worker, the thread that runs the Raft loop.
+
+    `now` is monotonic time in ms."""
 
     def __init__(self, node: OwningNode, parts: Parts) -> None:
         self._node = node
@@ -34,7 +38,7 @@ class Inbox:
         self._application = parts.application
 
     def receive(self, sender: int, message: PeerMessage, now: float) -> None:
-        """Handle a message for which RaftNode has no method. Raises ProtocolViolation."""
+        """Handle a message for which RaftNode has no method. Raise ProtocolViolation if it is invalid."""
         assert not isinstance(message, Forward)
         if isinstance(message, ForwardReply):
             self._router.forwarding.on_reply(sender, message)
@@ -75,7 +79,7 @@ class Inbox:
         return True
 
     def transfer_leadership(self, now: float, target: int | None = None) -> None:
-        """Start a transfer, by default to the most up-to-date voter, or log why that is impossible."""
+        """Start a leadership transfer, by default to the most up-to-date voter. Log why if that fails."""
         refusal = self._core.transfer(target, now)
         if refusal is not None:
             log.warning("leadership was not transferred: %s", refusal)
@@ -117,12 +121,15 @@ class Inbox:
         self._adapt_to_round_trips()
         self._application.on_peer_message(sender, pong, now)
 
-        # A node needs two peers to detect that its own clock is wrong. A peer may therefore report a standing
-        # (raft/worker/placement.py) although its clock is wrong, so the clocks are compared here too.
+        # A standing describes how suitable the peer is as the leader. A peer that knows its clock to be wrong
+        # reports no standing. But the peer can only detect that if it reaches two other nodes, so this node
+        # compares the clocks too.
         clocks_disagree = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
         self._parts.placement.note(
             sender, None if clocks_disagree else pong.standing, pong.figures.fsync_p99_ms, now
         )
+
+        # A wrong clock takes precedence over the other reasons to move the leadership.
         better_leader = self._parts.clock_check.check(now) or self._parts.placement.check(now)
         if better_leader is not None:
             self.transfer_leadership(now, better_leader)
@@ -134,4 +141,4 @@ class Inbox:
         )
         if round_trip_ms is not None:
             self._core.set_round_trip(round_trip_ms)
-            self._parts.network.batches = round_trip_ms > 0
+            self._parts.network.batches = round_trip_ms > 0  # a local network's round trip is rounded to 0

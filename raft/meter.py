@@ -1,7 +1,7 @@
 """The metrics of the Raft itself, and the alerts that a node raises for its operator.
 
-Frequent events are counted in plain numbers, without a lock. A reader may therefore see a sum that is a
-moment older than its count.
+Frequent events are counted in plain numbers, without a lock. Another thread may therefore read a histogram
+whose counts already include a duration, while its sum does not yet.
 """
 
 from __future__ import annotations
@@ -55,7 +55,9 @@ class Histogram:
 
 
 class RaftMeter:
-    """A node's Raft metrics and alerts. Only the worker counts metrics. Any thread may read or alert."""
+    """A node's Raft metrics and alerts.
+
+    Only the worker, the thread that runs the Raft loop, counts metrics. Any thread may read or alert."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self.fsyncs = Histogram(0.001, 14)

@@ -1,8 +1,9 @@
 """A node runs in one of two *modes*: as the super node program, or as a library with a user's StateMachine.
 
-Nodes of different modes must never share data or connect to each other. Each mode therefore puts its prefix
-before the cluster's name in identity.json, in snapshots and in handshakes. A `cluster.name` cannot contain a
-colon, so every release rejects the other mode as a different cluster.
+Nodes of different modes must never share data or connect to each other. The library therefore puts the prefix
+"machine:" before the cluster's name in identity.json, in snapshots and in handshakes. The program uses the
+plain name. A configured `cluster.name` cannot contain a colon, so the names of the two modes never match.
+Even a release that predates the modes thus rejects a library node, as a node of a different cluster.
 """
 
 from __future__ import annotations
@@ -16,16 +17,17 @@ from super_node.runtime.rules import FIRST, NEWEST
 class Mode(NamedTuple):
     """The values that differ between the modes, including the advice in messages for an operator."""
 
-    prefix: str  # precedes the cluster's name in files and handshakes
+    prefix: str  # precedes the cluster's name in files and handshakes; empty for the program
     title: str  # the mode's name in messages
-    newest_rules: int  # the newest rules version (raft/worker/versions.py) that this release supports
+    newest_rules: int  # the newest version of the state machine's behavior that this release supports
     add: str  # how to add a member
     remove: str  # how to remove a member
     members: str  # how to list the members
     replace: str  # how to give node {id} a fresh copy of all data
     other_cluster: str  # what to do about a peer from another cluster of the same name
-    diverged: str  # what to do if the digest of node {id} differs from that of a majority
-    no_verdict: str  # what to do if no majority has the same digest
+    # The members compare hashes of their replicated state (raft/worker/digests.py).
+    diverged: str  # what to do if the hash of node {id} differs from that of a majority
+    no_verdict: str  # what to do if the hashes differ and no majority has the same hash
 
 
 _REPLACE_MEMBER = (
@@ -77,9 +79,10 @@ def configured_name(stored_name: str) -> str:
 
 
 def other_mode(stored_name: str, own_name: str) -> str | None:
-    """Describe the mismatch if the two cluster names have different modes, and otherwise return None.
+    """Return an error text's ending if the two cluster names have different modes, and otherwise None.
 
-    The description completes a message that ends with "belongs to"."""
+    The ending is "<the stored name's mode>, not to <this node's mode>". The caller puts it after a text that
+    ends with "belongs to"."""
     mode = mode_of(stored_name)
     own_mode = mode_of(own_name)
     if mode is own_mode:

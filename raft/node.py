@@ -1,11 +1,12 @@
 """RaftNode: one node's threads, and the loop of the worker thread that owns its state.
 
 raft/core/ has the algorithm: it takes events and returns effects. This file passes the events to the core and
-executes the effects. One pass of the loop is an *iteration*. raft/application.py describes what is
-replicated.
+executes the effects. The *worker* is the one thread that runs this loop, and an *iteration* is one pass of it.
+The *machine* is the replicated state machine. The *application* is the program that supplies the machine and
+the clients (raft/application.py).
 
 The node has four helpers. `router` queues the clients' requests. `_housekeeping` does the periodic work.
-`_inbox` handles the peer messages that are not in the paper. `parts` holds the remaining components.
+`_inbox` handles the peer messages that have no method here. `parts` holds the remaining components.
 
 The path of a write
 -------------------
@@ -27,12 +28,12 @@ The threads
     heartbeat           watch_heartbeats      nothing: a timer that calls send_heartbeat
     ping                ping_nodes            nothing: a timer that calls send_ping_request
     disk-watch          watch_disk            nothing; takes over the requests if the worker's disk hangs
-    meter               measure               the node's metrics; confirmed.json
+    meter               measure               the node's metrics; confirmed.json (raft/storage/confirmed.py)
     raft-accept         Acceptor              the listening socket
     raft-handshake-N    Acceptor              an incoming connection, until its handshake is done
     raft-dial-N         Dialer                the connection to node N, until its handshake is done
     segment-preparer    SegmentPreparer       the log's next file, until it is used
-    snapshot            ThreadJob             a copy of a user's state, until its file or digest is complete
+    snapshot            ThreadJob             a copy of a user's state, until its file or hash is complete
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
     unlink              Disk                  a deleted file, while its space is released
 
@@ -109,10 +110,10 @@ DRAIN_S = 2.0
 DRAIN_AFTER_ERROR_S = 0.5  # after a fatal error
 QUICK_DRAIN_S = 0.2  # when the disk hangs, and for the last requests after the worker's loop has ended
 
-Event = Callable[[float], None]
+Event = Callable[[float], None]  # a function that the worker calls with the iteration's `now`
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
+@mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, and users subclass RaftNode
 class RaftNode:
     """One node of a cluster. Construct it, then call start(), wait() and stop().
 
@@ -140,7 +141,9 @@ class RaftNode:
         self.clock = clock or SystemClock()
         self.rng = rng or random.Random(hashlib.sha256(os.urandom(32) + b"%d" % node_id).digest())
         self.run_id = f"{self.rng.getrandbits(160):040x}"
-        self.confirmations = Confirmations()  # open() loads the confirmations of earlier runs
+        # Each node's last known term and committed index, which reveal a disk that was restored to an older
+        # state. open() loads the values of earlier runs.
+        self.confirmations = Confirmations()
 
         self.exit_code = 0
         self._running = False
@@ -152,12 +155,12 @@ class RaftNode:
         self._stopping = self._threads.stopping
         self._opened = ExitStack()
         self._disk = Disk()
-        self._delays_elections = False
+        self._delays_elections = False  # True from start() until the application allows the first campaign
 
         # Owned by the worker.
         self._owner = get_ident()  # the id of the worker thread
         self.now = 0.0  # monotonic ms at the start of this iteration
-        self.at_ms = 0  # the log time of this iteration: see _log_time
+        self.at_ms = 0  # this iteration's log time: the leader's clock, as stamped into log entries
         self._stamped_ms = -NEVER  # the `now` for which at_ms was computed
         # The role, the term and the leader at the last call of _notice_role.
         self._seen_role = Role.FOLLOWER
@@ -183,7 +186,9 @@ class RaftNode:
         self.meter = self._application.meter
 
     def _new_application(self) -> Application:
-        """Return the whole product, for a node without a `machine`. No other code in raft/ imports it."""
+        """Return the super node program's application, for a node without a user's `machine`.
+
+        No other code in raft/ imports that application."""
         from super_node.server.assembly import Assembly
 
         return Assembly(self).application
@@ -219,7 +224,7 @@ class RaftNode:
         self.parts.network.flush()
 
     def _read_clock(self) -> None:
-        """Set `now`, the monotonic time that the whole iteration uses."""
+        """Set `now`, the monotonic time that the whole iteration uses. Notify the application of a stall."""
         now = self.clock.monotonic_ms()
         if now - self.now > self._housekeeping.longest_gap_ms():
             self._application.stalled()
@@ -289,7 +294,7 @@ class RaftNode:
         if router.requests.submitted:
             accepted += filter(router.requests.take, router.requests.take_submitted())
         for request in accepted:
-            router.route(request)  # without a leader, the request is held until one is elected
+            router.route(request)  # without a leader, the request waits until one is elected
 
         if router.forwarding.has_work():
             router.forwarding.flush(self.now)  # a follower's writes: one Forward to the leader
@@ -353,6 +358,7 @@ class RaftNode:
         if isinstance(message, RequestVote):
             self.send_request_vote_request(peer, message)
         elif isinstance(message, TimeoutNow):
+            # Add whether a client has requested this leadership transfer, which the core does not know.
             self.parts.network.send(peer, TimeoutNow(message.term, self.router.transfers.requested))
         else:
             self.parts.network.send(peer, message)
@@ -393,7 +399,8 @@ class RaftNode:
             until = self._housekeeping.next_work_ms(now, self.now, self._log_time())
         until = min(until, self._flush_due_ms)
         if self.core.state.role is Role.LEADER:
-            if self.router.forwarding.can_send_more():  # a leader that forwards to itself has a free session
+            # With `uses_sessions_on_leader`, the leader's own writes pass through the forwarding queue.
+            if self.router.forwarding.can_send_more():
                 return 0.0
             until = min(until, self.core.state.round_due_ms())
             if self.router.proposals.gathered:  # these writes wait for more writes to share their entry
@@ -403,7 +410,9 @@ class RaftNode:
     def _log_time(self) -> int:
         """Return the timestamp for this iteration's entries: see LogClock in raft/worker/clock.py."""
         log_clock = self.parts.log_clock
-        if self._stamped_ms != self.now or log_clock.held:  # an entry or a pong may release held log time
+        # Log time is `held` while no majority agrees with this node's clock. An entry or a pong may end that
+        # within an iteration, so a held time is computed again.
+        if self._stamped_ms != self.now or log_clock.held:
             self._stamped_ms = self.now
             leads = self._seen_role is Role.LEADER
             self.at_ms = log_clock.stamp(self.now, self.machine.at_ms, leads=leads)
@@ -446,7 +455,7 @@ class RaftNode:
         for message in effects.log_lines:
             log.info("%s", message)
         if effects.configuration_changed:
-            self.router.membership.reply_if_committed()  # before a removed node is disconnected
+            self.router.membership.reply_if_committed()  # first, because the next line may disconnect a node
             self.parts.own_membership.configuration_changed()
             if state.role is Role.LEADER and state.configuration is state.committed_configuration:
                 self._application.members_changed()
@@ -618,7 +627,8 @@ class RaftNode:
     def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None:
         """Ask a member for its vote or pre-vote, once term and vote are on disk. Worker thread only."""
         if not self.has_responded(raft_member):
-            # The pong arrives before the vote, so the winner knows the voters' clocks for its first entry.
+            # The pong carries the member's clock, and arrives before the vote. The winner can then check its
+            # own clock before it stamps its first entry.
             self.send_ping_request(raft_member)
         self.parts.network.send(raft_member, request)
 
@@ -689,10 +699,10 @@ class RaftNode:
             hang_error = watch.check(time.monotonic() * 1000, self._owner, self.now)
             if hang_error is not None:
                 self._disk_hangs = True
-                if self._disk.abandon(self._owner):
+                if self._disk.abandon(self._owner):  # the worker itself hangs, so this thread takes over
                     self.fail_all_requests()
                 else:
-                    self.end_worker()  # another thread hangs, so the worker fails the requests as it ends
+                    self.end_worker()  # the worker does not hang, so it fails the requests as it ends
                 raise HungDiskError(hang_error)
 
     def handle_client(self, client_socket: Stream, addr: object) -> None:
@@ -749,10 +759,12 @@ class RaftNode:
 
             self._services.open(self._network, opened)
             self._opened = opened.pop_all()
-        release_free_pages()  # the memory that was used to read the log's segments
+        release_free_pages()  # return the memory that was used to read the log's files to the system
 
     def build(self, storage: Storage, network: Network, founding: Configuration) -> None:
-        """Build the worker's parts. The calling thread may call iterate() until raft_node_worker runs."""
+        """Build the worker's parts. The calling thread may call iterate() until raft_node_worker runs.
+
+        `founding` is the cluster's configuration before the first log entry."""
         self.parts = Parts(self, self._application, storage, network, founding, self._reply_while_disk_full)
         self.core = self.parts.core
         self.machine = self.parts.machine
@@ -832,13 +844,14 @@ class RaftNode:
         with self._fatal_lock:
             if self._stopping.is_set():
                 return
-            other_release = isinstance(error, OtherReleaseError)  # a restart does not help
+            # The data or the cluster needs another release of this program, so a restart does not help.
+            other_release = isinstance(error, OtherReleaseError)
             self.exit_code = 2 if other_release else 1
             self._stopping.set()
 
         traceback = None if other_release else error
         log.critical("fatal in thread %s, stopping: %s", thread, error, exc_info=traceback)
-        if self._adapter is not None:  # the program may not call stop() for a long time
+        if self._adapter is not None:  # end the calls now, because the user may call stop() much later
             self._adapter.lifecycle.on_fatal(error)
             self.end_worker()
         self._done.set()

@@ -17,7 +17,9 @@ from super_node.settings import Settings
 
 
 def open_storage(settings: Settings, node_id: int, disk: Disk, mode: Mode) -> NodeStorage:
-    """Open the node's data directory, or create it. Raises StorageError and IdentityError."""
+    """Open the node's data directory, or create it.
+
+    Raise StorageError if it is unusable, and IdentityError if it belongs to another node or cluster."""
     return NodeStorage.open(
         settings.storage.node_dir(node_id),
         mode.prefix + settings.cluster.name,
@@ -42,13 +44,13 @@ def new_network(
     return PeerNetwork(
         node.node_id,
         identity.cluster,
-        {},
+        {},  # the members' addresses, which are set once the log has been read
         member.host,
         member.raft_port,
         on_fatal,
         run_id=node.run_id,
-        identity=identity.identity,
-        restored=bool(identity.cluster_id),
+        identity=identity.identity,  # the random id of this node's data directory
+        restored=bool(identity.cluster_id),  # only a restore from a backup writes that id into identity.json
         listen_on=cluster.listen or member.host,
         certificates=certificates,
         listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},

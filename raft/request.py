@@ -22,10 +22,11 @@ OnDone = Callable[[list[bytes]], None]
 class Target(Enum):
     """The component that executes a request."""
 
-    MACHINE = auto()  # the replicated machine: through the log if the request writes, else after a ReadIndex
-    NODE = auto()  # Application.execute on this node
-    LEADER = auto()  # Application.execute on the leader
-    # Like LEADER, but the request succeeds once another node leads, because the old leader may never reply.
+    MACHINE = auto()  # the replicated state machine: through the log for a write, else after a ReadIndex
+    NODE = auto()  # the process that has received the request, without the log: see Application.execute
+    LEADER = auto()  # the leader's process, for example to change the members: see Application.execute
+    # A leadership transfer. It is routed like LEADER, but it succeeds once another node leads, because the
+    # old leader may never reply.
     TRANSFER = auto()
 
 
@@ -33,7 +34,7 @@ def ignore_replies(_replies: list[bytes]) -> None:
     """Discard the replies. This is the `on_done` of a request for which no client waits."""
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
+@mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, but not every subclass
 class Request:
     """Commands that wait for their replies.
 
@@ -44,20 +45,22 @@ class Request:
         self, commands: list[list[bytes]], writes: bool, protocol: int, on_done: OnDone = ignore_replies
     ) -> None:
         self.commands = commands  # never empty
-        self.writes = writes  # False only if the request reads the machine; True for every other target
+        self.writes = writes  # False for a pure read of the state machine; always True for the other targets
         self.protocol = protocol  # selects how the application on the leader encodes the replies
         self.on_done = on_done
         self.target = Target.MACHINE
         self.is_brief = False  # an optional read, which has a short deadline and never waits for an election
         self.own_deadline = 0.0  # if not 0, the monotonic time that replaces the Raft's usual deadlines
 
-        # The worker's bookkeeping. Times are monotonic ms.
+        # The bookkeeping of the thread that runs the Raft loop. Times are monotonic ms.
         self.count = len(commands)  # counts towards limits.max_pending_requests
         self.done = False
         self.may_have_run = False  # its writes are in the log, or were sent to a leader
         self.held_until = 0.0  # until when the request may wait for a leader
-        self.deadline = NEVER  # when the request is given up
-        self.lacking_rules = 0  # the rules version (raft/worker/versions.py) that lacked its commands, or 0
+        self.deadline = NEVER  # when the request fails for lack of a reply
+        # The rules version is the version of the state machine's behavior that all members apply. If this is
+        # not 0, the request has had to wait because this version did not support its commands.
+        self.lacking_rules = 0
 
     def encode(self, replies: list[Reply]) -> list[bytes]:
         """Return the bytes of each reply."""
@@ -68,11 +71,11 @@ class Request:
         return len(self.commands)
 
     def is_slow(self) -> bool:
-        """Return whether these reads are so slow that the remaining reads wait for the next iteration."""
+        """Return whether these reads are so slow that other reads must wait for the loop's next pass."""
         return False
 
     def may_forward_reads(self) -> bool:
-        """Return whether a node that lags behind may forward these reads. The leader then logs them."""
+        """Return whether a node that lags behind may forward these reads, to run them through the log."""
         return False
 
     def may_be_logged(self, rules: int) -> bool:

@@ -1,19 +1,20 @@
-"""Sessions make a command run exactly once, even if it is logged twice (thesis 6.3).
+"""Sessions make a command run exactly once, even if it is in the log twice (thesis 6.3).
 
-The session table is a part of the replicated state.
+A *session* is a named sequence of numbered commands from one sender. The table of all sessions is a part of
+the replicated state.
 
-A node logs the commands that it forwards as `~ONCE session number commands`. The first such entry executes
-the commands, and the table stores their replies. A later copy only gets the stored replies. The name of a
-node's session begins with "~". A node has only one sequence number of a session in flight, so only the last
-replies are stored. Replies beyond MAX_FORWARDED_BYTES are returned the first time, and a retry gets an error
-in their place.
+The commands that a node forwards to the leader enter the log inside the internal command
+`~ONCE session number commands`. The first such entry executes the commands, and the table stores their
+replies. A later copy only gets the stored replies. The name of a node's session begins with "~". A node has
+only one sequence number of a session in flight, so only the last replies are stored. Replies beyond
+MAX_FORWARDED_BYTES are returned the first time, and a retry gets an error in their place.
 
 An application may offer sessions with other names to its clients, through recall() and keep(). Such a session
 stores the replies for its KEPT_REPLIES highest sequence numbers, each up to MAX_STORED_REPLY_BYTES. A lower
 number is refused.
 
-These rules hold for all sessions. They use *log time*, the leader's timestamp in each entry, so every node
-makes the same decisions:
+The following holds for all sessions. Times are *log time*, the leader's timestamp in each entry, so every
+node makes the same decisions:
 
 - Reusing a sequence number for another command is an error.
 - A session expires after IDLE_MS without use. The least recently used session also expires when there are
@@ -41,7 +42,7 @@ from super_node.runtime.replies import OK, Error, RefusedError, Reply, Simple
 
 KEPT_REPLIES = 64  # the number of replies that a client's session stores
 MAX_STORED_REPLY_BYTES = 4096  # the largest reply that a client's session stores
-MAX_FORWARDED_BYTES = 64 * 1024
+MAX_FORWARDED_BYTES = 64 * 1024  # the most bytes of replies that a node's session stores
 MAX_SESSIONS = 100_000
 MAX_TABLE_BYTES = 256 * 1024 * 1024  # as counted with SESSION_COST and REPLY_COST
 IDLE_MS = 60 * 60 * 1000
@@ -52,9 +53,9 @@ MAX_NAME_BYTES = 128
 # The memory overhead of Python's objects for one session and for one stored reply, in bytes.
 SESSION_COST = 500
 REPLY_COST = 160
-FINGERPRINT_BYTES = 8  # the length of a command's fingerprint
+FINGERPRINT_BYTES = 8  # the length of a command's fingerprint, which is a hash of the command
 _HOUR_MS = 60 * 60 * 1000
-_EXPIRY_BATCH = 16  # the limit for one cleanup, so that a mass expiry does not stall the worker
+_EXPIRY_BATCH = 16  # the most removals in one cleanup, so that a mass expiry does not stall the node
 
 _EXPIRED = Error(
     "ERR session expired: the command is not carried out (again); begin a session of another name"

@@ -1,8 +1,8 @@
 """NodeStatus: an immutable view of a node's state, which any thread may read.
 
-The worker thread builds a new NodeStatus after each change and replaces the reference, so every reader sees
-consistent values. The application (raft/application.py) supplies the fields marked "application". Those
-fields are public too, but the Raft does not interpret them.
+The worker, the thread that runs the Raft loop, regularly builds a new NodeStatus and replaces the reference
+to it, so every reader sees consistent values. The application, which is the program that the Raft replicates,
+supplies the fields marked "application". Those fields are public too, but the Raft does not interpret them.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ class Heard(msgspec.Struct, frozen=True):
 class Timing(msgspec.Struct, frozen=True, kw_only=True):
     """A node's timeouts in force, in ms. They are the configured values, extended for `round_trip_ms`."""
 
-    round_trip_ms: int = 0
+    round_trip_ms: int = 0  # to the farthest member
     election_timeout_ms: tuple[int, int] = (0, 0)  # shortest, longest
     heartbeat_interval_ms: int = 0
-    request_deadline_ms: int = 0
+    request_deadline_ms: int = 0  # how long a request may wait, as a duration
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,28 +62,28 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     snapshot_index: int = 0  # the last entry that the newest snapshot covers
     snapshotting: bool = False  # a snapshot is being written
     refusal: str = ""  # why the other nodes permanently reject this node, and the fix; normally empty
-    last_digest_index: int = 0  # the last index at which a majority had the same state digest as this node
-    rules: int = FIRST  # the rules version in force: see runtime/rules.py
+    last_digest_index: int = 0  # the last index at which a majority had the same hash of the state
+    rules: int = FIRST  # the rules version: the version of the state machine's behavior that members apply
     newest_rules: int = FIRST  # the newest rules version that this release supports
 
     members: tuple[Member, ...]  # all members with their addresses, including this node
     voters: tuple[int, ...]  # ids, ascending
     learners: tuple[int, ...] = ()
-    waiting: tuple[int, ...] = ()  # the learner that gets its vote when the next machine joins, if any
+    waiting: tuple[int, ...] = ()  # the learner that gets its vote when the next node joins, if any
     sites: dict[int, str] = {}  # application: the site names by node id, including former members
     silent: tuple[int, ...] = ()  # the peers that do not reply to this node's pings
     match: tuple[tuple[int, int], ...] = ()  # (peer id, matchIndex) on the leader; empty on other nodes
 
-    database_lag: int = 0  # application
-    database_state: str = "ok"  # application
-    unmeasured: str = ""  # application
-    excused_intervals: int = 0  # application
+    database_lag: int = 0  # application: the rows that are not yet known to be in MongoDB
+    database_state: str = "ok"  # application: the state of this node's writes to MongoDB
+    unmeasured: str = ""  # application: why the services that the cluster scores cannot be measured
+    excused_intervals: int = 0  # application: the consecutive intervals that too many services have missed
     pending_requests: int = 0  # the accepted commands that have no reply yet
     keys: int = 0  # application
     keys_with_expiry: int = 0  # application
     expired_keys: int = 0  # application
 
-    log_time_ms: int = 0  # the leader's timestamp in the last applied entry
+    log_time_ms: int = 0  # *log time*: the leader's timestamp in the last applied entry
     log_time_held: bool = False  # log time ignores this node's clock, because no majority agrees with it
     clocks_ahead_s: tuple[tuple[int, int], ...] = ()  # (node id, seconds that its clock is ahead of log time)
 

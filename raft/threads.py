@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 log = logging.getLogger(__name__)
 
-JOIN_S = 5.0
+JOIN_S = 5.0  # how long join() waits for each thread
 WORKER = "raft-worker"  # the name of the thread that runs a node's loop
 
 

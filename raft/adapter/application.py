@@ -1,9 +1,9 @@
-"""The application of a node that replicates a user's StateMachine.
+"""The Application (raft/application.py) of a node that replicates a user's StateMachine.
 
-RaftNode.propose and the other calls become requests (calls.py). The worker, which is the thread that runs the
-node's loop, routes them like any other request. It applies them to the user's machine (machine.py), and
-completes their futures. All of the user's code runs on the worker: the machine's methods, the leadership hook
-and the futures' callbacks.
+RaftNode.propose and the other calls become requests (calls.py). The worker, the one thread that runs the Raft
+loop, routes them like any other request. It applies them to the user's state machine (machine.py), and
+completes their futures. The user's code therefore normally runs on the worker: the machine's methods, the
+leadership hook and the futures' callbacks.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class Adapter(Application):
         super().__init__()
         self.mode = LIBRARY
         self.log_cache_bytes = LOG_CACHE_BYTES
-        self.uses_sessions_on_leader = True
+        self.uses_sessions_on_leader = True  # the leader's own commands are resent after a failover too
         self.calls = Calls(node_id, settings.limits, clock)
         self.lifecycle = AdapterServices(node_id, settings, clock, machine, self.calls)
         self.services = self.lifecycle
@@ -67,7 +67,9 @@ class Adapter(Application):
         self._spent_ms = 0.0  # Applier.spent_ms after the previous entry
 
     def attach(self, parts: Parts) -> None:
-        """Restore the user's machine, and accept calls. Raises StorageError and snapshot()'s exceptions."""
+        """Restore the user's machine, and accept calls.
+
+        Raise StorageError if restore() fails. An exception of snapshot() on an empty machine propagates."""
         machine = parts.machine
         assert isinstance(machine, AdaptedMachine)
         self._parts = parts
@@ -128,7 +130,7 @@ class Adapter(Application):
                 router.membership.add(server, request, now, promote=True)
             elif name == REMOVE:
                 router.membership.remove(msgspec.convert(argument, int), request, now)
-            elif argument == self._parts.core.state.node_id:
+            elif argument == self._parts.core.state.node_id:  # the remaining command is TRANSFER
                 request.reply([OK])  # that node leads already
             else:
                 router.transfers.begin(msgspec.convert(argument, int | None), request, now)
@@ -136,11 +138,14 @@ class Adapter(Application):
             request.fail(Error(f"ERR {error}"))
 
     def after_apply(self) -> int:
-        """Measure the last entry, so that later entries have fewer commands if commands are slow or large."""
+        """Measure the last entry, so that later entries have fewer commands if commands are slow or large.
+
+        Return the entry's cost. An entry that takes STEP_MS uses up the budget of one pass of the loop."""
         machine = self._machine
         took_ms = self._parts.applier.spent_ms - self._spent_ms
         self._spent_ms = self._parts.applier.spent_ms
         if machine.entry_commands:
+            # The number of entries over which these commands should have been spread.
             entries = max(took_ms / STEP_MS, machine.entry_result_bytes / ENTRY_RESULT_BYTES)
             self.calls.command_weight = 1 + int(entries * MAX_ENTRY_COMMANDS / machine.entry_commands)
         return int(took_ms / STEP_MS * COMMANDS_PER_ITERATION)

@@ -1,4 +1,8 @@
-"""A user's calls, such as propose(). Each call becomes a Request, and completes its future exactly once."""
+"""A user's calls, such as propose(). Each call becomes a Request, and completes its future exactly once.
+
+The worker, the one thread that runs the Raft loop, executes the requests. An iteration is one pass of that
+loop. The machine is the user's StateMachine.
+"""
 
 from __future__ import annotations
 
@@ -23,11 +27,11 @@ from super_node.settings.keys import RaftMember
 
 PROTOCOL: Final = 1  # the version of the replies' encoding: see raft/adapter/replies.py
 
-# The commands other than APPLY. None of them is logged. Each has one argument, which is encoded plain data.
+# The commands other than APPLY. They never enter the Raft log. Each has one argument, encoded by plain.py.
 QUERY: Final = b"QUERY"  # the question
 ADD: Final = b"ADD"  # the fields of a RaftMember
-REMOVE: Final = b"REMOVE"  # an id
-TRANSFER: Final = b"TRANSFER"  # an id, or None
+REMOVE: Final = b"REMOVE"  # the id of the node to remove
+TRANSFER: Final = b"TRANSFER"  # the id of the next leader, or None for the most up-to-date voter
 TARGETS: Final = {ADD: Target.LEADER, REMOVE: Target.LEADER, TRANSFER: Target.TRANSFER}
 
 
@@ -64,7 +68,9 @@ class Calls:
     The thread that removes a call from `_pending` completes the call's future."""
 
     def __init__(self, node_id: int, limits: LimitSettings, clock: Clock) -> None:
-        self.command_weight = MAX_ENTRY_COMMANDS  # see Adapter.after_apply, which measures it
+        # One command's share of a log entry. An entry has one command until Adapter.after_apply has measured
+        # how slow and large the commands are.
+        self.command_weight = MAX_ENTRY_COMMANDS
         self._node_id = node_id
         self._max_bytes = limits.max_request_bytes
         self._max_pending = limits.max_pending_requests
@@ -111,7 +117,7 @@ class Calls:
         return self.ask_leader(ADD, fields, timeout_s)
 
     def ask_leader(self, name: bytes, argument: object, timeout_s: float) -> Future[Any]:
-        """Send one of the commands in TARGETS."""
+        """Send ADD, REMOVE or TRANSFER to the leader, and return a future of the result."""
         call = Call([[name, self._encode(argument, "node_id")]], True, self)
         call.target = TARGETS[name]
         return self._submit(call, timeout_s)
@@ -160,7 +166,7 @@ class Calls:
             future.set_result(plain.decode(reply))
 
     def abandon(self, until_ms: float) -> None:
-        """Fail the calls whose deadline is before `until_ms`, because the worker is blocked."""
+        """Fail the calls whose deadline is before `until_ms`, because the worker is blocked or has ended."""
         reason = f"node {self._node_id} is blocked, probably by a slow method of its machine"
         for call in list(self._pending):
             if call.own_deadline >= until_ms:

@@ -1,12 +1,15 @@
 """A user's state at one log index, encoded, so that another thread can write it or compute its digest.
 
+A *digest* is a hash of the replicated state, which the members compare.
+
 The concatenated data of a snapshot's chunks (raft/storage/snapshot_format.py) has this layout:
 
     0  length  u32, little endian   the length of the header
     4  header  msgpack              MachineHeader
        state   msgpack              the result of StateMachine.snapshot: see raft/adapter/plain.py
 
-This module is not compiled with mypyc, so that the worker thread can acquire the GIL during a digest.
+This module is not compiled with mypyc. Compiled code would keep the GIL for a whole digest, and so block the
+thread that runs the Raft loop.
 """
 
 from __future__ import annotations
@@ -35,11 +38,13 @@ class MachineHeader(msgspec.Struct, frozen=True):
     version: int
     applied_index: int
     applied_term: int
-    at_ms: int
-    sessions: SavedSessions
+    at_ms: int  # the leader's timestamp in the last applied entry
+    sessions: SavedSessions  # the stored results with which resent commands are answered: raft/sessions.py
 
 
 class _Versioned(msgspec.Struct):
+    """Only the header's version, which can be read even if the other fields have another format."""
+
     version: int
 
 
@@ -69,7 +74,9 @@ class FrozenMachine(ReplicatedMachine):
 
 
 def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, bytes]:
-    """Return a snapshot's header, its decoded state and its encoded state. Raises SnapshotFormatError."""
+    """Return a snapshot's header, its decoded state and its encoded state.
+
+    Raise SnapshotFormatError if the data is invalid or has another format version."""
     data = memoryview(b"".join(chunks))
     end = _LENGTH_BYTES + int.from_bytes(data[:_LENGTH_BYTES], "little")
     encoded_header = data[_LENGTH_BYTES:end]

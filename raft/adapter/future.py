@@ -1,4 +1,4 @@
-"""The future of a user's call."""
+"""The future that RaftNode.propose and the user's other calls return."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from typing import Any
 
 from super_node.raft.threads import WORKER
 
-# CallFuture initializes these private attributes of Future itself, but only if this Python version's Future
-# has exactly these attributes.
+# To use _LazyCondition, CallFuture skips Future.__init__ and sets these private attributes itself. It does so
+# only if this Python version's Future has exactly these attributes.
 _ATTRIBUTES = {"_condition", "_state", "_result", "_exception", "_waiters", "_done_callbacks"}
 _HAS_KNOWN_ATTRIBUTES = vars(Future()).keys() == _ATTRIBUTES
 
@@ -65,6 +65,7 @@ class CallFuture(Future[Any]):
 
 
 def _refuse_to_block_worker() -> None:
+    """Raise RuntimeError on the thread that runs the Raft loop, which would wait for itself forever."""
     if current_thread().name == WORKER:
         raise RuntimeError(
             "cannot wait for a result inside a StateMachine's method, on_leadership or a future's callback: "

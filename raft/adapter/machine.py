@@ -1,7 +1,9 @@
 """Wraps a user's StateMachine, and adds the applied index, the sessions and encoded replies for the Raft.
 
-A user's command is logged as `APPLY data` inside a ~ONCE (raft/sessions.py). raft/adapter/plain.py encodes
-the data.
+A user's command enters the log as `APPLY data`, where raft/adapter/plain.py encodes the data. The internal
+command ~ONCE wraps it, and names a *session* (raft/sessions.py). The session stores the results, so that a
+command which is sent again is not executed twice. The internal command ~DIGEST requests a *digest*, a hash of
+the state that the members compare.
 """
 
 from __future__ import annotations
@@ -25,14 +27,14 @@ from super_node.runtime.replies import OK, RefusedError, Reply
 log = logging.getLogger(__name__)
 
 APPLY: Final = b"APPLY"
-BYTES_PER_ROW: Final = 100
-# The sessions store as many bytes as a reply can carry. A command that is sent again after a failover
-# therefore gets every result that its first attempt could have returned.
+BYTES_PER_ROW: Final = 100  # the Raft measures a state in rows, and this many encoded bytes count as one row
+# A session stores as many bytes as the leader's reply to another node can carry. A command that is sent again
+# after a failover therefore gets every result that its first attempt could have returned.
 SESSION_LIMITS: Final = Limits(forwarded_bytes=MAX_REPLY_BYTES)
 
 
 class AdaptedMachine(ReplicatedMachine):
-    """The ReplicatedMachine for a user's StateMachine. Owned by the worker thread.
+    """The ReplicatedMachine for a user's StateMachine. Owned by the thread that runs the Raft loop.
 
     If `checks_restore` is true, each restore() is verified: snapshot() must then return the same state."""
 
@@ -93,7 +95,7 @@ class AdaptedMachine(ReplicatedMachine):
                 raise self._unknown_command_error(command)
             try:
                 reply = plain.encode(apply(plain.decode(command[1])), "result")
-            except BaseException as error:  # also SystemExit, which would stop every node
+            except BaseException as error:  # even SystemExit, which would otherwise stop every node
                 if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
                     raise  # Ctrl-C during RaftNode.replay
                 reply = encode_exception(error)
@@ -115,7 +117,9 @@ class AdaptedMachine(ReplicatedMachine):
     # --- snapshots ------------------------------------------------------------------------------------
 
     def encode_state(self) -> bytes:
-        """Return the user's encoded state. Raises snapshot()'s exceptions, and TypeError."""
+        """Return the user's encoded state.
+
+        Raise TypeError if the state is not plain data. An exception of snapshot() propagates."""
         state = plain.encode(self._user_machine.snapshot(), "snapshot()")
         self._state_bytes = len(state)
         return state
@@ -134,7 +138,9 @@ class AdaptedMachine(ReplicatedMachine):
         return frozen.FrozenMachine(self, state)
 
     def load(self, chunks: Iterable[bytes]) -> None:
-        """Read a snapshot without calling the user's machine, on any thread. Raises SnapshotFormatError."""
+        """Read a snapshot without calling the user's machine. Any thread may call this.
+
+        Raise SnapshotFormatError if the snapshot is invalid."""
         header, state, encoded_state = frozen.load(chunks)
         self.applied_index = header.applied_index
         self.applied_term = header.applied_term
@@ -154,7 +160,9 @@ class AdaptedMachine(ReplicatedMachine):
         self.restore_loaded()
 
     def restore_loaded(self) -> None:
-        """Pass the state that load() has read, if any, to the user's machine. Raises StorageError."""
+        """Pass the state that load() has read, if any, to the user's machine.
+
+        Raise StorageError if restore() fails or does not restore the whole state."""
         if self._loaded is None:
             return
         state, encoded_state = self._loaded
@@ -175,5 +183,5 @@ class AdaptedMachine(ReplicatedMachine):
 
 
 def is_user_command(command: list[bytes]) -> bool:
-    """Return whether the command has the form in which propose() logs it."""
+    """Return whether the command has the form `APPLY data`, which propose() produces."""
     return len(command) == 2 and command[0] == APPLY

@@ -50,7 +50,9 @@ def encode(value: object, name: str) -> bytes:
 
 
 def _find_flaw(value: Any, depth: int) -> str | None:
-    """Return the path to the first part that is not plain data and the problem, or None if there is none."""
+    """Describe the first part of the value that is not plain data, or return None if there is no such part.
+
+    The text is the part's path followed by the problem, such as "[0]['a'] is of type set, …"."""
     kind = type(value)
     if kind in _SCALARS:
         return None

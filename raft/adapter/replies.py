@@ -1,8 +1,8 @@
-"""The encoding of the replies to a user's calls, which sessions store and nodes send to each other.
+"""The encoding of the replies to a user's calls. Nodes store these replies and send them to each other.
 
 A reply is an encoded result (raft/adapter/plain.py), or FAILED and then a list of strings in msgpack:
 
-    ["RAISED", class, text, place]    the machine has raised an exception
+    ["RAISED", class, text, place]    the user's StateMachine has raised an exception
     [code, text]                      an error of the Raft: raft/failures.py
 """
 
@@ -16,7 +16,7 @@ from super_node.raft.state_machine import CommandError, IndeterminateError, NotA
 from super_node.runtime.replies import Error, Reply
 
 FAILED: Final = b"\xc1"  # no msgpack value begins with this byte
-MAX_TEXT: Final = 2000  # characters
+MAX_TEXT: Final = 2000  # each string of a failure is cut to this many characters
 NONE: Final = plain.encode(None, "result")
 
 
@@ -37,7 +37,7 @@ def encode_exception(error: BaseException) -> bytes:
     except Exception:  # noqa: BLE001 - a faulty __str__ would stop every node at the same entry
         text = ""
 
-    place = ""
+    place = ""  # the innermost frame in the user's code
     for frame, line in traceback.walk_tb(error.__traceback__):
         if not frame.f_globals.get("__name__", "").startswith("super_node."):
             place = f"{frame.f_code.co_filename}, line {line}, in {frame.f_code.co_name}"
@@ -65,7 +65,7 @@ def decode_failure(reply: bytes, *, is_command: bool) -> Exception:
             "no leader confirmed the call before its timeout, a failover or the node's stop; it may or may "
             "not take effect"
         )
-    if code == "ERR" and is_command:
+    if code == "ERR" and is_command:  # the result was too large to be stored or sent
         return IndeterminateError(
             "the command was applied, but its result is lost, because the results of one log entry exceeded "
             "8 MiB; do not repeat it, and read large results with query()"

@@ -1,4 +1,7 @@
-"""Starts, monitors and stops a node with a user's StateMachine. This opens no port and starts no thread."""
+"""Starts, monitors and stops a node with a user's StateMachine. It adds no port or thread to the Raft's own.
+
+The worker is the one thread that runs the Raft loop, and an iteration is one pass of that loop.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ DIVERGED_FILE = "diverged.txt"
 DAY_S = 86_400
 EXPIRES_SOON_S = 30 * DAY_S
 
-# The machines that a node of this process has started with, by id().
+# The StateMachine instances that a node of this process has started with, by id().
 _used_machines: WeakValueDictionary[int, StateMachine] = WeakValueDictionary()
 
 
@@ -73,7 +76,7 @@ class AdapterServices(Services):
         self.claim_machine()
 
     def claim_machine(self) -> None:
-        """Note that the log is applied to the machine from now on."""
+        """Record that the log is applied to this StateMachine, so that prepare() refuses to reuse it."""
         _used_machines[id(self._machine)] = self._machine
 
     def measure(self) -> None:
@@ -82,7 +85,10 @@ class AdapterServices(Services):
             self._watch_certificates(self._certificates)
 
     def _watch_worker(self) -> None:
-        """Enforce the calls' timeouts while the worker is blocked. An idle worker wakes twice a second."""
+        """Enforce the calls' timeouts while the worker is blocked.
+
+        This runs once a second. Even an idle worker wakes twice a second, so the worker is blocked if it has
+        begun no iteration since the last call."""
         iteration_ms = self._calls.iteration_ms()
         if iteration_ms == self._iteration_ms:
             self._minutely_log.warning(

@@ -1,7 +1,8 @@
 """Applies committed entries in order (paper figure 2, lastApplied), and replies to their requests.
 
-An iteration of the worker's loop applies a bounded amount, because a restarted node may have a million
-entries to apply and must still respond to heartbeats. The *cost* of an entry is measured in commands.
+The worker is the one thread that runs the Raft loop. In one iteration of that loop it applies a bounded
+amount, because a restarted node may have a million entries to apply and must still respond to heartbeats. The
+*cost* of an entry is measured in commands.
 """
 
 from __future__ import annotations
@@ -17,7 +18,9 @@ from super_node.raft.worker.writes import InFlight, Proposals
 COMMANDS_PER_ITERATION = 4096
 BYTES_PER_COMMAND = 16  # to estimate the number of commands in a stored entry from its size
 BYTES_PER_READ = COMMANDS_PER_ITERATION * BYTES_PER_COMMAND
-LIVE_ENTRIES = 1000  # a node that lags the commit index by more entries is catching up, and skips digests
+# A node that lags the commit index by more entries is catching up. It then computes no digests, which are the
+# hashes of the replicated state that the members compare.
+LIVE_ENTRIES = 1000
 
 
 class UnknownEntryError(Exception):
@@ -27,7 +30,8 @@ class UnknownEntryError(Exception):
 def apply_stored(machine: ReplicatedMachine, entry: Entry) -> None:
     """Apply an entry from the log, and discard its replies.
 
-    Raises UnknownEntryError, BatchFormatError and the machine's own exceptions. All of them are fatal."""
+    Raise UnknownEntryError or BatchFormatError if the entry cannot be read. These errors and the state
+    machine's own exceptions are fatal."""
     if entry.kind == EntryKind.COMMANDS:
         batch = decode_batch(entry.data)
         machine.apply_commands(entry.index, entry.term, batch.at_ms, batch.commands, want_replies=False)
@@ -79,6 +83,7 @@ class Applier:
         cost = self._extra_cost
         while machine.applied_index < self._state.commit_index and cost < COMMANDS_PER_ITERATION:
             if not inflight or inflight[0].index > machine.applied_index + 1:
+                # No request waits for the next entry, so it is read from the log.
                 cost += self._apply_from_log()
                 continue
             entry = inflight.popleft()
@@ -128,7 +133,7 @@ class Applier:
         """Do the bookkeeping after an entry. Return the extra cost that the application reports."""
         self.spent_ms += self._clock.monotonic_ms() - began_ms
         self.applied_bytes += size
-        extra_cost = self._application.after_apply()  # before digest_due is reset, because it may read that
+        extra_cost = self._application.after_apply()  # may read digest_due, which is reset below
         self._extra_cost += extra_cost
 
         machine = self._machine

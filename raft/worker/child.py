@@ -1,14 +1,14 @@
-"""Takes a snapshot without stopping the worker: a forked child writes the state as it was at the fork.
+"""Takes a snapshot in the background: a forked child writes the state as it was at the fork.
 
-A fork gives the child the whole state machine at one log index, and the worker does not wait for a copy. The
+A fork gives the child the whole state machine at one log index, and the Raft loop waits for no copy. The
 kernel shares the memory pages, and copies a page only when either process writes to it. CPython writes to
 every object that it reads, because of the reference count. A dump therefore makes the child copy most pages
 of the state, and may double the state's memory for a few seconds. The parent pauses while the kernel copies
 the page tables. It also pauses briefly for each page that it changes afterwards.
 
 The child has only the thread that forked. A lock that another thread held at that moment stays locked in the
-child forever. The child therefore runs only the dump or the digest (raft/worker/digests.py), the storage's
-system calls, and C code without locks. It must not log, import, print or run exit handlers.
+child forever. The child therefore runs only the code that dumps or hashes the state, the storage's system
+calls, and C code without locks. It must not write log messages, import, print or run exit handlers.
 
 The child first closes every file descriptor except its pipe. Otherwise a client or peer would not notice when
 the parent closes its socket. The child dies with its parent, and is killed after a time limit.
@@ -34,7 +34,7 @@ from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.runtime.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
-NICE = 19
+NICE = 19  # the lowest scheduling priority
 # After each chunk (256 KiB), the child sleeps for as long as the chunk took plus SLEEP_S, up to MAX_SLEEP_S.
 # A chunk takes longer when the CPU or the disk is busy. This limits the child to half a core and to 40 MB/s.
 SLEEP_S = 0.006
@@ -65,7 +65,7 @@ class Outcome:
 
 
 class Job:
-    """A snapshot or a digest that is computed in the background. Owned by the thread that started it."""
+    """A snapshot or a hash of the state that is computed in the background. Owned by the starting thread."""
 
     def __init__(self, pause_s: float) -> None:
         self.pause_s = pause_s  # how long the start of the job paused the owning thread

@@ -11,8 +11,8 @@ from super_node.raft.meter import CLOCK, RaftMeter
 from super_node.raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
 
 TOLERANCE_MS = 2000  # a wall clock is wrong if it differs from the other members' clocks by more than this
-# Only a larger change of the clock counts as a jump. The limit exceeds TOLERANCE_MS because the start of a
-# correction moves the corrected time by that much.
+# Only a larger change of this node's corrected clock counts as a jump. The limit exceeds TOLERANCE_MS because
+# the corrected clock itself moves by TOLERANCE_MS when a drifting clock begins to be corrected.
 JUMP_MS = 2 * TOLERANCE_MS
 SLOWDOWN = 0.1  # the fraction by which log time runs slower while it is ahead of the clocks
 _HELD_ALERT = (
@@ -40,9 +40,10 @@ class Clock(Protocol):
 
 
 class LogClock:
-    """Computes log time, which follows the wall clock but never decreases. Owned by the worker.
+    """Computes log time, which follows the wall clock but never decreases.
 
-    Four rules protect log time from wrong clocks:
+    It is owned by the worker, the thread that runs the Raft loop. Four rules protect log time from wrong
+    clocks:
 
     - If this node's wall clock is wrong, the other members' clocks correct it: see compare().
     - The corrected clock can still jump, for example when all clocks jump together. Log time then continues
@@ -111,9 +112,9 @@ class LogClock:
     def stamp(self, now: float, applied_ms: int, *, leads: bool) -> int:
         """Return the log time for the entries that are proposed now, in ms since the epoch.
 
-        Every node calls this in each iteration, to detect jumps. `now` is monotonic ms. `applied_ms` is the
-        log time of the last applied entry, which a former leader with another clock may have set. `leads` is
-        true on the leader, whose previous result may be in the log already."""
+        Every node calls this regularly, to detect jumps. `now` is monotonic ms. `applied_ms` is the log time
+        of the last applied entry, which a former leader with another clock may have set. `leads` is true on
+        the leader. There the result never falls below the previous result, which may be in the log."""
         corrected_ms = self._corrected_time(now)
         continued_ms = self._continued_time(now, applied_ms, leads)
         time_ms = self._agreed_time(corrected_ms, continued_ms, now, leads)
@@ -173,8 +174,9 @@ class LogClock:
         self._offset_since = now  # log time has not used this clock, so a correction applies without delay
         clocks = members.read(now, own_ms).values()
         if leads or self._applied_ms or members.log_has_time():
-            # A member whose clock is this close uses its own clock. If log time lagged behind that clock, the
-            # member would consider each of the application's scoring intervals to be over already.
+            # Follow the latest clock that is within AGREEMENT_MS, because that member computes log time from
+            # its own clock. If this node lagged behind that clock, the member would consider each of the
+            # application's scoring intervals to be over already.
             return max((ms for ms in clocks if abs(ms - continued_ms) <= AGREEMENT_MS), default=continued_ms)
         return min(clocks)  # a new cluster begins at the earliest clock, because log time cannot decrease
 

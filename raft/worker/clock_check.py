@@ -1,7 +1,8 @@
 """Detects that this node's wall clock disagrees with the other members' clocks.
 
-Log time (raft/worker/clock.py) comes from the leader's clock. A node with a wrong clock therefore raises an
-alert. If that node is the leader, it also transfers leadership to a member whose clock is correct.
+The leader stamps its clock into the log entries (raft/worker/clock.py), and any node may become the leader. A
+node with a wrong clock therefore raises an alert. If that node is the leader, it also transfers leadership to
+a member whose clock is correct.
 """
 
 from __future__ import annotations
@@ -16,14 +17,14 @@ from super_node.raft.worker.pings import PingBoard
 
 log = logging.getLogger(__name__)
 
-# Two rounds of pings this far apart must both show the error, because all clocks may have been set at once.
+# The error must persist for this long. If all clocks were set at once, older pongs show a false error.
 CONFIRM_MS = 500
-# The minimum time between transfers. Without it, leadership could circle forever if a target cannot keep it.
+# The minimum time between leadership transfers. Without it, the leadership could circle forever.
 TRANSFER_AGAIN_MS = 60_000
 
 
 class ClockCheck:
-    """Compares the clocks after each pong. Owned by the worker."""
+    """Compares the clocks after each pong. Owned by the thread that runs the Raft loop."""
 
     def __init__(self, state: CoreState, pings: PingBoard, log_clock: LogClock, meter: RaftMeter) -> None:
         self._state = state
@@ -46,6 +47,7 @@ class ClockCheck:
             return None
 
         if not self._pings.all_replied(peers):
+            # Some peer's clock is known only from an older pong, and may have been set since.
             return None
         self._wrong_since_ms = min(self._wrong_since_ms, now)
         if now - self._wrong_since_ms < CONFIRM_MS:

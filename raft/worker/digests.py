@@ -3,9 +3,10 @@
 Replication makes the logs equal. Equal logs give equal states only if the state machine is deterministic and
 memory is not corrupted. The comparison detects a failure of either assumption.
 
-The leader periodically proposes the command ~DIGEST. Each member computes the digest of its state directly
-after that entry, unless the member is catching up. The member sends its digest to all peers, and repeats it
-with some of its pongs. Each member compares its own latest digest with the peers' digests of the same entry:
+The leader periodically proposes the internal command ~DIGEST. Each member computes the digest of its state
+directly after that entry, unless the member is catching up. The member sends its digest to all peers, and
+repeats it with some of its replies to pings. Each member compares its own latest digest with the peers'
+digests of the same entry:
 
 * If a majority of the voters share a digest that differs from this node's digest, this node has *diverged*.
   It raises DivergedError and exits, because it must not serve clients, vote, lead or send its state.
@@ -55,7 +56,7 @@ class DivergedError(Exception):
 
 
 class DigestComparison:
-    """Schedules, exchanges and compares the digests. Owned by the worker.
+    """Schedules, exchanges and compares the digests. Owned by the worker, the thread that runs the Raft loop.
 
     If `interval_s` is 0, this node never proposes ~DIGEST. It still takes part in the comparisons that
     another leader proposes."""
@@ -145,7 +146,7 @@ class DigestComparison:
     def poll(self, now: float) -> None:
         """Collect this node's finished digest, and compare the digests that have arrived.
 
-        Housekeeping calls this. It raises DivergedError or InvariantError if the node must stop.
+        Call this periodically. It raises DivergedError or InvariantError if the node must stop.
         """
         self._now = now
         computed = self._digester.poll()
@@ -224,8 +225,8 @@ class DigestComparison:
     ) -> None:
         """Log that the digests differ without a majority, once for each index.
 
-        A voter whose digest is missing may only be slow. In that case the error is not logged before the next
-        comparison."""
+        A voter whose digest is missing may only be slow. If a digest is missing, the error is therefore
+        logged only once a second comparison has no verdict either."""
         self._undecided_since = self._undecided_since or index
         if self._state.node_id in self._logged_nodes:
             return
@@ -256,12 +257,12 @@ class ComputedDigest:
 
 
 class Digester:
-    """Computes the digest of the machine's current state without stopping the worker. Owned by the worker.
+    """Computes the digest of the state machine without stopping the worker. Owned by the worker.
 
     A small state is hashed directly, which is quicker than a fork. A large state is hashed by a forked child,
     whose copy of the state does not change (raft/worker/child.py explains why that is safe). The worker then
     pauses only while the kernel copies the page tables. If the machine implements freeze(), a thread hashes
-    the frozen copy instead. Only one digest is computed at a time."""
+    the copy that freeze() returns instead. Only one digest is computed at a time."""
 
     def __init__(self, machine: ReplicatedMachine, fork: Fork = fork) -> None:
         self._machine = machine

@@ -1,18 +1,18 @@
 """Handles a disk that hangs (DiskWatch) and a disk that is full (FullDisk).
 
-A thread cannot be interrupted in a system call that never returns. While the worker hangs in such a call it
-sends no messages, so the other nodes elect a new leader. But this node's own clients would wait as long as
-the disk hangs. The disk-watch thread therefore checks the running disk calls. If a call takes too long, that
-thread takes over the clients' requests from the worker (Disk.abandon), fails them and closes the connections.
-The process then exits with code 1, and a supervisor restarts it.
+A thread cannot be interrupted in a system call that never returns. While the worker, the one thread that runs
+the Raft loop, hangs in such a call, it sends no messages, so the other nodes elect a new leader. But this
+node's own clients would wait as long as the disk hangs. The disk-watch thread therefore checks the running
+disk calls. If a call takes too long, that thread takes over the clients' requests from the worker, fails them
+and closes the connections. The process then exits with code 1, and a supervisor restarts it.
 
 The limit for a single system call is LIMIT_IN_TIMEOUTS times the longest election timeout, and at least
 MIN_LIMIT_MS. That is 1 s by default, so a hanging node exits within two election timeouts. By then a hanging
 leader has been replaced anyway, and a restart costs no more than the time that the node has already lost.
 
 A disk that is merely slow, with 400 ms for each fsync for example, does not stop the node. It causes frequent
-elections until the operator raises election_timeout_ms, which also raises this limit. The limit for an
-iteration that makes several slow calls is MAX_ITERATION_WAIT_MS.
+elections until the operator raises election_timeout_ms, which also raises this limit. An iteration (one pass
+of the loop) may make several slow calls. The limit for their sum is MAX_ITERATION_WAIT_MS.
 
 Only the time in which this process was running counts. A pause of the process (SIGSTOP, a suspended host or
 no CPU time) must not be blamed on the disk. Each check therefore adds the time since the previous check, but
@@ -34,8 +34,8 @@ from super_node.raft.storage.disk import DiskCall
 from super_node.raft.worker.interfaces import Log
 from super_node.raft.worker.router import RequestRouter
 
-# The limit for one system call, in longest election timeouts. The remainder of two timeouts is left for the
-# checks, the replies to clients and the exit of the process.
+# The limit for one system call, as a multiple of the longest election timeout. It is less than 2, to leave
+# time for the checks, the replies to clients and the exit of the process.
 LIMIT_IN_TIMEOUTS = 1.6
 MIN_LIMIT_MS = 1000.0
 MAX_ITERATION_WAIT_MS = 30_000.0
@@ -65,7 +65,7 @@ class DiskWatch:
         self._iteration_waited_ms = 0.0  # how long that iteration has waited for the disk
 
     def check(self, now: float, worker: int, iteration_ms: float) -> str | None:
-        """Return an error message if the disk hangs, and otherwise None. Call it again after `pause_ms`.
+        """Return an error message if the disk hangs, and otherwise None. Call it again after `sleep_ms`.
 
         `now` is monotonic ms, `worker` is the identifier of the worker thread, and `iteration_ms` is the time
         at which the worker's latest iteration began."""
@@ -128,7 +128,7 @@ class FullDisk:
     - A leader with a full disk transfers leadership to a voter that has space. As long as it remains the
       leader, it rejects writes and continues to serve reads.
     - Any leader rejects writes while no majority of the voters has space, because nothing could be committed.
-      Requests that are already in the log fail with INDETERMINATE after two request deadlines.
+      Requests that are already in the log fail with INDETERMINATE after twice the request timeout.
 
     Every node resumes by itself within a second after space is freed.
 
@@ -152,7 +152,9 @@ class FullDisk:
         return self._blocked_since is not None
 
     def advance(self, now: float) -> None:
-        """Block or unblock writes as the free space changes. Call it periodically, before routing."""
+        """Block or unblock writes as the free space changes. Call it periodically, before routing requests.
+
+        A leader whose own disk is full also tries to transfer the leadership."""
         state = self._state
         is_full = self._update_free_space()
         leads = state.role is Role.LEADER

@@ -1,4 +1,4 @@
-"""Executes the core's disk writes. A write is durable when its method returns."""
+"""Executes the disk writes that the Raft core asks for. A write is durable when its method returns."""
 
 from __future__ import annotations
 
@@ -15,19 +15,21 @@ from super_node.raft.worker.interfaces import Storage
 
 log = logging.getLogger(__name__)
 
-RETRY_S = 0.2
+RETRY_S = 0.2  # the time between two attempts to write to a full disk
 T = TypeVar("T")
 
 
 class DiskWriter:
-    """Writes the term, the vote and the log, and retries while the disk is full. Owned by the worker.
+    """Writes the term, the vote and the log, and retries while the disk is full.
 
-    A full disk is the only write error that is not fatal, because the node has not acknowledged the data yet.
-    While the writer waits, this node sends no Raft messages. A leader is therefore replaced, and a follower
-    does not count towards a quorum.
+    It is owned by the worker, the thread that runs the Raft loop.
+
+    A full disk is the only write error that is not fatal. Waiting for space is safe, because the node has not
+    acknowledged the data yet. While the writer waits, this node sends no Raft messages. A leader is therefore
+    replaced, and a follower does not count towards a quorum.
 
     `while_full(now, waited_ms)` is called before each retry, so that clients still get replies. Once
-    `stopping` is set, the wait ends with the DiskFullError.
+    `stopping` is set, the writer stops waiting and raises the DiskFullError.
     """
 
     def __init__(

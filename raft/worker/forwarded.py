@@ -1,4 +1,9 @@
-"""The leader's side of forwarding: checks a Forward, turns it into a request, and sends the ForwardReply."""
+"""The leader's side of forwarding: checks a Forward, turns it into a request, and sends the ForwardReply.
+
+A Forward is the message with which a node passes its clients' commands to the leader. Commands for the state
+machine come with a *session* and a sequence number, which identify a resent Forward (raft/sessions.py). A
+*frame* is one message on a connection between nodes, and has a size limit.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +46,9 @@ def request_in(message: Forward, application: Application, send_reply: SendReply
 def may_accept(message: Forward, request: Request, rules: int) -> bool:
     """Return whether the leader may accept the request.
 
-    A command must be rejected if any member cannot apply it, because that member would have to stop."""
-    if not message.session:
+    `rules` is the version of the state machine's behavior that all members apply. A command that this version
+    lacks must be rejected, because a member that cannot apply it would have to stop."""
+    if not message.session:  # a single command for the leader itself, such as a membership change
         return request.count == 1 and request.target in (Target.LEADER, Target.TRANSFER)
     if not is_node_session(message.session) or not 0 < message.number <= _MAX_SEQUENCE_NUMBER:
         return False
@@ -50,7 +56,7 @@ def may_accept(message: Forward, request: Request, rules: int) -> bool:
 
 
 class OnceRequest(Request):
-    """Logs a forwarded request as one ~ONCE command, so that a second copy is not executed again."""
+    """Wraps a forwarded request in the internal command ~ONCE, so that a resent copy is not executed."""
 
     def __init__(self, message: Forward, inner: Request, send_reply: SendReply) -> None:
         once = [b"~ONCE", message.session, b"%d" % message.number, encode_commands(inner.commands)]

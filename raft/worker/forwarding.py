@@ -1,10 +1,10 @@
 """A follower forwards its clients' writes to the leader, whose replies come back already encoded.
 
-A Forward can be sent again, even to the next leader, and is still executed only once. That is because it
-carries the name of one of this node's sessions and a sequence number (raft/sessions.py). The node has
-SESSIONS sessions, and each has at most one Forward in flight. Requests that arrive while all sessions are
-busy share the next Forward. If the leader is lost, the same Forward is sent to the next leader, which may be
-this node.
+A Forward, the message with those writes, can be sent again, even to the next leader, and is still executed
+only once. That is because it carries the name of a *session* and a sequence number, and the replicated state
+stores the replies to each session's latest number (raft/sessions.py). The node has SESSIONS sessions, and
+each has at most one Forward in flight. Requests that arrive while all sessions are busy share the next
+Forward. If the leader is lost, the same Forward is sent to the next leader, which may be this node.
 
 Each transmission of a Forward is a *copy*. A copy is *open* while its commands may have been executed and the
 result is unknown. A refusal closes a copy, because the leader has then executed nothing. A copy stays open
@@ -13,6 +13,7 @@ after INDETERMINATE, a broken connection or a missing reply.
 A *control* request, such as a membership change, is addressed to the leader and not to the state machine. It
 is sent alone and without a session, and is retried only after a refusal.
 
+To *hold* a request is to let it wait until a leader can accept it (raft/worker/requests.py).
 raft/worker/forwarded.py has the leader's side.
 """
 
@@ -74,10 +75,13 @@ class _Session:
 
 
 class Forwarding:
-    """Forwards requests to the leader, and retries them after a failover. Owned by the worker.
+    """Forwards requests to the leader, and retries them after a failover.
 
-    `origin` is a part of the sessions' names. It must be unique to this process, and have at most 100
-    characters."""
+    It is owned by the worker, the thread that runs the Raft loop.
+
+    `origin` is a part of the sessions' names, and has at most 100 characters. No other process may ever have
+    used it, because the stored replies of that process would be taken for this one's. The Forwards' request
+    ids count up from `first_request_id`."""
 
     def __init__(
         self,
@@ -106,7 +110,7 @@ class Forwarding:
         self.busy: dict[_Session, None] = {}  # the sessions in flight, in the order of their first copies
         self._free = [_Session(self._new_name()) for _ in range(SESSIONS)]
         self._copies: dict[int, _Session] = {}  # every open copy, by request id
-        if len(self._free[0].name) > MAX_NAME_BYTES - 10:
+        if len(self._free[0].name) > MAX_NAME_BYTES - 10:  # leave room for the counter in later names
             raise ValueError(f"a session cannot be named after {origin!r}")
 
     # --- sending --------------------------------------------------------------------------------------
@@ -204,7 +208,7 @@ class Forwarding:
         session.copies[request_id] = leader
         self._copies[request_id] = session
         for request in session.requests:
-            request.may_have_run = request.writes
+            request.may_have_run = request.writes  # a forwarded read changes nothing, so it is safe to retry
         if leads:
             self._propose_copy(message)
 
@@ -286,8 +290,10 @@ class Forwarding:
         elif error.startswith("CLUSTERDOWN") and error != NO_SPACE:
             self._hold_all(requests)  # a new leader may still come in time
         elif len(requests) > 1 and not error.startswith("BUSY"):
+            # Any one of the requests may have caused the refusal, so each is retried alone.
             self.alone.extend(requests)
         elif error == UNKNOWN_COMMAND and requests:
+            # The cluster may soon switch to a version of the state machine that has this command.
             self._requests.hold_for_rules(requests[0])
         else:
             for request in requests:

@@ -1,4 +1,7 @@
-"""The worker's interfaces to its disk and to the other nodes. The simulation implements them too."""
+"""The interfaces through which the worker, the thread that runs the Raft loop, uses the disk and the network.
+
+The tests' simulation of a cluster implements them too.
+"""
 
 from __future__ import annotations
 

@@ -9,7 +9,8 @@ from super_node.raft.worker.pings import PingBoard
 
 HOUR_MS = 3_600_000
 REMEMBERED_HOURS = 24  # a longer round trip that persists for this long becomes the usual round trip
-CURRENT_SAMPLES = 5
+CURRENT_SAMPLES = 5  # the current round trip is the median of this many pings
+# A link is degraded if its round trip exceeds the usual one times this factor, plus this margin.
 DEGRADED_FACTOR = 1.5
 DEGRADED_MARGIN_MS = 100
 
@@ -20,7 +21,7 @@ def is_degraded(current_ms: float, usual_ms: float) -> bool:
 
 
 class LinkHistory:
-    """The usual and the current round trip to each peer. Owned by the worker.
+    """The usual and the current round trip to each peer. Owned by the thread that runs the Raft loop.
 
     Both round trips are infinite for a peer that does not reply to pings."""
 

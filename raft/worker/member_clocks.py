@@ -1,4 +1,4 @@
-"""The wall clocks of the members, as their pongs report them."""
+"""The wall clocks of the members, as their replies to pings report them."""
 
 from __future__ import annotations
 
@@ -6,13 +6,15 @@ from super_node.raft.core.messages import EntryKind
 from super_node.raft.core.state import CoreState
 from super_node.raft.worker.pings import PingBoard
 
-# Two clocks agree if they are this close. Log time (raft/worker/clock.py) may jump this far without the
-# agreement of a majority.
+# Two clocks agree if they are this close. Log time, the leader's clock as stamped into log entries, may jump
+# this far without the agreement of a majority (raft/worker/clock.py).
 AGREEMENT_MS = 60_000
 
 
 class MemberClocks:
-    """Reads the members' wall clocks. Owned by the worker. `own_ms` is this node's wall clock."""
+    """Reads the members' wall clocks. Owned by the thread that runs the Raft loop.
+
+    In the methods, `now` is this node's monotonic clock, and `own_ms` is its wall clock."""
 
     def __init__(self, state: CoreState, pings: PingBoard) -> None:
         self._state = state
@@ -30,7 +32,9 @@ class MemberClocks:
         return self._state.configuration.has_quorum(agreeing)
 
     def log_has_time(self) -> bool:
-        """Return whether any entry, applied or not, has a log time. A compacted log always counts."""
+        """Return whether any entry, applied or not, has a log time. Only entries with commands have one.
+
+        Also return True if the log has been compacted, because the removed entries cannot be checked."""
         log = self._state.log
         entries = (
             log.entries(index, index + 1, 0)[0] for index in range(log.first_index, log.last_index + 1)

@@ -1,6 +1,6 @@
 """The leader adds, promotes and removes members, one change at a time (thesis chapter 4).
 
-The leader also records each member's *identity*, which is the random name of the member's data directory. A
+The leader also records each member's *identity*, which is the random id of the member's data directory. A
 server that later appears with the same id and another directory is then known to have lost its votes and
 entries. If a member has moved, the leader records the new addresses too.
 """
@@ -29,11 +29,11 @@ from super_node.runtime.replies import OK, Error, RefusedError
 log = logging.getLogger(__name__)
 
 MAX_MEMBERS = 32
-MAX_WAITING = 16
+MAX_WAITING = 16  # the most requested changes in the queue
 
 
 class _NotYetError(RefusedError):
-    """A refusal that a member's next response may lift, because that member or the leader is new."""
+    """A refusal that may be temporary, because the leader or a member is new and awaits a response."""
 
 
 class _Change(NamedTuple):
@@ -45,12 +45,13 @@ class _Change(NamedTuple):
 
 
 class Membership:
-    """Queues and appends the leader's membership changes. Owned by the worker.
+    """Queues and appends the leader's membership changes. Owned by the thread that runs the Raft loop.
 
     Call add(), promote() and remove() on the leader. Their request gets OK once the change is committed.
 
-    `new_cluster_id` becomes the cluster's id if this node is the cluster's first leader. If `is_managed` is
-    true, the leader promotes learners automatically when is_promotion_due allows it.
+    `new_cluster_id` becomes the cluster's id if this node is the cluster's first leader. `is_managed` is the
+    setting `cluster.managed`. If it is true, the leader promotes learners automatically, whenever that leads
+    to a larger, odd number of voters.
     """
 
     def __init__(
@@ -108,9 +109,13 @@ class Membership:
             return
 
         self.reply_if_committed()
+        # Wait until the previous change is complete, and until this leader has committed an entry of its own
+        # term. No change begins during a leadership transfer.
         is_changing = state.configuration_index > state.commit_index or state.departing
         if is_changing or state.commit_index < state.term_first_index or state.transfer_target is not None:
             return
+
+        # The leader's own changes come first. Each call may append an entry, and then no other change begins.
         if self._record_identities(now) or self._record_addresses(now) or self._promote_when_due(now):
             return
 
@@ -120,8 +125,8 @@ class Membership:
                 if not change.request.done:  # a request that is done has been given up
                     self._begin(change, now)
             except _NotYetError as refused:
-                # A change has two request deadlines to finish. It is retried only during the first, so that
-                # the reason for a refusal still reaches a client of another node in time.
+                # A change's deadline allows for twice the request timeout. It is retried only during the
+                # first half, so that the reason for a refusal still reaches another node's client in time.
                 if now < change.request.deadline - self._requests.hold_ms:
                     return
                 change.request.fail(refused.error)
@@ -138,7 +143,7 @@ class Membership:
             self._under_way = None
 
     def leadership_lost(self) -> None:
-        """Give up the change that is in the log, and hold the queued changes for the next leader."""
+        """Give up the change that is in the log, and let the queued changes wait for the next leader."""
         self.give_up()
         self._moved.clear()
         waiting = self._waiting
@@ -157,7 +162,7 @@ class Membership:
         self.advance(now)
 
     def _begin(self, change: _Change, now: float) -> None:
-        """Append the change, unless it is in force already. Raises RefusedError."""
+        """Append the change, unless it is in force already. Raise RefusedError if it is not possible."""
         request = change.request
         configuration = change.configuration()
         if configuration is None:
@@ -170,7 +175,7 @@ class Membership:
         if isinstance(index_or_refusal, str):
             raise RefusedError(f"ERR {index_or_refusal}")
         request.may_have_run = True
-        request.deadline = request.own_deadline or NEVER
+        request.deadline = request.own_deadline or NEVER  # `own_deadline` is 0 unless the caller has set one
         self._under_way = (index_or_refusal, request)
 
     def _has_room(self, configuration: Configuration) -> bool:

@@ -18,7 +18,9 @@ log = logging.getLogger(__name__)
 
 
 class OwnMembership:
-    """This node's own membership. Owned by the worker. `configured` is the node's entry in config.yaml."""
+    """This node's own membership. Owned by the thread that runs the Raft loop.
+
+    `configured` is the node's entry in config.yaml. An `identity` is the random id of a data directory."""
 
     def __init__(self, state: CoreState, peers: Members, configured: Member, mode: Mode) -> None:
         self._mode = mode
@@ -41,7 +43,7 @@ class OwnMembership:
                 "node %d does not belong to the cluster any more (entry %d): stop it, or add it again "
                 "with %s",
                 state.node_id,
-                state.configurations[0][0],
+                state.configurations[0][0],  # the index of the committed configuration
                 self._mode.add,
             )
         self._was_member = self._is_member()
@@ -62,6 +64,7 @@ class OwnMembership:
     def _is_member(self) -> bool:
         """Return whether the committed configuration has this node with its current data directory.
 
-        The directory must match too, because a new node replays configurations from before it joined."""
+        The directory must match too. A new node replays the configurations from before it joined, and must
+        not conclude from them that it has been removed."""
         server = self._state.committed_configuration.server(self._state.node_id)
         return server is not None and server.identity == self._state.identity

@@ -1,4 +1,7 @@
-"""Builds the parts that the worker owns, on a data directory and a network that are already open."""
+"""Builds the parts of a node, on a data directory and a network that are already open.
+
+The parts are owned by the worker, the one thread that runs the Raft loop.
+"""
 
 from __future__ import annotations
 
@@ -51,8 +54,9 @@ class OwningNode(Protocol):
 class Parts:
     """The core, the state machine, and the parts that connect them to clients, peers and the disk.
 
-    `founding` is the configuration before the first log entry. DiskWriter describes `while_full`. The
-    constructor loads the newest snapshot, and raises the errors of `restore` in raft/worker/startup.py.
+    `founding` is the configuration before the first log entry. `while_full` is called repeatedly while a
+    write waits for disk space. The constructor loads the newest snapshot, and raises StorageError or
+    OtherReleaseError if that fails.
     """
 
     def __init__(
@@ -80,7 +84,7 @@ class Parts:
             node, storage, applied_configuration, snapshot_index, application.log_cache_bytes
         )
         state = self.core.state
-        node.confirmations.own = state.term, state.log.last_index
+        node.confirmations.own = state.term, state.log.last_index  # lets a rolled-back disk be detected
         if not settings.cluster.managed:
             warn_of_differences(settings.cluster.nodes, state.configuration, node.node_id, application.mode)
 
@@ -123,11 +127,11 @@ class Parts:
             self.network,
             node.clock,
             first_request_id=first_request_id,
-            origin=f"{node.node_id}.{node.run_id[:20]}",
+            origin=f"{node.node_id}.{node.run_id[:20]}",  # unique, because `run_id` is random at each start
         )
 
     def _build_machine_parts(self, node: OwningNode, applied_configuration: Configuration) -> None:
-        """Build the parts that apply entries, compute digests, and take and transfer snapshots."""
+        """Build the parts that apply entries, compare hashes of the state, and take and send snapshots."""
         storage = self.storage
         self.digests = DigestComparison(
             self.core,

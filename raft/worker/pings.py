@@ -1,4 +1,4 @@
-"""Tracks which members reply to pings, their round-trip times and their wall clocks."""
+"""Tracks which members reply to pings, their round-trip times and their wall clocks. A reply is a *pong*."""
 
 from __future__ import annotations
 
@@ -44,7 +44,8 @@ class PeerPings:
 class PingBoard:
     """The pings and pongs of all peers.
 
-    Owned by the worker. Any thread may call silent() and responded(), which only read single values."""
+    Owned by the thread that runs the Raft loop. Any thread may call silent() and responded(), which only read
+    single values."""
 
     def __init__(self, meter: RaftMeter | None = None) -> None:
         self._round_trips = (meter or RaftMeter()).round_trips
@@ -79,9 +80,12 @@ class PingBoard:
         pings.missed = min(pings.missed, pings.nonce - nonce)
         pings.replied_ping_sent_ms = max(pings.replied_ping_sent_ms, sent_ms)
         pings.round_trip_ms = now - sent_ms
+        # The peer is assumed to have read its clock half a round trip ago.
         pings.clock_ms = wall_ms + pings.round_trip_ms / 2 - now if wall_ms else None
 
-        if sent_ms >= pings.sampled_ms:  # one pause delays many pongs, but must count as one sample
+        # One stall of either process delays many pongs, but must count as one sample. So a ping counts only
+        # if it was sent after the previous sample ended.
+        if sent_ms >= pings.sampled_ms:
             pings.sampled_ms = now
             pings.samples_ms.append(now - sent_ms)
             if len(pings.samples_ms) > DISTANCE_SAMPLES:

@@ -3,18 +3,19 @@
 The best node has the highest `priority`. Among equal priorities, the best node is the *nearest*: it has the
 shortest round trip to a majority. A leader with a slow disk also yields to a node with a clearly faster disk.
 
-Each node reports its own priority and round trip in its pongs, as a Standing. All leaders therefore rank the
-nodes alike, even if their config.yaml files differ. These rules prevent flapping:
+Each node reports its own priority and round trip, which are its *standing*, in its replies to pings (pongs).
+All leaders therefore rank the nodes alike, even if their config.yaml files differ. These rules prevent the
+leadership from moving back and forth:
 
 - A nearer node must be nearer by a margin.
 - A link is *degraded* if its round trip is much longer than usual (raft/worker/link_history.py). A node with
   a degraded link does not take over from a leader with a normal link. A leader with a degraded link transfers
   leadership to a nearer node, regardless of priorities.
 - A node must have been better, and healthy, for SETTLE_MS without interruption.
-- After a transfer or an attempted transfer, the leadership stays for HOLD_MS. After RAFT TRANSFER it stays
-  for the whole term, unless a node has a priority.
+- After a transfer or an attempted transfer, the leadership stays for HOLD_MS. After an operator's RAFT
+  TRANSFER it stays for the whole term, unless some voter has a priority other than 0.
 - A node that has failed as the leader is skipped for BACKOFF_MS. The backoff triples with each further
-  failure. Every node counts the failures, because any node may be the next leader.
+  failure, up to MAX_BACKOFF_MS. Every node counts the failures, because any node may be the next leader.
 """
 
 from __future__ import annotations
@@ -57,9 +58,9 @@ def is_slower(fsync_ms: float, other_ms: float) -> bool:
 
 
 class Placement:
-    """Decides when the leader should transfer leadership to a better node. Owned by the worker.
+    """Decides when the leader should transfer leadership to a better node.
 
-    `priority` is this node's priority in its config.yaml."""
+    It is owned by the thread that runs the Raft loop. `priority` is this node's priority in config.yaml."""
 
     def __init__(self, state: CoreState, pings: PingBoard, meter: RaftMeter, priority: int) -> None:
         self._state = state
@@ -79,7 +80,7 @@ class Placement:
         self._failures: dict[int, tuple[float, float]] = {}  # by node: (time of last failure, backoff)
 
     def standing(self) -> Standing | None:
-        """Return this node's standing, or None if it does not reach a majority of the voters."""
+        """Return this node's standing, or None if it is no voter or does not reach a majority of voters."""
         if self._state.node_id not in self._state.configuration.voters:
             return None
         majority_ms = self._majority_round_trip_ms(self._pings.distance_ms)
@@ -138,7 +139,8 @@ class Placement:
         server = self._state.configuration.server(peer)
         if standing is not None and server is not None:
             self._links.note(peer, server.host, now)
-            # A peer that has restarted since its link degraded does not know its usual round trip.
+            # Check the link from this side too. A peer that has restarted since its link degraded takes the
+            # long round trip for its usual one, and so does not report the link as degraded.
             if is_degraded(self._links.current_ms(peer), self._links.usual_ms(peer)):
                 standing = Standing(standing.priority, standing.majority_ms, degraded=True)
         self._standings[peer] = standing
@@ -220,7 +222,8 @@ class Placement:
     def _has_slow_disk(self, peer: int) -> bool:
         """Return whether the peer's disk is clearly slower than the fastest disk of a possible leader.
 
-        All possible leaders count, because the peer would transfer leadership to any faster node."""
+        A comparison with this node alone would not suffice: as the leader, the peer would pass the leadership
+        on to any node with a clearly faster disk."""
         fastest_ms = self._fsync_ms.get(self._state.node_id, 0.0)
         for voter in self._state.configuration.voters:
             if self._standings.get(voter) is not None and self._pings.responded(voter):

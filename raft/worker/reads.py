@@ -1,8 +1,9 @@
 """Serves linearizable reads on any node (ReadIndex, thesis 6.4).
 
 A request waits for a read index, and then waits until the state machine has applied that index. A follower
-that was restarted or unreachable may need seconds to catch up. A read that has used half of its deadline is
-therefore forwarded to the leader instead. So are all later reads, until the state machine has caught up.
+that was restarted or unreachable may need seconds to catch up. A read that has waited for half of the request
+timeout is therefore forwarded to the leader instead, if the application allows that. So are later reads,
+until the state machine has caught up.
 """
 
 from __future__ import annotations
@@ -17,11 +18,12 @@ from super_node.raft.request import Request
 from super_node.raft.worker.clock import Clock
 from super_node.raft.worker.requests import Requests
 
-READS_PER_ITERATION = 512  # an approximate limit; a slow read ends the iteration's reads at once
+# The approximate limit for one iteration of the Raft loop. A slow read ends the iteration's reads at once.
+READS_PER_ITERATION = 512
 
 
 class Reads:
-    """The reads that wait for a read index or for the state machine. Owned by the worker."""
+    """The reads that wait for a read index or for the state machine. Owned by the Raft loop's thread."""
 
     def __init__(
         self,
@@ -44,19 +46,20 @@ class Reads:
 
     def gather(self, request: Request) -> None:
         """Queue a request for the next read index."""
-        if request.is_brief:
+        if request.is_brief:  # an optional read, whose client prefers a quick failure
             request.deadline = self._requests.now + self._requests.hold_ms / 4
         self.gathered.append(request)
 
     def repeat(self, request: Request) -> None:
-        """Queue a request that Application.read has left open for a new read index, with its old deadline."""
+        """Queue a request again, because Application.read needs a newer read index. Its deadline stays."""
         self.gathered.append(request)
 
     def flush(self, now: float) -> None:
         """Ask the core for one read index for all gathered requests."""
         if self._core.state.options.lease_reads:
-            # The lease must hold at a moment after all these reads arrived (thesis 6.4.1). `now` is no such
-            # moment: the process may have been paused since, and another thread may have submitted a read.
+            # The lease must hold at a moment after all these reads arrived (thesis 6.4.1). `now` is too old
+            # for that check: since then, the process may have stalled, and another thread may have submitted
+            # a read. So the clock is read again.
             self._core.check_lease(self._clock.monotonic_ms())
 
         request_id = next(self._ids)
@@ -97,7 +100,7 @@ class Reads:
         return False
 
     def advance(self) -> None:
-        """Drop the reads that were given up, and forward the reads that this node cannot serve in time."""
+        """Drop the reads that have timed out, and forward the reads that this node cannot serve in time."""
         for _ in range(len(self.confirmed)):
             read_index, requests = self.confirmed.popleft()
             waiting = deque([request for request in requests if not request.done])
@@ -113,7 +116,7 @@ class Reads:
         return has_used_half and read_index > self._machine.applied_index
 
     def _forward_to_leader(self, requests: deque[Request]) -> deque[Request]:
-        """Hold the reads that may be forwarded, so that they are routed again. Return the other reads."""
+        """Queue the reads that may be forwarded, so that the router sends them on. Return the other reads."""
         remaining: deque[Request] = deque()
         for request in requests:
             if request.may_forward_reads():

@@ -1,9 +1,13 @@
 """Ensures that every request which this node has accepted gets a reply, and limits the pending requests.
 
-By default, a request's deadline is `hold_ms` after its arrival. The part that works on the request may extend
-that deadline, and a request may have its own deadline. Without a leader the request is *held*, so that
-clients see an election as a pause and not as an error. A request is *given up*, which means that it gets an
-error reply, when its deadline passes or the node stops. The part that still has the request drops it later.
+By default, a request's deadline is `timeout_ms` after its arrival. The part that works on the request may
+extend that deadline. A request's `own_deadline`, unless it is 0, replaces these deadlines.
+
+Without a leader the request is *held*: it waits in a queue, so that clients see an election as a delay and
+not as an error. A request is *given up*, which means that it gets an error reply, when its deadline passes or
+the node stops. The part that still has the request drops it later.
+
+The *rules version* is the version of the state machine's behavior that all members apply (runtime/rules.py).
 """
 
 from __future__ import annotations
@@ -34,16 +38,17 @@ RETRY_MS = 20.0  # the pause before a request is sent to the same leader again
 
 
 class Requests:
-    """The pending requests of this node. Owned by the worker, but any thread may call submit().
+    """The pending requests of this node. `limit` is the maximum number of commands without a reply.
 
-    `limit` is the maximum number of commands without a reply."""
+    It is owned by the worker, the thread that runs the Raft loop, but any thread may call submit(). An
+    iteration is one pass of that loop."""
 
     def __init__(
         self, state: CoreState, machine: ReplicatedMachine, versions: Versions, poller: Poller, limit: int
     ) -> None:
         self.now = state.now  # the monotonic time of this iteration, in ms
         self.submitted: list[Request] = []  # requests from other threads that the worker has not accepted yet
-        self.late_index = 0  # the latest read index that the machine did not reach in time
+        self.late_index = 0  # the latest read index that the state machine did not reach in time
         self._state = state
         self._machine = machine
         self._versions = versions
@@ -62,7 +67,7 @@ class Requests:
 
     @property
     def hold_ms(self) -> float:
-        """The request deadline that is in force."""
+        """The request timeout: how long a request may wait. It adapts to the cluster's round trips."""
         return self._state.options.request_deadline_ms
 
     def submit(self, request: Request) -> bool:
@@ -93,7 +98,7 @@ class Requests:
         return True
 
     def extend(self, request: Request) -> None:
-        """Extend a request's deadline to allow for the leader's work on it."""
+        """Give the request twice the timeout from now, to allow for the leader's work on it."""
         request.deadline = request.own_deadline or self.now + 2 * self.hold_ms
 
     def admit(self, request: Request) -> bool:
@@ -107,7 +112,7 @@ class Requests:
         if self._commands + request.count > self._limit:
             if self._counted_ms != self.now:  # only once per iteration, to avoid quadratic time
                 self._counted_ms = self.now
-                self.pending()
+                self.pending()  # recounts `_commands` without the finished requests
             if self._commands and self._commands + request.count > self._limit:
                 return False
 
@@ -142,7 +147,7 @@ class Requests:
     def hold_for_rules(self, request: Request) -> None:
         """Let a request wait for the rules version that its commands need (raft/worker/versions.py).
 
-        A new leader raises the version soon after its election."""
+        The wait may succeed, because a new leader raises the version soon after its election."""
         if not request.lacking_rules:
             request.lacking_rules = self._machine.rules
             # A long election may have used up the request's time.
@@ -211,6 +216,7 @@ class Requests:
     def _rules_will_rise(self) -> bool:
         """Return whether the rules version will rise without the operator upgrading or starting a node."""
         rules = self._machine.rules
+        # The members of a new cluster may still be starting, so those that are not connected do not count.
         if rules == FIRST and self.now - self._started_ms < STARTING_MS:
             return self._versions.of_connected_members() > rules
         return self._versions.of_all_members() > rules

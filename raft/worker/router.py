@@ -1,10 +1,21 @@
 """Routes each request: to the log, to a read index, to the leader, or to a queue that waits for a leader.
 
-If the leader is lost, a forwarded write is sent again to the next leader (raft/worker/forwarding.py). If this
-node was the leader, the writes in its log fail with INDETERMINATE. The exception is an application that sets
-`uses_sessions_on_leader`: its leader forwards writes to itself, so they are sent again too.
+A request's target says what executes it:
 
-raft/worker/requests.py ensures that every request gets a reply.
+- Target.MACHINE: the replicated state machine. A write goes through the log, and a read needs a read index.
+- Target.NODE: this process alone, without the log or the leader.
+- Target.LEADER and Target.TRANSFER: the leader's process, for a membership change or a leadership transfer,
+  for example.
+
+A follower forwards writes to the leader with a *session* and a sequence number, by which the state machine
+recognizes a write that it has executed already. If the leader is lost, the follower can therefore send the
+write again to the next leader (raft/worker/forwarding.py). The leader's own writes normally have no session,
+so they fail with INDETERMINATE if the leadership ends before their commit. If the application sets
+`uses_sessions_on_leader`, the leader passes its own writes through the forwarding queue too. They then get a
+session, and can be sent again like a follower's writes.
+
+To *hold* a request is to let it wait in a queue, from which it is routed again until its deadline.
+raft/worker/requests.py has that queue, and ensures that every request gets a reply.
 """
 
 from __future__ import annotations
@@ -31,9 +42,11 @@ from super_node.runtime.rules import NEWEST
 
 
 class RequestRouter:
-    """Passes each request to the part that handles it. Owned by the worker.
+    """Passes each request to the part that handles it. Owned by the worker, the thread of the Raft loop.
 
-    `origin` and `first_request_id` must differ from their values in every earlier run."""
+    `origin` is a part of the names of this process's sessions. The ids that match the leader's replies to
+    this node's requests count up from `first_request_id`. Both must differ from every earlier run's values.
+    Otherwise a reply that is stored for an earlier run, or still on its way, could be taken for a new one."""
 
     def __init__(
         self,
@@ -62,7 +75,7 @@ class RequestRouter:
         )
         # Set by FullDisk in raft/worker/disk_trouble.py.
         self.refusal: Error | None = None  # the error with which this leader currently rejects writes
-        self.must_forward_reads = False  # this node's disk is full, so its machine falls behind
+        self.must_forward_reads = False  # this node's disk is full, so its state machine falls behind
 
     def route(self, request: Request) -> None:
         """Pass an accepted request to the part that can handle it."""
@@ -84,6 +97,8 @@ class RequestRouter:
             self.reads.gather(request)
 
     def _route_on_leader(self, request: Request) -> None:
+        # The rules version: the version of the state machine's behavior that all members apply. An older
+        # version may lack a command. NEWEST has all commands that this release knows, so it needs no check.
         rules = self._machine.rules
         if not request.writes:
             self.reads.gather(request)
@@ -93,7 +108,7 @@ class RequestRouter:
             self.requests.hold(request)  # for the next leader
         elif self.refusal is not None:
             request.fail(self.refusal)
-        elif rules != NEWEST and not request.may_be_logged(rules):  # the newest rules have every command
+        elif rules != NEWEST and not request.may_be_logged(rules):
             self.requests.hold_for_rules(request)
         elif self._application.uses_sessions_on_leader:
             self.requests.extend(request)
@@ -107,7 +122,7 @@ class RequestRouter:
         self._application.execute(request, self.requests.now)
 
     def _forwards_reads(self, request: Request) -> bool:
-        """Return whether the leader should serve these reads, because this node's machine lags behind."""
+        """Return whether the leader should serve these reads, because this node's state lags behind."""
         return (self.must_forward_reads or self.requests.behind) and request.may_forward_reads()
 
     # --- other nodes' requests ------------------------------------------------------------------------
@@ -115,7 +130,7 @@ class RequestRouter:
     def on_forward(self, sender: int, message: Forward) -> None:
         """Accept or refuse the commands that a peer has forwarded.
 
-        The leader does not hold them, because the peer holds its own clients' requests."""
+        A request that cannot be executed now is refused, not held. The peer holds and retries it."""
         refusal = self._accept(sender, message)
         if refusal is not None:
             self._network.send(sender, ForwardReply(message.request_id, [], str(refusal)))
@@ -127,11 +142,16 @@ class RequestRouter:
 
         send_reply = partial(self._network.send, sender)
         request = request_in(message, self._application, send_reply)
+
+        # Commands for the state machine come with a session, and go through the log, even if they only read.
+        # A command without a session is for the leader itself, such as a membership change.
         needs_log = bool(message.session)
         if needs_log and self.refusal is not None:
+            # This leader appends nothing at present. It refuses an invalid request and a write. It serves a
+            # read through a read index instead of the log, if the only problem is a lack of disk space.
             if request is None or request.writes or self.refusal is not NO_SPACE:
                 return self.refusal
-            needs_log = False  # a read needs no disk space
+            needs_log = False
         if request is None or not may_accept(message, request, self._machine.rules):
             return UNKNOWN_COMMAND
 
@@ -142,7 +162,7 @@ class RequestRouter:
 
         if needs_log:
             self.proposals.gathered.append(request)
-        elif request.writes:
+        elif request.writes:  # also true for every command for the leader itself
             self._execute_on_leader(request)
         else:
             request.deadline = self.requests.now + self.requests.hold_ms
@@ -158,17 +178,19 @@ class RequestRouter:
         self.requests.retry_at_once()
 
     def expire(self) -> None:
-        """Handle the requests that have waited too long. This is cheap if no request waits."""
+        """Handle the requests that have waited too long, and the leadership transfers that have ended.
+
+        This is cheap if no request waits."""
         self.reads.advance()
         self.forwarding.finish_transfers()
         if self.requests.give_up_late():
             self.forwarding.forget_given_up()
 
     def serve_while_disk_full(self, arrived: list[Request], waited_ms: float) -> None:
-        """Enforce the clients' deadlines while the worker waits for disk space inside an iteration.
+        """Enforce the clients' deadlines while the worker is blocked in a write to a full disk.
 
-        New requests are held until their deadline. Requests that are in the log fail with INDETERMINATE after
-        two request deadlines, which is also the limit for a forwarded request."""
+        New requests are held until their deadline. Requests that are in the log fail with INDETERMINATE once
+        the write has waited for twice the request timeout. A forwarded request gets the same time."""
         self.proposals.hold_gathered()
         for request in arrived + self.requests.take_submitted():
             if self.requests.take(request):

@@ -27,12 +27,12 @@ from super_node.raft.worker.interfaces import Network, Storage
 
 log = logging.getLogger(__name__)
 
-DISK_FULL_PAUSE_MS = 5000.0
-# The pause after a damaged snapshot. It doubles each time, because a leader whose file is damaged would send
+DISK_FULL_PAUSE_MS = 5000.0  # the wait before another attempt to receive a snapshot on a full disk
+# The wait after a damaged snapshot. It doubles each time, because a leader whose file is damaged would send
 # that file forever.
 REFUSED_PAUSE_MS = 1000.0
 MAX_PAUSE_MS = 60_000.0
-JOIN_S = 5.0
+JOIN_S = 5.0  # how long close() waits for the loader thread
 
 _Loaded = tuple[SnapshotHeader, Configuration, ReplicatedMachine]
 
@@ -59,7 +59,9 @@ class Incoming:
 
 
 class SnapshotReceiver:
-    """Receives one snapshot at a time. Owned by the worker, except that _load runs on its own thread.
+    """Receives one snapshot at a time.
+
+    It is owned by the worker, the thread that runs the Raft loop. Only _load runs on a thread of its own.
 
     The state machine is loaded before the file is renamed into place. A snapshot may have valid checksums but
     content that this release cannot load. Such a snapshot stops the node, but the node's previous data is
@@ -71,7 +73,7 @@ class SnapshotReceiver:
     would otherwise wait forever. Any other unexpected chunk is dropped, and the reply names the offset that
     this node needs.
 
-    The file is never held in memory. During the load, memory holds both the current and the new machine.
+    The file is never held in memory. During the load, memory holds both the current and the new state.
     """
 
     def __init__(
@@ -110,16 +112,18 @@ class SnapshotReceiver:
         self._network.send(leader, InstallSnapshotResponse(chunk.term, chunk.last_index, wanted))
 
     def advance(self, now: float) -> None:
-        """Install a loaded snapshot (paper figure 13, steps 5 to 8). Call it before taking the effects.
+        """Install a loaded snapshot (paper figure 13, steps 5 to 8). Call it before core.take_effects().
 
-        Raise StorageError, or the loader thread's error, such as a SnapshotFormatError for a snapshot that
-        this release cannot load. All of these errors are fatal."""
+        Raise StorageError if the disk fails. If the loader thread has failed, raise its error, such as a
+        SnapshotFormatError for a snapshot that this release cannot load. These errors are fatal. A damaged
+        file or a full disk raises nothing, and only restarts the transfer."""
         incoming = self.incoming
         state = self._core.state
         if incoming is None:
             return
 
         if state.role is Role.LEADER or incoming.source.last_index <= state.commit_index:
+            # This node no longer needs the snapshot.
             self.drop()
         elif incoming.outcome is not None:
             with self._pausing_after_error(incoming.source, now):
@@ -184,6 +188,7 @@ class SnapshotReceiver:
         try:
             file = self._store.verify_incoming(incoming.file, index, term)
             configuration = decode_configuration(file.header.configuration)
+            # Stop reading once the worker has dropped this snapshot.
             chunks = takewhile(lambda _: self.incoming is incoming, file.chunks())
             source = f"the snapshot of entry {index}, which node {leader} sent"
             machine = self._application.load_machine(chunks, source, None)

@@ -41,12 +41,12 @@ MAX_CHUNK = 1 << 20  # the maximum bytes in one message, as for an AppendEntries
 MIN_CHUNK = 32 << 10
 MAX_WINDOW = 8 << 20
 CHUNKS_PER_WINDOW = 4
-# The window counts the bytes that were acknowledged within this many round trips plus this many milliseconds.
+# The window counts the bytes acknowledged in the last QUEUED_ROUND_TRIPS round trips plus QUEUED_MS.
 QUEUED_ROUND_TRIPS = 3
 QUEUED_MS = 20.0
 REPEAT_MS = 1000.0  # the minimum time before an unacknowledged chunk is sent again
-# A transfer ends if the peer is silent for this long. It then no longer keeps a file open or prevents the
-# log's compaction.
+# A snapshot's transfer ends if the peer is silent for this long. The transfer then no longer keeps a file
+# open or prevents the log's compaction.
 FORGET_MS = 60_000.0
 
 
@@ -58,7 +58,7 @@ class _Stream:
     reader: RawReader
     wanted: int = 0  # the peer has the bytes before this offset
     sent_ms: float = 0.0  # when the last chunk was sent
-    round: int = 0  # the leader's heartbeat round at that time
+    round: int = 0  # the number of the leader's latest round of heartbeats at that time
     in_flight: deque[tuple[int, float]] = field(default_factory=deque)  # each chunk's end and send time
     arrived: deque[tuple[float, int]] = field(default_factory=deque)  # each acknowledgement's time and bytes
     round_trip_ms: float = math.inf  # the shortest round trip of a chunk
@@ -85,7 +85,7 @@ class _Stream:
 
 
 class SnapshotSender:
-    """Sends snapshots to the peers that need them. Owned by the worker.
+    """Sends snapshots to the peers that need them. Owned by the thread that runs the Raft loop.
 
     A transfer begins, and resumes, with a single chunk. It continues with the same snapshot even if the
     leader takes a newer snapshot meanwhile. A peer that restarts at offset 0 gets the newest snapshot.
@@ -142,6 +142,7 @@ class SnapshotSender:
             return
 
         acknowledges_chunk = stream.wanted < message.wanted <= stream.sent
+        # Start over with one chunk if the offset has jumped, or if the peer has the whole file.
         if not acknowledges_chunk or message.wanted == stream.info.bytes:
             self._resume(peer, message.wanted, now)
             return
@@ -166,7 +167,8 @@ class SnapshotSender:
     def _resume(self, peer: int, offset: int, now: float) -> None:
         """Forget the chunks in flight, and send one chunk from this offset.
 
-        At the end of the file the chunk is empty. It checks that the loading peer still has the whole file.
+        At the end of the file the chunk is empty. The reply then shows whether the peer, which is loading the
+        snapshot, still has the whole file.
         """
         stream = self._streams.get(peer)
         newest = self._store.latest()

@@ -1,15 +1,15 @@
 """Decides when this node takes a snapshot, and compacts the log afterwards (thesis chapter 5).
 
-A forked child (raft/worker/child.py) or a thread (raft/worker/thread_job.py) writes the snapshot while the
-worker continues. A snapshot begins on request, or when the entries since the last snapshot are too many, too
-large, or too slow to replay. The last two limits grow with the state, because a larger state makes a snapshot
-more expensive.
+A forked child (raft/worker/child.py) or a thread (raft/worker/thread_job.py) writes the snapshot. Meanwhile
+the worker, the one thread that runs the Raft loop, continues. A snapshot begins on request, or when the
+entries since the last snapshot are too many, too large, or too slow to replay. The last two limits grow with
+the state, because a larger state makes a snapshot more expensive.
 
 Once a snapshot is durable, the log is removed up to the *previous* snapshot, one file at a time. The previous
 snapshot can then replace a damaged one, and a follower that was briefly unreachable still finds its entries.
 
-If the application has erased data, a *purge* removes that data from the disk: two consecutive snapshots
-replace all snapshot files and log files that contain it.
+If a command has erased data that must not remain anywhere, a *purge* removes that data from the disk: two
+consecutive snapshots replace all snapshot files and log files that contain it.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ from super_node.runtime.replies import OK, Error, Reply
 log = logging.getLogger(__name__)
 
 # A snapshot is due when applying the entries since the last snapshot has taken REPLAY_MS, plus
-# REPLAY_MS_PER_ROW for each row of the state. The latter is about what a row adds to the cost of a snapshot.
+# REPLAY_MS_PER_ROW for each row (item) of the state. That is about what a row adds to the cost of a snapshot.
 REPLAY_MS = 1000.0
 REPLAY_MS_PER_ROW = 0.005
 
-# A *cooldown* follows each snapshot, and multiplies that time limit by COOLDOWN_FACTOR. The limit is only
-# raised and not suspended, because a slow snapshot must not make a restart slow.
+# A *cooldown* follows each snapshot, and multiplies that time limit by COOLDOWN_FACTOR. Snapshots are not
+# suspended altogether, because the log could then grow so long that a restart would be slow.
 COOLDOWN_DURATIONS = 10  # the cooldown's length, as a multiple of the snapshot's duration
 COOLDOWN_FACTOR = 3
 
@@ -66,8 +66,8 @@ _ADVICE = {
 class Snapshots:
     """Takes snapshots and compacts the log. Owned by the worker.
 
-    Call advance() at the end of an iteration, when all effects have been executed. `applier` supplies the
-    applied configuration. `sender` names the entries that must stay in the log for a snapshot transfer.
+    Call advance() at the end of a pass of the loop, when the core's effects have been executed. `applier`
+    supplies the applied configuration. `sender` names the entries that a snapshot's recipient needs next.
     """
 
     def __init__(
@@ -158,7 +158,7 @@ class Snapshots:
         return min(poll_at, self._compact_at) if self._compact_to else poll_at
 
     def close(self) -> None:
-        """Cancel a running snapshot and remove its file. Idempotent. Raises StorageError."""
+        """Cancel a running snapshot and remove its file. Idempotent. Raise StorageError if the disk fails."""
         child = self.child
         self.child = None
         if child is not None:
@@ -180,7 +180,7 @@ class Snapshots:
         The decision depends only on the files, so a restarted node resumes an unfinished purge."""
         self._noted_erasure = index
         if self._log.first_index <= index or self._store.has_before(index):
-            self._log.seal()
+            self._log.seal()  # later entries begin a new file, so that the current file can be removed
             self._purge_to = self._log.last_index
 
     def _is_purge_due(self) -> bool:
@@ -222,7 +222,9 @@ class Snapshots:
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
     def _start_job(self) -> Job:
-        """Start a child process or a thread that writes the snapshot. Raises OSError and NoSnapshotError."""
+        """Start a child process or a thread that writes the snapshot.
+
+        Raise OSError if it cannot be started, and NoSnapshotError if the state cannot be copied."""
         configuration = self._applier.configuration
         began = time.monotonic()
         frozen = self._machine.freeze()

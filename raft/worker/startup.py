@@ -1,4 +1,4 @@
-"""Reads the state that a node starts with: its founding members and its newest snapshot."""
+"""Reads the state that a node starts with: its newest snapshot, and the members that founded the cluster."""
 
 from __future__ import annotations
 
@@ -55,10 +55,10 @@ def servers_of(members: Iterable[Member]) -> tuple[Server, ...]:
 def founding_configuration(identity: Identity) -> Configuration:
     """Return the configuration before the log's first entry, in which all founding members vote.
 
-    The founding members are copied from config.yaml once, when the data directory is created. From then on
-    the log determines the membership (thesis 4.1). If a node read the members from config.yaml at each start,
-    an edit on one node would change the membership without the other nodes' knowledge. That could create two
-    majorities that do not overlap.
+    `identity` is the content of identity.json. The founding members are copied into it from config.yaml once,
+    when the data directory is created. From then on the log determines the membership (thesis 4.1). If a node
+    read the members from config.yaml at each start, an edit on one node would change the membership without
+    the other nodes' knowledge. That could create two majorities that do not overlap.
 
     Raise IdentityError if the directory was created without founding members.
     """
@@ -87,7 +87,7 @@ def describe_difference(
     """Describe how the members in config.yaml (`listed`) differ from the configuration in force.
 
     Return one line that also says which source takes precedence, or None if there is no difference. Only the
-    log records identities and voting rights, so they are not compared."""
+    log records the ids of data directories and the voting rights, so they are not compared."""
     in_file = {server.id: _address(server) for server in listed}
     in_log: dict[int, str | None] = dict.fromkeys((*configuration.voters, *configuration.learners))
     in_log |= {server.id: _address(server) for server in configuration.servers if server.id in in_log}
@@ -125,10 +125,10 @@ def _ids(nodes: Iterable[int]) -> str:
 def restore(
     snapshots: SnapshotStore, application: Application, founding: Configuration
 ) -> tuple[ReplicatedMachine, Configuration, int]:
-    """Return the machine, the configuration and the log index of the newest snapshot.
+    """Return the state machine, the configuration and the log index of the newest snapshot.
 
-    Without a snapshot, return an empty machine, the founding configuration and 0. The log has the entries
-    after that index. This raises the same errors as load_snapshot."""
+    Without a snapshot, return an empty state machine, the founding configuration and 0. The log has the
+    entries after that index. This raises the same errors as load_snapshot."""
     info = snapshots.latest()
     if info is None:
         return application.new_machine(), founding, 0
@@ -141,7 +141,8 @@ def load_snapshot(
 ) -> tuple[ReplicatedMachine, Configuration]:
     """Return the machine and the configuration in this snapshot, and log the progress of a long load.
 
-    Raise StorageError or OtherReleaseError with the file's name if the snapshot cannot be loaded."""
+    If the snapshot cannot be loaded, raise an error with the file's name. That is OtherReleaseError if the
+    snapshot needs another release of this program, and otherwise StorageError."""
     started = time.monotonic()
     log.info("loading the snapshot of entry %d: %.1f MB", info.index, info.bytes / 1e6)
     try:

@@ -1,4 +1,4 @@
-"""Publishes a node's status. The worker builds a new NodeStatus whenever one of its values has changed."""
+"""Publishes a node's status, as an immutable NodeStatus that is replaced when one of its values changes."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ _logger = logging.getLogger(__name__)
 
 
 class StatusBoard:
-    """Holds the latest NodeStatus. Owned by the worker, but any thread may read `current`.
+    """Holds the latest NodeStatus. Owned by the thread that runs the Raft loop.
 
-    `has_responded(peer)` returns whether the peer replies to pings."""
+    Any thread may read `current`. `has_responded(peer)` returns whether the peer replies to pings."""
 
     def __init__(
         self,
@@ -168,8 +168,10 @@ class StatusBoard:
         The rejection of a new data directory ends once the log records that directory for this node."""
         state = self._state
         mode = self._application.mode
-        if self._confirmations.is_outdated:
+        if self._confirmations.is_outdated:  # the peers have seen a later state than this disk has
             return f"refused by the others, it {OUTDATED_DISK}: {how_to_replace(mode, state.node_id)}"
+
+        # Peers report that this node is no member, although its own log still lists it.
         if (
             self._settings.cluster.managed
             and self._network.peers.not_member_according_to
@@ -179,6 +181,8 @@ class StatusBoard:
                 "it was replaced or removed while it was unreachable: stop it, or run `invite-node` on a "
                 "member to let this machine join as a new node"
             )
+
+        # The peers expect another data directory under this node's id.
         if not self._network.peers.other_identity_expected or _is_recorded(state):
             return ""
         return f"refused by the others, its data directory is new: {how_to_replace(mode, state.node_id)}"
@@ -209,7 +213,9 @@ def _is_recorded(state: CoreState) -> bool:
 
 
 def _waiting_learners(configuration: Configuration, silent: tuple[int, ...]) -> tuple[int, ...]:
-    """Return the only reachable learner if its vote would make the number of voters even."""
+    """Return the reachable learners if too few of them exist for a promotion, and otherwise nothing.
+
+    The result has at most one learner, whose vote alone would make the number of voters even."""
     learners = tuple(learner for learner in configuration.learners if learner not in silent)
     return () if is_promotion_due(len(configuration.voters), len(learners)) else learners
 

@@ -1,4 +1,4 @@
-"""Writes a snapshot or computes a digest on a thread, for a machine that must not be forked.
+"""Writes a snapshot or hashes the state on a thread, for a state machine that must not be forked.
 
 The thread replaces the child process of raft/worker/child.py. It works on the copy of the state that
 ReplicatedMachine.freeze() returns.
@@ -20,7 +20,8 @@ Compute = Callable[[Callable[[], bool]], bytes]
 class ThreadJob(Job):
     """A job that runs compute(is_cancelled) on a thread.
 
-    `compute` should return soon after a cancellation. The constructor raises OSError if no thread can start.
+    `compute` should return soon after a cancellation. `pause_s` is how long the caller was blocked while it
+    copied the state. The constructor raises OSError if no thread can start.
     """
 
     def __init__(self, compute: Compute, pause_s: float) -> None:
@@ -45,7 +46,7 @@ class ThreadJob(Job):
         began = time.monotonic()
         try:
             self.result = compute(self._cancelled.is_set)
-        except BaseException as error:  # noqa: BLE001 - poll() reports the error to the worker
+        except BaseException as error:  # noqa: BLE001 - poll() reports the error to the job's owner
             result = ChildResult.DISK_FULL if isinstance(error, DiskFullError) else ChildResult.FAILED
             self._outcome = Outcome(result, f"{type(error).__name__}: {error}", time.monotonic() - began)
         else:

@@ -11,7 +11,7 @@ _NOT_TAKEN_OVER = Error("ERR the other node did not take over in time; the leade
 
 
 class Transfers:
-    """The leadership transfer that a client has requested, if any. Owned by the worker."""
+    """The leadership transfer that a client has requested, if any. Owned by the Raft loop's thread."""
 
     def __init__(self, core: RaftCore) -> None:
         self._core = core
@@ -39,5 +39,6 @@ class Transfers:
             return
 
         self._request = None
-        # The transfer also counts as a success if a node other than the target has won the election.
+        # If this node still leads, the transfer has timed out. Any other leader counts as a success, even if
+        # it is not the target.
         request.reply([_NOT_TAKEN_OVER if state.role is Role.LEADER else OK])

@@ -1,9 +1,10 @@
-"""Finds the newest *rules version* that the members support. That version defines how entries are applied.
+"""Finds the newest *rules version* that the members support.
 
-In its handshakes, each node announces the newest version that it supports. Once all members support a
-version, the leader's application logs a command that raises ReplicatedMachine.rules. From then on, a node
-that does not support that version is rejected (raft/peers/members.py). The application defines what each
-version means.
+The rules version is the version of the state machine's behavior that all members apply. In its handshakes,
+each node announces the newest version that it supports. Once all members support a version, the leader's
+application proposes a command that increases ReplicatedMachine.rules. From then on, a node that does not
+support that version is rejected (raft/peers/members.py). The application, which is the program that the Raft
+replicates, defines what each version means.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from super_node.raft.worker.interfaces import Network
 
 
 class Versions:
-    """The rules versions that this node and its peers support. Owned by the worker."""
+    """The rules versions that this node and its peers support. Owned by the Raft loop's thread."""
 
     def __init__(self, state: CoreState, machine: ReplicatedMachine, network: Network) -> None:
         self._state = state
@@ -22,9 +23,11 @@ class Versions:
         self._network = network
 
     def of_all_members(self) -> int:
-        """Return the newest version that all members support, or 0 if a member is not connected."""
+        """Return the newest version that all members support.
+
+        If that is not yet the version in force, the result is 0 while a member is not connected."""
         newest = self._machine.newest_rules
-        if self._machine.rules == newest:  # nearly always
+        if self._machine.rules == newest:  # the usual case: all members support the version in force
             return newest
         return min([newest, *self._of_peers()])
 
@@ -34,5 +37,6 @@ class Versions:
         return min([self._machine.newest_rules, *connected])
 
     def _of_peers(self) -> list[int]:
+        """Return each peer's newest version, or 0 for a peer that is not connected."""
         peers = self._state.configuration.peers(self._state.node_id)
         return [self._network.newest_rules(peer) for peer in peers]

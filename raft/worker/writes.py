@@ -1,8 +1,9 @@
 """The leader gathers writes into log entries.
 
 An entry costs many times as much as one command in it, so many commands share an entry (group commit). New
-writes therefore wait while an earlier entry of this leader is in flight. Once that entry is applied, the
-writes wait until most of its clients have sent their next commands. Each wait lasts at most GATHER_MS.
+writes therefore wait while an earlier entry of this leader is *in flight*: proposed, but not applied yet.
+Once that entry is applied, the writes wait until most of its clients have sent their next commands. Each wait
+lasts at most GATHER_MS.
 """
 
 from __future__ import annotations
@@ -21,7 +22,8 @@ from super_node.runtime.replies import Error, Reply
 
 log = logging.getLogger(__name__)
 
-MAX_ENTRY_COMMANDS = 1024  # counted with Request.weight(); limited because a node applies an entry at once
+# The most commands in one entry, counted with Request.weight(). A node cannot stop in the middle of an entry.
+MAX_ENTRY_COMMANDS = 1024
 MAX_ENTRY_BYTES = 512 * 1024  # the encoded size; a larger request gets its own entry
 GATHER_MS = 2.0  # short, so that new writes do not wait for the responses of distant peers
 EXPECTED_SHARE = 0.9  # the next entry waits for this fraction of the active clients
@@ -57,11 +59,11 @@ class _OwnCommand(Request):
             log.error("a command of the leader itself failed: %r: %s", self.commands[0][0], replies[0])
 
     def fail(self, error: Error) -> None:
-        pass
+        pass  # no client waits for the error
 
 
 class Proposals:
-    """The leader's gathered writes and its entries in flight. Owned by the worker.
+    """The leader's gathered writes and its entries in flight. Owned by the thread that runs the Raft loop.
 
     All of them belong to one term as leader. give_up() removes them when that leadership ends."""
 
@@ -130,7 +132,9 @@ class Proposals:
         self.inflight.append(InFlight(index, self._core.state.term, at_ms, len(data), commands, requests))
 
     def give_up(self) -> None:
-        """Give up the requests in the log, which may yet be committed. Hold the gathered requests."""
+        """Fail the requests in the log with INDETERMINATE, because they may yet be committed.
+
+        The requests that are not in the log wait for the next leader."""
         self.hold_gathered()
         while self.inflight:
             for request in self.inflight.popleft().requests:

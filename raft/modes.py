@@ -34,7 +34,7 @@ _REPLACE_MEMBER = (
     "move its data directory away, call remove_member({id}) and add_member({id}, …) on another node, and "
     "start it"
 )
-_RESCUE = "RaftNode.replay() reads it"
+_HOW_TO_READ_OLD_DATA = "RaftNode.replay() reads it"
 _FIND_CAUSE = (
     "check that all nodes run the same code, that apply() uses no clock, random number or order of a set, "
     "that query() changes nothing, and that restore() restores the whole state"
@@ -60,9 +60,9 @@ LIBRARY = Mode(
     add="add_member()",
     remove="remove_member()",
     members="status().members",
-    replace=f"{_REPLACE_MEMBER}. If the others have no majority, keep their data: {_RESCUE}",
+    replace=f"{_REPLACE_MEMBER}. If the others have no majority, keep their data: {_HOW_TO_READ_OLD_DATA}",
     other_cluster="Correct the addresses. If empty nodes have founded a new cluster, stop them, and keep "
-    f"the old data: {_RESCUE}",
+    f"the old data: {_HOW_TO_READ_OLD_DATA}",
     diverged=f"{_FIND_CAUSE}. Then {_REPLACE_MEMBER}",
     no_verdict=_FIND_CAUSE,
 )

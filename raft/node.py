@@ -1,9 +1,9 @@
 """RaftNode: one node's threads, and the loop of the worker thread that owns its state.
 
 raft/core/ has the algorithm: it takes events and returns effects. This file passes the events to the core and
-executes the effects. The *worker* is the one thread that runs this loop, and an *iteration* is one pass of it.
-The *machine* is the replicated state machine. The *application* is the program that supplies the machine and
-the clients (raft/application.py).
+executes the effects. The *worker* is the one thread that runs this loop, and an *iteration* is one pass of
+it. The *machine* is the replicated state machine. The *application* is the program that supplies the machine
+and the clients (raft/application.py).
 
 The node has four helpers. `router` queues the clients' requests. `_housekeeping` does the periodic work.
 `_inbox` handles the peer messages that have no method here. `parts` holds the remaining components.
@@ -204,8 +204,8 @@ class RaftNode:
 
         Everything that arrived during the last fsync shares the next one (group commit)."""
         self._read_clock()
-        # take() fails a request with BUSY if too many are pending.
-        accepted = [request for request in requests if self.router.requests.take(request)]
+        # accept() fails a request with BUSY if too many are pending.
+        accepted = [request for request in requests if self.router.requests.accept(request)]
 
         # Peers first, then the timers: a heartbeat that has arrived prevents an election.
         self._receive_all(messages, has_requests=bool(accepted))
@@ -292,7 +292,7 @@ class RaftNode:
         """Queue each request for forwarding, for the log or for a ReadIndex. Then flush each queue."""
         router = self.router
         if router.requests.submitted:
-            accepted += filter(router.requests.take, router.requests.take_submitted())
+            accepted += filter(router.requests.accept, router.requests.take_submitted())
         for request in accepted:
             router.route(request)  # without a leader, the request waits until one is elected
 
@@ -695,7 +695,7 @@ class RaftNode:
     def watch_disk(self) -> None:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
         watch = DiskWatch(self._disk.calls_in_progress, limit_ms(self.settings.raft.election_timeout_ms[1]))
-        while not self._stopping.wait(watch.pause_ms / 1000):
+        while not self._stopping.wait(watch.sleep_ms / 1000):
             hang_error = watch.check(time.monotonic() * 1000, self._owner, self.now)
             if hang_error is not None:
                 self._disk_hangs = True
@@ -844,7 +844,7 @@ class RaftNode:
         with self._fatal_lock:
             if self._stopping.is_set():
                 return
-            # The data or the cluster needs another release of this program, so a restart does not help.
+            # If an incompatible release has written the data, a restart does not help.
             other_release = isinstance(error, OtherReleaseError)
             self.exit_code = 2 if other_release else 1
             self._stopping.set()

@@ -173,7 +173,7 @@ class SessionTable:
         packed = pack(reply)
         if is_node_session(name) and isinstance(reply, list):
             if len(packed) > self._limits.forwarded_bytes:
-                packed = _encode(_fitting(reply, self._limits.forwarded_bytes))
+                packed = _encode(_pack_within_limit(reply, self._limits.forwarded_bytes))
         elif len(packed) > MAX_STORED_REPLY_BYTES:
             packed = b""
 
@@ -284,7 +284,7 @@ def unpack(data: bytes) -> Reply:
     return reply
 
 
-def _fitting(replies: list[Reply], max_bytes: int) -> list[Any]:
+def _pack_within_limit(replies: list[Reply], max_bytes: int) -> list[Any]:
     """Pack the replies that fit into max_bytes, and mark the other replies as lost."""
     room = max_bytes - _LOST_BYTES * (len(replies) + 2)  # the array's header takes at most 5 bytes
     fitting: list[Any] = []

@@ -227,7 +227,8 @@ class DigestComparison:
 
         A voter whose digest is missing may only be slow. If a digest is missing, the error is therefore
         logged only once a second comparison has no verdict either."""
-        self._undecided_since = self._undecided_since or index
+        if not self._undecided_since:
+            self._undecided_since = index
         if self._state.node_id in self._logged_nodes:
             return
         if missing_voters and index == self._undecided_since:

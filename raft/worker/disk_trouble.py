@@ -55,7 +55,7 @@ class DiskWatch:
 
     def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float) -> None:
         self.interval_ms = call_limit_ms / CHECKS_PER_LIMIT
-        self.pause_ms = self.interval_ms  # the time until the next check
+        self.sleep_ms = self.interval_ms  # the time until the next check
         self._calls = calls
         self._limit_ms = call_limit_ms
         self._checked_ms: float | None = None  # the time of the previous check
@@ -70,7 +70,7 @@ class DiskWatch:
         `now` is monotonic ms, `worker` is the identifier of the worker thread, and `iteration_ms` is the time
         at which the worker's latest iteration began."""
         elapsed_ms = 0.0 if self._checked_ms is None else now - self._checked_ms
-        if elapsed_ms > self.pause_ms + self.interval_ms:  # this process was paused
+        if elapsed_ms > self.sleep_ms + self.interval_ms:  # this process was paused
             elapsed_ms = 2 * self.interval_ms
         self._checked_ms = now
 
@@ -99,9 +99,9 @@ class DiskWatch:
             return f"the disk has kept this node waiting for {waited_ms / 1000:.0f} s, call after call"
 
         if self._running or self._iteration_waited_ms:
-            self.pause_ms = self.interval_ms
+            self.sleep_ms = self.interval_ms
         else:
-            self.pause_ms = self._limit_ms / IDLE_CHECKS_PER_LIMIT
+            self.sleep_ms = self._limit_ms / IDLE_CHECKS_PER_LIMIT
         return None
 
 

@@ -256,7 +256,7 @@ class Forwarding:
         else:
             request.fail(Error(reply.error))
 
-    def finish_transfers(self) -> None:
+    def finish_leadership_transfers(self) -> None:
         """Reply OK to each forwarded leadership transfer whose leader has been replaced.
 
         The old leader's own reply may never arrive."""

@@ -127,7 +127,7 @@ class Membership:
             except _NotYetError as refused:
                 # A change's deadline allows for twice the request timeout. It is retried only during the
                 # first half, so that the reason for a refusal still reaches another node's client in time.
-                if now < change.request.deadline - self._requests.hold_ms:
+                if now < change.request.deadline - self._requests.timeout_ms:
                     return
                 change.request.fail(refused.error)
             except RefusedError as refused:

@@ -47,7 +47,7 @@ class Reads:
     def gather(self, request: Request) -> None:
         """Queue a request for the next read index."""
         if request.is_brief:  # an optional read, whose client prefers a quick failure
-            request.deadline = self._requests.now + self._requests.hold_ms / 4
+            request.deadline = self._requests.now + self._requests.timeout_ms / 4
         self.gathered.append(request)
 
     def repeat(self, request: Request) -> None:
@@ -112,7 +112,7 @@ class Reads:
                 self.confirmed.append((read_index, waiting))
 
     def _is_late(self, read_index: int, request: Request) -> bool:
-        has_used_half = request.held_until - self._requests.hold_ms / 2 <= self._requests.now
+        has_used_half = request.held_until - self._requests.timeout_ms / 2 <= self._requests.now
         return has_used_half and read_index > self._machine.applied_index
 
     def _forward_to_leader(self, requests: deque[Request]) -> deque[Request]:

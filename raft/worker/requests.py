@@ -66,7 +66,7 @@ class Requests:
         self._retry_at = 0.0
 
     @property
-    def hold_ms(self) -> float:
+    def timeout_ms(self) -> float:
         """The request timeout: how long a request may wait. It adapts to the cluster's round trips."""
         return self._state.options.request_deadline_ms
 
@@ -88,18 +88,18 @@ class Requests:
             self.submitted = []
         return submitted
 
-    def take(self, request: Request) -> bool:
+    def accept(self, request: Request) -> bool:
         """Accept a local client's request and set its deadline. Return False if it has failed with BUSY."""
         if not self.admit(request):
             request.fail(BUSY)
             return False
-        request.deadline = request.own_deadline or self.now + self.hold_ms
+        request.deadline = request.own_deadline or self.now + self.timeout_ms
         request.held_until = request.deadline
         return True
 
-    def extend(self, request: Request) -> None:
+    def extend_deadline(self, request: Request) -> None:
         """Give the request twice the timeout from now, to allow for the leader's work on it."""
-        request.deadline = request.own_deadline or self.now + 2 * self.hold_ms
+        request.deadline = request.own_deadline or self.now + 2 * self.timeout_ms
 
     def admit(self, request: Request) -> bool:
         """Count a request as pending. Return False if there is no room for it.
@@ -151,7 +151,7 @@ class Requests:
         if not request.lacking_rules:
             request.lacking_rules = self._machine.rules
             # A long election may have used up the request's time.
-            request.held_until = max(request.held_until, self.now + self.hold_ms / 2)
+            request.held_until = max(request.held_until, self.now + self.timeout_ms / 2)
         self.hold(request)
 
     def take_held(self) -> list[Request]:

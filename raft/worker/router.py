@@ -88,7 +88,7 @@ class RequestRouter:
         elif leader_id is None:
             self.requests.hold(request)
         elif request.writes or self._forwards_reads(request):
-            self.requests.extend(request)
+            self.requests.extend_deadline(request)
             if request.target is Target.MACHINE:
                 self.forwarding.queue.append(request)
             else:
@@ -111,14 +111,14 @@ class RequestRouter:
         elif rules != NEWEST and not request.may_be_logged(rules):
             self.requests.hold_for_rules(request)
         elif self._application.uses_sessions_on_leader:
-            self.requests.extend(request)
+            self.requests.extend_deadline(request)
             self.forwarding.queue.append(request)
         else:
             request.deadline = NEVER  # the reply follows when its entry is applied or the leadership ends
             self.proposals.gathered.append(request)
 
     def _execute_on_leader(self, request: Request) -> None:
-        self.requests.extend(request)
+        self.requests.extend_deadline(request)
         self._application.execute(request, self.requests.now)
 
     def _forwards_reads(self, request: Request) -> bool:
@@ -165,7 +165,7 @@ class RequestRouter:
         elif request.writes:  # also true for every command for the leader itself
             self._execute_on_leader(request)
         else:
-            request.deadline = self.requests.now + self.requests.hold_ms
+            request.deadline = self.requests.now + self.requests.timeout_ms
             self.reads.gathered.append(request)
         return None
 
@@ -182,7 +182,7 @@ class RequestRouter:
 
         This is cheap if no request waits."""
         self.reads.advance()
-        self.forwarding.finish_transfers()
+        self.forwarding.finish_leadership_transfers()
         if self.requests.give_up_late():
             self.forwarding.forget_given_up()
 
@@ -193,11 +193,11 @@ class RequestRouter:
         the write has waited for twice the request timeout. A forwarded request gets the same time."""
         self.proposals.hold_gathered()
         for request in arrived + self.requests.take_submitted():
-            if self.requests.take(request):
+            if self.requests.accept(request):
                 self.requests.hold(request)
 
         self.expire()
-        if waited_ms >= 2 * self.requests.hold_ms:
+        if waited_ms >= 2 * self.requests.timeout_ms:
             self.give_up_uncommitted()
 
     def give_up_uncommitted(self) -> None:

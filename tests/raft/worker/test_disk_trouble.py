@@ -61,13 +61,13 @@ def test_one_call_that_does_not_return_is_told_in_time_with_its_file() -> None:
 @pytest.mark.parametrize("share", [0.0, 0.5, 0.99])
 def test_a_call_that_begins_between_the_rare_looks_of_an_idle_node_is_found_as_soon(share: float) -> None:
     watched = Watched()
-    pause_ms = watched.watch.pause_ms
+    pause_ms = watched.watch.sleep_ms
     assert pause_ms > 2 * STEP
     began = watched.now = watched.now + share * pause_ms
     watched.begin()
     found = watched.look(step_ms=(1 - share) * pause_ms)
     while found is None:
-        found = watched.look(step_ms=watched.watch.pause_ms)
+        found = watched.look(step_ms=watched.watch.sleep_ms)
     assert LIMIT <= watched.now - began + 1e-6 <= LIMIT + STEP + 2e-6
 
 

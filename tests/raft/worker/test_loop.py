@@ -185,7 +185,7 @@ def test_lost_and_regained_before_the_worker_looks() -> None:
         bench.core.tick(now)
 
     gathered = bench.client([b"SET", b"b", b"1"])
-    assert bench.router.requests.take(gathered.request)
+    assert bench.router.requests.accept(gathered.request)
     bench.node.post(lambda now: bench.router.route(gathered.request))
     bench.node.post(lose_and_win)
     waiter = bench.submit(SET)

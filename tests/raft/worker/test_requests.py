@@ -22,18 +22,18 @@ def ten_places() -> Requests:
 def test_no_more_is_taken_than_the_limit() -> None:
     requests, answers = ten_places(), Answers()
     first, second = request(answers, 9), request(answers)
-    assert requests.take(first)
-    assert not requests.take(request(answers, 2))
-    assert requests.take(second)
-    assert not requests.take(request(answers))
+    assert requests.accept(first)
+    assert not requests.accept(request(answers, 2))
+    assert requests.accept(second)
+    assert not requests.accept(request(answers))
     assert [is_error(each[0], "BUSY") for each in answers] == [True, True]
     first.reply([OK] * 9)
     second.reply([OK])
     requests.now += 1
-    assert requests.take(request(answers, 11)), (
+    assert requests.accept(request(answers, 11)), (
         "alone, it may be larger than the limit: else it could never run"
     )
-    assert not requests.take(request(answers))
+    assert not requests.accept(request(answers))
 
 
 def test_other_threads_submit_no_more_than_the_limit() -> None:
@@ -44,8 +44,8 @@ def test_other_threads_submit_no_more_than_the_limit() -> None:
 def test_a_request_that_is_given_up_gives_its_places_back_and_hears_no_late_answer() -> None:
     requests, answers = ten_places(), Answers()
     late = request(answers, 2)
-    requests.take(late)
-    assert requests.pending() == 2 and requests.next_deadline() == requests.now + requests.hold_ms
+    requests.accept(late)
+    assert requests.pending() == 2 and requests.next_deadline() == requests.now + requests.timeout_ms
     requests.now = late.deadline - 1
     assert not requests.give_up_late()
     requests.now += 1
@@ -58,10 +58,10 @@ def test_a_request_that_is_given_up_gives_its_places_back_and_hears_no_late_answ
 
 def test_the_worker_does_not_wake_up_for_a_request_that_is_answered() -> None:
     requests, answered, waiting = ten_places(), request([]), request([])
-    requests.take(answered)
+    requests.accept(answered)
     answered.reply([OK])
     requests.now += 100
-    requests.take(waiting)
+    requests.accept(waiting)
     assert requests.next_deadline() == waiting.deadline
 
 
@@ -69,9 +69,9 @@ def test_the_end_answers_everybody_with_what_is_true() -> None:
     requests = ten_places()
     logged, held, unseen = Answers(), Answers(), Answers()
     in_the_log = request(logged)
-    requests.take(in_the_log)
+    requests.accept(in_the_log)
     in_the_log.may_have_run = True
-    requests.take(request(held))
+    requests.accept(request(held))
     requests.submit(request(unseen))
     requests.close()
     assert is_error(logged[0][0], "INDETERMINATE")

@@ -78,7 +78,7 @@ def configured_name(stored_name: str) -> str:
     return stored_name.removeprefix(LIBRARY.prefix)
 
 
-def other_mode(stored_name: str, own_name: str) -> str | None:
+def describe_mode_mismatch(stored_name: str, own_name: str) -> str | None:
     """Return an error text's ending if the two cluster names have different modes, and otherwise None.
 
     The ending is "<the stored name's mode>, not to <this node's mode>". The caller puts it after a text that

@@ -27,7 +27,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from super_node.raft.core.state import CoreState, Role
-from super_node.raft.modes import PRODUCT, Mode, how_to_replace, mode_of, other_mode
+from super_node.raft.modes import PRODUCT, Mode, describe_mode_mismatch, how_to_replace, mode_of
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.dialer import Dialer, Handover
 from super_node.raft.peers.handshake import (
@@ -520,7 +520,7 @@ def check_hello(hello: Hello, own: Hello) -> None:
     The error's cause is "cluster", "target", "sender" or "identity". "identity" means that the dialer expects
     a different data directory on this node."""
     # The super node program and a program that uses Raft as a library must not connect.
-    if mode_mismatch := other_mode(hello.cluster, own.cluster):
+    if mode_mismatch := describe_mode_mismatch(hello.cluster, own.cluster):
         text = f"node {hello.from_id} belongs to {mode_mismatch}, as node {own.from_id} does"
         raise HandshakeError("cluster", f"{text}: correct the addresses in config.yaml", hello.from_id)
     if hello.cluster != own.cluster:

@@ -15,7 +15,7 @@ from typing import Annotated
 import msgspec
 
 from super_node.raft.core.configuration import Server
-from super_node.raft.modes import mode_of, other_mode
+from super_node.raft.modes import describe_mode_mismatch, mode_of
 from super_node.raft.storage import hard_state, segments, snapshot_format
 from super_node.raft.storage.disk import Disk, replace_file, sync_and_read_file
 from super_node.raft.storage.errors import (
@@ -134,7 +134,7 @@ def check_identity(
 
     identity = decode_identity(content, path)
     # The super node program and a program that uses Raft as a library must not share a directory.
-    if mode_mismatch := other_mode(identity.cluster, cluster):
+    if mode_mismatch := describe_mode_mismatch(identity.cluster, cluster):
         raise IdentityError(
             f"{path}: this directory belongs to {mode_mismatch}: choose another storage.data_dir"
         )

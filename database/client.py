@@ -123,7 +123,7 @@ def check_uri(uri: str) -> set[str]:
 
 
 def _options(uri: str) -> dict[str, str]:
-    """Return the URI's options, by their names in lower case. Raises DatabaseConfigError."""
+    """Return the URI's options, by their names in lower case. Raises DatabaseConfigError if invalid."""
     if not isinstance(uri, str) or not uri.startswith(_SCHEMES):
         raise DatabaseConfigError("database.uri: must begin with mongodb:// or mongodb+srv://")
 

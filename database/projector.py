@@ -214,7 +214,7 @@ class Projector:
             self._connection.close()
 
     def _current_writer(self) -> LedgerWriter:
-        """Return a writer that uses the current client. Raises DatabaseConfigError."""
+        """Return a writer that uses the current client. Raises DatabaseConfigError if the URI is invalid."""
         client = self._connection.client()
         if self._writer is None or client is not self._client:
             self._client = client
@@ -291,7 +291,8 @@ class Projector:
     def _verify(self, writer: LedgerWriter) -> bool:
         """Compare MongoDB with the ledger, and start a rewrite if MongoDB is behind.
 
-        Return False if the comparison must be retried soon. Raises ForeignDataError."""
+        Return False if the comparison must be retried soon. Raises ForeignDataError if this cluster must not
+        write to the database."""
         if (pauses := self._pauses()) != self._known_pauses:
             self._known_pauses = pauses
             self._rewrite_position = None
@@ -391,8 +392,8 @@ class Projector:
         return any(_index(checkpoint) < pause.applied_index for pause in self._known_pauses)
 
     def _log_rewrite(self, checkpoint: Checkpoint | None, expected_index: int) -> None:
-        # A pause explains the gap only if this leader has not already caught up with that pause. Otherwise
-        # MongoDB has lost data since.
+        # A pause explains why MongoDB is behind only if this leader has never seen a checkpoint from after
+        # that pause. If it has, MongoDB has lost data since.
         if self._predates_pause(checkpoint) and self._predates_pause(self._checkpoint):
             logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
             return

@@ -1,6 +1,6 @@
 """Sends several queries to MongoDB in one round trip, as one aggregation with `$unionWith`.
 
-A connection cannot pipeline commands, and each further connection would cost its own handshakes.
+A connection runs one command at a time, and each further connection would cost its own handshakes.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from super_node.database.driver import ASCENDING, DESCENDING
 if TYPE_CHECKING:
     from pymongo.database import Database
 
-# A batch size that never limits. By default the first batch has only 101 documents. Any batch ends at 16 MiB.
+# Ask for all documents in the first batch, instead of the default of 101. The limit of 16 MiB still applies.
 _WHOLE_BATCH = 2**31 - 1
 # A pipeline may have 1,000 stages, but only 200 in a debug build and 50 on Atlas's free clusters. The first
 # query takes a few stages, and each further query takes one.
@@ -33,7 +33,9 @@ class Query(NamedTuple):
 
 
 def run_together(database: Database[Document], queries: Sequence[Query]) -> list[list[Document]]:
-    """Return the documents of each query. One aggregation runs up to _MAX_QUERIES. Raises PyMongoError."""
+    """Return the documents of each query. Raises PyMongoError if MongoDB fails.
+
+    Each aggregation carries at most _MAX_QUERIES queries."""
     results = []
     for start in range(0, len(queries), _MAX_QUERIES):
         results += _aggregate(database, queries[start : start + _MAX_QUERIES])

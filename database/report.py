@@ -296,7 +296,7 @@ class Records:
         projection = [{"$project": {"node": 0, "applied_index": 0}}]
         pauses, days, corrections, *documents_by_kind = self._query(
             _PAUSES,
-            # A follower has at most one document a day, so this many reach back far enough.
+            # A follower has at most one document a day, so this limit includes a day before the longest length.
             Query("days", of_follower, "-day", max(lengths) + 1),
             _corrections(name, min(begins)),
             Query("adjustments", of_follower | _within(tenure, "at"), "-at", count, projection),
@@ -520,7 +520,7 @@ def _followers_after(name: str, members: bool) -> Query:
 
 
 def _within(tenure: Tenure, *fields: str) -> Document:
-    """Return the condition that the dates in these fields lie in one span during which an owner had it."""
+    """Return the condition that the dates in these fields lie in one span of an owner's tenure."""
     if tenure == ALWAYS:
         return {}
     spans = ({"$gt": to_date(begin), "$lt": to_date(end)} for begin, end in tenure.spans)

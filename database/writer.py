@@ -376,7 +376,8 @@ class LedgerWriter:
             projected_index=projected_index,
         )
 
-        # The new checkpoint matches too, because an attempt whose reply was lost may have written it.
+        # Accept the new checkpoint as well as the expected one, because an earlier attempt may have written
+        # it, although its reply was lost.
         indexes = {applied_index, applied_index if expected is None else expected.applied_index}
         cluster_ids = {cluster_id or None, None if expected is None else expected.cluster_id or None}
         query = {
@@ -584,7 +585,7 @@ def _fields(document: Document) -> Document:
 
 
 def _sample(rows: Sequence[_Row]) -> Sequence[_Row]:
-    """Return the first, middle and last row. That is enough, because another history differs in every row."""
+    """Return the first, middle and last row. If another cluster wrote the rows, all of them differ."""
     if len(rows) <= 3:
         return rows
     return [rows[0], rows[len(rows) // 2], rows[-1]]

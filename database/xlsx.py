@@ -60,7 +60,9 @@ def to_xlsx(
     """Write the header row `head` and the rows into a sheet named `title`.
 
     The notes, which are pairs of a label and a value, go into a second sheet. People can then sort the table,
-    and programs can read it to its end. Raises TooManyRowsError or OSError.
+    and programs can read it to its end.
+
+    Raises TooManyRowsError for more than MAX_ROWS rows, and OSError if the file cannot be written.
     """
     rows = iter(rows)
     sample = list(islice(rows, _SAMPLE_ROWS))

@@ -51,7 +51,7 @@ from super_node.raft.core.state import CoreOptions, CoreState, Role
 # takes 34 years. A node that adopted a corrupt term would spread it to the whole cluster. If that term were
 # the largest integer, there could be no further election.
 MAX_TERM_JUMP = 2**40
-MAX_TERM = 2**62  # The terms after it still fit into a signed 64-bit integer.
+MAX_TERM = 2**62  # This limit leaves room for further terms in a signed 64-bit integer.
 
 
 class RaftCore:

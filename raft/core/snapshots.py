@@ -13,7 +13,7 @@ from super_node.raft.core.messages import AppendEntriesResponse, InstallSnapshot
 from super_node.raft.core.replication import record_leader_contact
 from super_node.raft.core.state import CoreState, Role
 
-_MAX_INDEX = 2**62  # The indexes of later entries still fit into 64 bits.
+_MAX_INDEX = 2**62  # This limit on a snapshot's index leaves room for later entries in 64 bits.
 
 
 def needs_snapshot(state: CoreState, peer: int) -> bool:

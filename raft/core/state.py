@@ -55,7 +55,7 @@ class Role(Enum):
 class CoreOptions:
     """The core's settings. Times are in milliseconds, and sizes are in bytes of entry data.
 
-    The times in effect are the configured times, which for_distance() has extended for distant peers."""
+    The times come from config.yaml. If a peer is far away, for_distance() extends them by its round trip."""
 
     election_timeout_min_ms: float = 300
     election_timeout_max_ms: float = 600

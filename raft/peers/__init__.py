@@ -1,1 +1,1 @@
-
+"""The TCP connections between the nodes. Start reading at network.py."""

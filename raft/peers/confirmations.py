@@ -90,5 +90,5 @@ class Confirmations:
 
     @property
     def is_outdated(self) -> bool:
-        """Whether this node's disk has less than it once confirmed. If so, the node refuses all peers."""
+        """Whether this node's disk is behind a mark that it once confirmed. If so, it refuses all peers."""
         return self._identity in self.marks

@@ -50,8 +50,8 @@ USER_TIMEOUT_MS = 2000
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 3))
 
 Address = tuple[str, int]  # a host and a raft port
-# A term and a log index that a node has confirmed to be on its disk. If the node later has less, its disk was
-# restored to an older state (raft/peers/confirmations.py).
+# A term and a log index that a node has confirmed to be on its disk. If the node later has a lower term or a
+# shorter log, its disk was restored to an older state (raft/peers/confirmations.py).
 Mark = tuple[int, int]
 NO_MARK: Mark = (0, 0)
 
@@ -61,8 +61,8 @@ class PeerAddress(NamedTuple):
 
     host: str
     raft_port: int
-    # The random id of the peer's data directory, as recorded in this node's configuration. If it is "",
-    # any identity is accepted.
+    # The random id of the peer's data directory, as recorded in this node's Raft configuration. If it is
+    # "", any identity is accepted.
     identity: str = ""
 
 
@@ -81,8 +81,8 @@ class Hello(msgspec.Struct, frozen=True):
     # The identity that the dialer has recorded for the accepting node, or "". With this field, a node that
     # has lost its disk detects the loss when it is dialed, and not only when its own dial is refused.
     to_identity: str = ""
-    # The newest *rules version* that the dialer supports. That is the version of the state machine's behavior
-    # that all members apply (runtime/rules.py).
+    # A *rules version* numbers the state machine's behavior (runtime/rules.py). This is the newest version
+    # that the dialer supports.
     newest_rules: int = FIRST
     confirmed: Mark = NO_MARK  # the mark that the dialer has recorded for `to_identity`
     dialed: Address = ("", 0)  # the address at which the dialer has reached the accepting node
@@ -250,7 +250,7 @@ def receive(sock: Stream, admit: Callable[[Hello], Welcome], deadline_s: float =
         hello = _decode_hello(payload)
         welcome = admit(hello)
     except HandshakeError as failure:
-        # These causes get no reply. Either the dialer is not a node, or TLS has already reported the error.
+        # These causes get no reply. The dialer is gone, silent or not a node, or TLS has reported the error.
         if failure.cause not in ("garbage", "silence", "closed", "tls"):
             explanation = str(failure).encode()[:600].decode(errors="ignore")
             _send(sock, FrameType.REFUSED, Refused(failure.cause, explanation))

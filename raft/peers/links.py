@@ -71,7 +71,7 @@ class IncomingLink:
             self._read_bytes = max(_MIN_READ_BYTES, size * MESSAGES_PER_READ // len(messages))
         elif 2 * size > self._read_bytes:
             # Grow the reads once they are more than half full. Waiting for a full read would not work with
-            # TLS, where even a full read returns fewer bytes than requested.
+            # TLS, where a read returns fewer bytes than requested even if more are waiting.
             self._read_bytes = min(2 * size, buffer.size)
 
         self._statistics.bytes_in += size

@@ -105,7 +105,8 @@ class Peers:
         self.cluster_exists = False
         # Whether a peer has expected a different data directory under this node's id.
         self.other_identity_expected = False
-        # Whether a member has dialed this node at the address that this node considers its own.
+        # Whether a member has dialed this node at this node's address in config.yaml, which proves that the
+        # address works.
         self.reached = False
         # The peers whose latest reply was that this node is not a member. follow() clears the set.
         self.not_member_according_to: frozenset[int] = frozenset()
@@ -301,8 +302,8 @@ class Peers:
     def _check_own_data(self, peer_id: int, confirmed: Mark) -> None:
         """Check this node's disk against the term and the log index that it once `confirmed` to the peer.
 
-        A disk that has less was restored to an older state (raft/peers/confirmations.py). In that case,
-        end all connections and raise HandshakeError."""
+        A disk with a lower term or a shorter log was restored to an older state (confirmations.py). In that
+        case, end all connections and raise HandshakeError."""
         self._confirmations.compare(peer_id, confirmed)
         if self._confirmations.is_outdated:
             with self._lock:

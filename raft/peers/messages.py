@@ -40,7 +40,7 @@ class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
     wall_ms: int = 0  # the replying node's wall clock in milliseconds since the epoch, or 0 if unknown
     identity: str = ""  # the random id of the replying node's data directory
     confirmed: tuple[int, int] = (0, 0)  # the term and the last committed index that are durable on its disk
-    moved_to: Server | None = None  # the replying node's addresses, if its log records different addresses
+    moved_to: Server | None = None  # the replying node's new addresses, if its log still has the old ones
     standing: Standing | None = None  # None if the replying node should not lead now
 
 

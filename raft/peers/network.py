@@ -49,7 +49,8 @@ _logger = logging.getLogger(__name__)
 class PeerNetwork:
     """This node's connections to the other members and to *guests*.
 
-    A guest is a non-member that was admitted because it may be a new leader (raft/peers/members.py)."""
+    A guest is a node that this node's configuration lacks. That configuration may be outdated, so the guest
+    may be a member, and even the leader (raft/peers/members.py)."""
 
     def __init__(
         self,
@@ -73,7 +74,8 @@ class PeerNetwork:
     ) -> None:
         """Create the network of node `node_id` in the cluster `cluster_name`. start() opens the sockets.
 
-        members         The members' addresses. See Peers.set_members(), also for `cluster_id`.
+        members         The members' addresses in the Raft configuration.
+        cluster_id      The cluster's random id, or "" if it has none yet.
         host, port      This node's address. Port 0 chooses a free port, which `address` has after start().
         on_fatal        Called with the thread's name and the exception if a bug ends a background thread.
                         The node must then stop.
@@ -83,7 +85,7 @@ class PeerNetwork:
         restored        Whether the `restore` command has created this node's data directory from a backup.
         listen_on       The address to listen on, if it differs from `host`, which the peers dial.
         certificates    The certificates for TLS, or None to run without TLS.
-        listed          The nodes' addresses in config.yaml.
+        listed          The nodes' addresses in config.yaml. They are tried too, in case a member has moved.
         confirmations   The term and the index that each peer has confirmed. The handshakes use them to detect
                         a disk that was restored to an older state (raft/peers/confirmations.py).
         message_types   The types of the application's own messages.
@@ -116,14 +118,14 @@ class PeerNetwork:
         self._codec = MessageCodec(message_types)
         self._buffer = Buffer(READ_BYTES)
 
-        # Only the worker uses these links.
+        # Only the worker changes these dictionaries or uses their links. Other threads may test for a key.
         self._incoming: dict[int, IncomingLink] = {}
         self._outgoing: dict[int, OutgoingLink] = {}
         self._by_fd: dict[int, IncomingLink | OutgoingLink] = {}
 
         # The worker reads and clears the next three attributes. `broken` has the peers whose connection has
-        # ended, which may mean that their process has died. Connections that this node has closed do not
-        # count.
+        # ended, which may mean that their process has died. A connection that this node has closed counts
+        # only if the reason was that the peer has restarted.
         self.broken: list[int] = []
         self.refused: list[int] = []  # the peers at whose address no process was listening
         self.receiving: set[int] = set()  # the peers whose bytes have arrived without completing a message
@@ -176,10 +178,10 @@ class PeerNetwork:
     # ---- worker only ---------------------------------------------------------------------------------------
 
     def newest_rules(self, peer_id: int) -> int:
-        """Return the newest rules version that the peer supports, or 0 if the peer is not connected.
+        """Return the newest rules version that the peer supports, or 0 if the peer has not dialed this node.
 
-        The rules version is the version of the state machine's behavior that all members apply
-        (runtime/rules.py)."""
+        The result can thus be 0 although connected() is true, which tests the other direction. A *rules
+        version* numbers the state machine's behavior (runtime/rules.py)."""
         link = self._incoming.get(peer_id)
         return 0 if link is None else link.newest_rules
 
@@ -281,7 +283,7 @@ class PeerNetwork:
             dialer.skip_pause()
 
     def _watch_writable(self, link: OutgoingLink) -> None:
-        """Register the socket for EPOLLOUT while its outbox has bytes, and unregister it otherwise."""
+        """Watch the socket for EPOLLOUT only while its outbox has bytes."""
         if link.waits_for_writable != bool(link.outbox):
             link.waits_for_writable = not link.waits_for_writable
             self.poller.epoll.modify(link.sock, _READABLE | (select.EPOLLOUT if link.outbox else 0))

@@ -1,7 +1,8 @@
 """The file `confirmed.json`, which stores the term and the index that each peer has confirmed to this node.
 
-Such a pair is a *mark*. If a peer later has less than its mark, its disk was restored to an older state
-(raft/peers/confirmations.py). The marks are stored by *identity*, the random id of a node's data directory.
+Such a pair is a *mark*. If a peer later has a lower term or a shorter log than its mark, its disk was
+restored to an older state (raft/peers/confirmations.py). The marks are stored by *identity*, the random id of
+a node's data directory.
 
     {"marks": {"identity of a data directory": [term, index], …}, "cluster_id": "…", "crc": CRC32C}
 

@@ -192,7 +192,8 @@ def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list
     return at least one entry."""
 
     def data_before(index: int) -> int:
-        # The difference between two results is the data between those records, including its padding.
+        # The difference between this function's results for two indexes is the size of the data between
+        # those two records, including its padding.
         return segment.cut_position(index) - RECORD_OVERHEAD * index
 
     # Limit the range before reading, so that a caller who wants few bytes does not pay for decoding many.

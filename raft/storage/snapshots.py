@@ -8,7 +8,7 @@ index 1. The fallback is allowed only if the log still has all entries in betwee
 lose entries that it has acknowledged.
 
 The worker, the one thread that runs the Raft loop, owns the store. A forked child or another thread writes
-one snapshot through its own copy of the store, and the worker then calls adopt().
+one snapshot through its own copy of the store. The worker then registers that snapshot with adopt().
 """
 
 from __future__ import annotations

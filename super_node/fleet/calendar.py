@@ -23,9 +23,10 @@ PLANNED = 36  # how many periods are stored in advance, including the running pe
 def due_plan(
     periods: Periods, settings: PayoutSettings, now_ms: int, *, afresh: bool = False
 ) -> Arguments | None:
-    """Return the internal command ~PERIODS if the stored running and future periods differ from the settings.
+    """Return the internal command ~PERIODS that updates the stored periods, or None if they are up to date.
 
-    With `afresh`, the running period is replaced instead of continued."""
+    The command has the running period and the future periods. With `afresh`, the running period is replaced
+    instead of continued."""
     number = periods.number_at(now_ms)
     unit = settings.period
     zone = zone_named(settings.timezone)
@@ -46,9 +47,12 @@ def due_plan(
 def _continued(running: PlannedPeriod, now_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
     """Return the running period, adjusted to settings that may have changed.
 
-    The period ends at its stored end or at the calendar's next boundary, whichever comes first. But if the
-    calendar has the same month, week or day at that time, only the time zone can have changed. The period
-    then ends when the calendar says."""
+    If the unit has changed, for example from months to weeks, the period ends at its stored end or at the
+    next boundary of the new unit, whichever comes first.
+
+    If the unit is unchanged, the period keeps its name, such as 2026-03, and ends when that month ends in the
+    current time zone. A change of the zone can move the end either way. So the periods just after and just
+    before `end` are both checked for the name."""
     end = min(running.until, period_at(now_ms, unit, zone).until)
     for period in (period_at(end, unit, zone), period_at(end - 1, unit, zone)):
         if period.name == running.name.partition(".")[0]:  # without the suffix of _unique_name
@@ -72,7 +76,7 @@ def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
     while True:
         name, first, following = _days(day, unit)
         until = _midnight(following, zone)
-        # This is false only if the clocks were set back across midnight, and show the previous day again.
+        # `at_ms >= until` only if the clocks were set back across midnight, and show the previous day again.
         if at_ms < until:
             return PlannedPeriod(name, until, zone.key, until - _midnight(first, zone))
         day = following

@@ -38,7 +38,7 @@ _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE
 
 
 def cluster_values(settings: Settings) -> Values:
-    """Return the values of all CLUSTER_KEYS. Raises UnfitFileError.
+    """Return the values of all CLUSTER_KEYS. Raises UnfitFileError if the file in checks.ca is unusable.
 
     The value of checks.ca is not the file's path, but the certificates in the file."""
     values = {key: to_json(value_of(settings, key)) for key in CLUSTER_KEYS}
@@ -51,9 +51,10 @@ def cluster_values(settings: Settings) -> Values:
 
 
 def with_cluster_keys(file: SettingsFile, settings: Settings) -> SettingsFile:
-    """Add the cluster keys to the settings that a member sends to the leader. Raises UnfitFileError.
+    """Add the cluster keys to the settings that a member sends to the leader.
 
-    Of the TUNED_KEYS, which may differ between machines, only the names of those with a value are added."""
+    Of the TUNED_KEYS, which may differ between machines, only the names of those with a value are added.
+    Raises UnfitFileError if the file in checks.ca is unusable."""
     tuned = tuple(key for key in TUNED_KEYS if not is_default(settings, key))
     return msgspec.structs.replace(file, cluster_values=cluster_values(settings), tuned_keys=tuned)
 

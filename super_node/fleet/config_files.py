@@ -73,7 +73,7 @@ class ConfigFiles:
 
         # These are used only while this node is the leader.
         self._files: dict[str, SettingsFile] = {}  # by member: received, but not yet proposed
-        self._plans: dict[str, PlanFile] = {}  # the same under rules version 10
+        self._plans: dict[str, PlanFile] = {}  # used instead of `_files` under rules version 10
         self._idle_state: object = None  # the last state in which there was nothing to propose
 
     @property
@@ -118,7 +118,9 @@ class ConfigFiles:
         self._differing = differing
 
     def receive(self, sender: int, message: Configured) -> None:
-        """Store a peer's file, which the peer resends until the ledger has it. Raises ProtocolViolation."""
+        """Store a peer's file, which the peer resends until the ledger has it.
+
+        Raises ProtocolViolation if the file cannot be decoded."""
         try:
             file = msgspec.json.decode(message.file, type=dict)
             if "identity" in file:

@@ -176,7 +176,9 @@ def _agreed(before: Values, files: Mapping[str, SettingsFile], member_count: int
 
 
 def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period: bool) -> PlanFile | None:
-    """Return the pay plan with the changed keys, or None if the plan does not change. Raises ConfigError.
+    """Return the pay plan with the changed keys, or None if the plan does not change.
+
+    Raises ConfigError if the changed plan would be invalid.
 
     A plan's amounts are per period. `follows_period` is true if the files contain a plan. Changing the period
     in the files, for example from months to weeks, then also makes those amounts weekly."""

@@ -97,7 +97,7 @@ class Trials:
     def _start_probe(
         self, number: int, name: str, check: Check, deliver: Callable[[TrialReply], object], now: float
     ) -> float:
-        """Start a probe on this node, and return its deadline. Raises RefusedError."""
+        """Start a probe on this node, and return its deadline. Raises RefusedError if it cannot start."""
         if self._tester is None:
             raise RefusedError("ERR this node runs no probes")
         if len(self._probes) >= MOST_TRIALS:
@@ -137,7 +137,9 @@ class Trials:
         return None if self._network.send(peer, message) else _SILENT
 
     def receive(self, sender: int, message: TrialRequest | TrialReply, now: float) -> None:
-        """Start a probe that a peer requests, or store a peer's result. Raises ProtocolViolation."""
+        """Start a probe that a peer requests, or store a peer's result.
+
+        Raises ProtocolViolation if a request names no service."""
         if isinstance(message, TrialReply):
             self._collect(sender, message)
             return
@@ -163,7 +165,7 @@ class Trials:
                 survey.replies[peer] = survey.replies[peer] or _SILENT
 
     def _parse_testall(self, arguments: Arguments) -> tuple[str, Check]:
-        """Parse FLEET TESTALL, and return the same values as _parse_test. Raises RefusedError."""
+        """Parse FLEET TESTALL, and return the same values as _parse_test. Raises RefusedError if invalid."""
         name = checked_id(arguments[2])
         settings = parse_settings(arguments[3:])
         if settings.options.keys() - {"keepsecrets"}:
@@ -175,7 +177,9 @@ class Trials:
         return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check, keeping)
 
     def _parse_test(self, arguments: Arguments) -> tuple[str, Check]:
-        """Parse FLEET TEST. Return the service's id, or "" for a URL, and the check. Raises RefusedError."""
+        """Parse FLEET TEST. Return the service's id, or "" for a URL, and the check.
+
+        Raises RefusedError if the arguments are invalid, or if the service has no check."""
         name_or_url = arguments[2]
         if b":/" in name_or_url:
             url, *options = words_as_meant(arguments[2:])

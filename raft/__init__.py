@@ -1,4 +1,4 @@
-"""A Raft that replicates any state machine. Start reading at node.py, which has RaftNode and its loop."""
+"""A Raft library for any state machine. Start reading at node.py, which has RaftNode and its loop."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ if TYPE_CHECKING:
 
 __all__ = ["RaftNode", "raft_node_worker"]
 
-if __name__ == "raft":  # a checkout allows `import raft`, which must give the same module as super_node.raft
+# In a source checkout, this folder can also be imported as `raft`. Both names must give the same module.
+if __name__ == "raft":
     from super_node.runtime.old_names import become_alias
 
     become_alias(__name__)

@@ -1,4 +1,4 @@
-"""The interface between the Raft and the program that it replicates, which is called the *application*.
+"""The interface between the Raft library and the *application*, the program whose state it replicates.
 
 A subclass must implement the methods that raise NotImplementedError. The other methods are optional. In the
 other direction, an application calls RaftNode.submit and the parts in raft/worker/parts.py. The *worker* is
@@ -39,7 +39,8 @@ class ReplicatedMachine:
         # The *rules version* is the version of the machine's behavior that all members apply.
         self.rules = FIRST  # the version in force: see raft/worker/versions.py
         self.newest_rules = NEWEST  # the newest version that this node supports
-        # The sessions detect resent commands. They are a part of the state, so dump() must include them.
+        # The stored replies by which a resent command is recognized and not executed again
+        # (raft/sessions.py). They are a part of the replicated state, so dump() must include them.
         self.sessions = SessionTable()
         self.digest_due = False  # the last entry asked for a digest: see apply_commands
 
@@ -50,7 +51,7 @@ class ReplicatedMachine:
 
     @property
     def rows(self) -> int:
-        """The number of items in the state. A larger state gets snapshots less often."""
+        """The number of items in the state. The more items, the less often the node takes a snapshot."""
         return 0
 
     def apply_commands(
@@ -58,16 +59,18 @@ class ReplicatedMachine:
     ) -> list[Reply]:
         """Apply the next entry, set applied_index and applied_term, and return a reply for each command.
 
-        The Raft itself appends two internal commands to the log. ~ONCE wraps forwarded writes, and must be
-        passed to sessions.apply_once. ~DIGEST asks the nodes to compare their states, and must set
-        digest_due. If `want_replies` is false, the caller discards the replies."""
+        The Raft library appends two internal commands to the log, which this method must handle. ~ONCE wraps
+        forwarded writes so that a resent copy does not run again: pass it to sessions.apply_once. ~DIGEST
+        asks the nodes to compare their states: set digest_due. If `want_replies` is false, the caller
+        discards the replies."""
         raise NotImplementedError
 
     def freeze(self) -> ReplicatedMachine | None:
         """Return a copy on which a background thread calls dump() or digest().
 
-        If the result is None, a forked child calls those methods on this machine (raft/worker/child.py).
-        Raise NoSnapshotError if the state cannot be copied."""
+        If the result is None, the node forks instead, and the child process calls dump() or digest() on its
+        own copy of the machine (raft/worker/child.py). Raise NoSnapshotError if the state cannot be
+        copied."""
         return None
 
     def dump(self) -> Iterator[bytes]:
@@ -83,7 +86,7 @@ class ReplicatedMachine:
         raise NotImplementedError
 
     def is_small(self) -> bool:
-        """Return whether digest() is so quick that the worker may call it."""
+        """Return whether digest() is so quick that the worker may call it without a thread or a fork."""
         return False
 
     def summary(self) -> str:
@@ -98,13 +101,15 @@ class Application:
     def __init__(self, meter: RaftMeter | None = None) -> None:
         self.meter = meter or RaftMeter()
         self.services = Services()
-        self.mode = PRODUCT
+        self.mode = PRODUCT  # the super node program, or a user's program: see raft/modes.py
         self.log_cache_bytes = 64 << 20  # the cache of recent entries; older entries are read from disk
-        # If True, the leader wraps its own clients' writes in ~ONCE too, so it can resend them after a
-        # failover. Otherwise those writes fail with INDETERMINATE.
+        # Followers always wrap their clients' writes in ~ONCE, which makes them safe to resend after a
+        # failover. If True, the leader does the same. If False, the uncommitted writes of the leader's own
+        # clients fail with INDETERMINATE when its leadership ends.
         self.uses_sessions_on_leader = False
         self.message_types: tuple[type[ApplicationMessage], ...] = ()  # the application's own peer messages
-        # An idle node wakes at least this often, so that it can detect that its process was suspended.
+        # An idle leader without peers needs no heartbeats, but still wakes at least this often. While it
+        # sleeps, it cannot tell that its process is suspended: see stalled().
         self.stall_tolerance_ms = NEVER
 
     def new_machine(self) -> ReplicatedMachine:
@@ -122,7 +127,8 @@ class Application:
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
         """Return a request for the commands that another node has forwarded, or None if they are invalid.
 
-        `protocol` selects the encoding of the replies. Also return None if it is unknown."""
+        `protocol` selects the encoding of the replies, such as a RESP version. Return None for an unknown
+        protocol too."""
         raise NotImplementedError
 
     def read(self, request: Request, at_ms: int) -> None:
@@ -132,7 +138,7 @@ class Application:
         raise NotImplementedError
 
     def execute(self, request: Request, now: float) -> None:
-        """Execute a request for a node or the leader, not for the machine. The reply may follow later."""
+        """Execute a request whose target is not Target.MACHINE (raft/request.py). It may reply later."""
         raise NotImplementedError
 
     def read_clients(self, events: list[tuple[int, int]]) -> list[Request]:
@@ -145,7 +151,8 @@ class Application:
     def after_apply(self) -> int:
         """React to an applied entry or snapshot. Return its extra cost, counted in ordinary commands.
 
-        The worker applies a limited cost in each iteration (raft/worker/applier.py)."""
+        For example, return 1000 if the entry took as long as 1000 more commands would have. The worker stops
+        applying for this iteration once the entries' costs reach a limit (raft/worker/applier.py)."""
         return 0
 
     def flush(self, now: float) -> float:
@@ -153,7 +160,9 @@ class Application:
         return NEVER
 
     def leader_tick(self, now: float, at_ms: int) -> bool:
-        """Propose the leader's periodic commands. Return False if earlier commands are not applied yet."""
+        """Propose the leader's periodic commands.
+
+        Return False if the commands of an earlier call are not applied yet. ~DIGEST is then postponed."""
         return True
 
     def tick(self, now: float, at_ms: int) -> bool:
@@ -174,7 +183,7 @@ class Application:
         """React to a new configuration that this node has committed as the leader."""
 
     def stalled(self) -> None:
-        """React to a pause of this process that was longer than an election timeout."""
+        """React to a gap of more than an election timeout between two iterations, as after a SIGSTOP."""
 
     def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:
         """Handle a message of another node. Raise ProtocolViolation if no correct node would send it."""
@@ -187,7 +196,7 @@ class Application:
         return {}
 
     def current_status(self, published: NodeStatus) -> NodeStatus:
-        """Return the status with the fields that must be fresher than the published status. Any thread."""
+        """Return `published`, or a copy with fresher values for the application's fields. Any thread."""
         return published
 
 
@@ -205,10 +214,10 @@ class Services:
         """Set up the services once the node's parts exist. `opened` is closed after the worker has ended."""
 
     def listen(self) -> None:
-        """Open the ports. The Raft's port is open, but its threads do not run yet."""
+        """Open the application's ports. The port for peers is open, but the worker does not run yet."""
 
     def start(self, threads: NodeThreads) -> None:
-        """Start the threads. The Raft's threads are running."""
+        """Start the application's threads. The worker and the node's other threads are running."""
 
     def wait_before_election(self) -> None:
         """Block the election thread until this node may campaign for the first time."""

@@ -14,7 +14,7 @@ class BatchFormatError(ValueError):
 class CommandBatch(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):
     """The content of an entry, encoded as an array of its fields.
 
-    An entry with more fields comes from a newer release, and is refused."""
+    An entry with more than these two fields comes from a newer release, and is refused."""
 
     at_ms: int  # log time: the leader's wall clock, in ms since the epoch
     commands: list[list[bytes]]  # each is a name and its arguments

@@ -1,11 +1,12 @@
-"""The errors with which the Raft fails a request. The first word of an error is its code:
+"""The errors with which a node fails a request. The first word of an error is its code:
 
     CLUSTERDOWN, BUSY   nothing was executed, so a retry is safe
     INDETERMINATE       the commands may have been executed
     ERR                 a retry does not help
 
 These texts are a part of the protocol between nodes. The leader sends them to a node that has forwarded a
-request. Nodes of earlier releases compare some of the texts in full, so the texts must not change.
+request. That node recognizes some errors by their whole text, and may run an earlier release, so the texts
+must not change.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A busy node does its housekeeping every HOUSEKEEPING_MS. A node *rests* while its log is unchanged and only
 heartbeats and pings arrive. A resting node postpones housekeeping for up to MAX_WAIT_MS. A resting leader
-without peers also skips its heartbeats.
+without peers also stops its heartbeat timer, because nobody would receive the heartbeats.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Housekeeping:
         self._last_run_ms = 0.0  # the time of the last housekeeping
         self._last_run_index = 0  # the applied index at that time
         self.due_ms = 0.0  # when the next housekeeping is due
-        self.is_done = False  # the last iteration ran housekeeping and left no work
+        self.is_done = False  # the last iteration ran housekeeping, and Application.tick left no work
         self.rests = False
         self.skips_heartbeats = False
 
@@ -55,11 +55,12 @@ class Housekeeping:
         parts.snapshot_receiver.advance(now)
         parts.full_disk.advance(now)
         self._router.transfers.advance()
-        self._router.membership.moved(parts.own_membership.moved_to())
+        self._router.membership.moved(parts.own_membership.moved_to())  # the leader's own address may be new
         self._router.membership.advance(now)
 
         if state.role is Role.LEADER and state.transfer_target is None:
             can_commit = state.has_recent_quorum() and not parts.full_disk.blocked
+            # False while the application's earlier periodic commands are not applied yet.
             is_up_to_date = self._application.leader_tick(now, at_ms)
             if can_commit and is_up_to_date and parts.digests.due(now):
                 # This internal command makes all members compare a hash of their state.
@@ -77,16 +78,20 @@ class Housekeeping:
         state = self._state
         self.due_ms = now + HOUSEKEEPING_MS
         parts.storage.log.check_alive()
+        # Remember how far each peer's log has come, to detect a disk that is later restored to an older
+        # state.
         self._node.confirmations.note_replication(state)
         self._router.expire()
         self.is_done = not self._application.tick(now, at_ms)
 
+        # While a snapshot from the leader is being loaded, a snapshot of this node's old state is useless.
         if parts.snapshots.busy and not parts.snapshot_receiver.loading:
             parts.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
         parts.network.update_admission(state.leader_id, leaderless, parts.machine.rules)
         self._publish_status()
-        # Reply to requests for a snapshot only now, because their clients may read the status next.
+        # Reply to requests for a snapshot after publishing, so that a client that gets OK finds the new
+        # snapshot in the status.
         parts.snapshots.deliver()
 
         self.rests = self.is_done and self._is_settled()
@@ -99,7 +104,8 @@ class Housekeeping:
     def next_work_ms(self, waits_from_ms: float, now: float, at_ms: int) -> float:
         """Return the time at which housekeeping is next due, if no event arrives earlier.
 
-        `waits_from_ms` is the time at which the worker begins to wait."""
+        `waits_from_ms` is the time at which the worker begins to wait. That may be later than `now`, which is
+        the start of the iteration."""
         due_ms = min(
             waits_from_ms + (self._lone_wait_ms if self.skips_heartbeats else MAX_WAIT_MS),
             self._router.requests.next_deadline(),
@@ -149,6 +155,7 @@ class Housekeeping:
         )
 
     def _needs_no_heartbeats(self) -> bool:
+        """Return whether this leader has no peers, and may sleep for longer than a heartbeat interval."""
         state = self._state
         is_alone = state.role is Role.LEADER and not state.progress
         return is_alone and self._lone_wait_ms > state.options.heartbeat_interval_ms

@@ -38,7 +38,7 @@ class Inbox:
         self._application = parts.application
 
     def receive(self, sender: int, message: PeerMessage, now: float) -> None:
-        """Handle a message for which RaftNode has no method. Raise ProtocolViolation if it is invalid."""
+        """Handle a message that RaftNode._receive passes on. Raise ProtocolViolation if it is invalid."""
         assert not isinstance(message, Forward)
         if isinstance(message, ForwardReply):
             self._router.forwarding.on_reply(sender, message)
@@ -56,15 +56,15 @@ class Inbox:
     def take_connection_events(self, now: float) -> bool:
         """Handle partly received messages and failed connections. Return whether any connection failed."""
         network = self._parts.network
-        while network.receiving:
+        while network.receiving:  # the peers from which a part of a message has arrived
             if (peer := network.receiving.pop()) == self._core.state.leader_id:
                 self._parts.pings.reset_missed(peer)  # the leader's pongs are queued behind its long message
                 self._core.receiving(peer, now)
         if not (network.broken or network.refused):
             return False
 
-        broken = network.broken
-        refused = network.refused
+        broken = network.broken  # the peers whose connection has ended
+        refused = network.refused  # the peers at whose address no process listens
         network.broken = []
         network.refused = []
 
@@ -75,7 +75,7 @@ class Inbox:
                 self._router.forwarding.leader_lost(peer)
         for peer in refused:
             self._parts.pings.record_refusal(peer)
-            self._core.suspect(peer, now)
+            self._core.suspect(peer, now)  # if that peer is the leader, the election starts early
         return True
 
     def transfer_leadership(self, now: float, target: int | None = None) -> None:
@@ -96,6 +96,7 @@ class Inbox:
     def _reply_to_ping(self, sender: int, ping: Ping) -> None:
         parts = self._parts
         state = self._core.state
+        # A node should not lead with a full disk, a wrong wall clock or many unapplied entries.
         is_unfit_to_lead = (
             state.log.is_nearly_full or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
         )
@@ -105,6 +106,7 @@ class Inbox:
             figures=self._application.meter.figures,
             wall_ms=self._node.clock.wall_ms(),
             identity=state.identity,
+            # What this node has on disk. The peer remembers it, to detect a disk restored to an older state.
             confirmed=(parts.storage.hard_state.term, min(state.commit_index, state.durable_index)),
             moved_to=parts.own_membership.moved_to(),
             standing=None if is_unfit_to_lead else parts.placement.standing(),
@@ -121,9 +123,9 @@ class Inbox:
         self._adapt_to_round_trips()
         self._application.on_peer_message(sender, pong, now)
 
-        # A standing describes how suitable the peer is as the leader. A peer that knows its clock to be wrong
-        # reports no standing. But the peer can only detect that if it reaches two other nodes, so this node
-        # compares the clocks too.
+        # A standing describes how suitable the peer is as the leader. A peer whose clock is wrong should
+        # report no standing, but it needs two other nodes' clocks to find out that its own is wrong. This
+        # node therefore ignores the standing if the peer's clock is more than JUMP_MS from this node's clock.
         clocks_disagree = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
         self._parts.placement.note(
             sender, None if clocks_disagree else pong.standing, pong.figures.fsync_p99_ms, now
@@ -141,4 +143,6 @@ class Inbox:
         )
         if round_trip_ms is not None:
             self._core.set_round_trip(round_trip_ms)
-            self._parts.network.batches = round_trip_ms > 0  # a local network's round trip is rounded to 0
+            # With distant members, messages wait for flush() so that they share packets. A round trip below
+            # 10 ms, as in a local network, is rounded to 0.
+            self._parts.network.batches = round_trip_ms > 0

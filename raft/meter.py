@@ -1,4 +1,4 @@
-"""The metrics of the Raft itself, and the alerts that a node raises for its operator.
+"""The metrics of the Raft library, and the alerts that a node raises for its operator.
 
 Frequent events are counted in plain numbers, without a lock. Another thread may therefore read a histogram
 whose counts already include a duration, while its sum does not yet.
@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from super_node.runtime.figures import Figures
 
 SAMPLE_INTERVAL_S = 1.0  # how often the meter thread samples the metrics
-SLOW_S: Final = 0.1  # an fsync or a command that takes longer raises an alert
+SLOW_S: Final = 0.1  # an fsync or a command that takes longer than this raises an alert
 QUIET_S = 60.0  # alert_rate_limited logs at most one alert of a kind within this time
 KEPT_ALERTS = 50  # the number of recent alerts that are kept
 
@@ -38,7 +38,8 @@ class Histogram:
     """A histogram of durations. Only one thread may add to it."""
 
     def __init__(self, shortest_s: float, buckets: int) -> None:
-        self.bounds: list[float] = [shortest_s * 2**n for n in range(buckets)]  # each bucket's upper bound
+        # Each bucket's upper bound, which doubles: Histogram(0.001, 14) has 1 ms, 2 ms, 4 ms, up to 8.2 s.
+        self.bounds: list[float] = [shortest_s * 2**n for n in range(buckets)]
         self.counts = [0] * (buckets + 1)  # the extra bucket counts the durations above all bounds
         self.sum_s = 0.0
 
@@ -61,10 +62,10 @@ class RaftMeter:
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self.fsyncs = Histogram(0.001, 14)
-        self.log_bytes = 0
+        self.log_bytes = 0  # the bytes that this process has appended to the Raft log
         self.round_trips: dict[int, Histogram] = {}  # by peer
         self.leader_changes = 0
-        self.figures = Figures()  # the latest sample of the node's metrics, which each pong carries
+        self.figures = Figures()  # the latest sample of the node's metrics, sent in each reply to a ping
         self.alerts: deque[RaisedAlert] = deque(maxlen=KEPT_ALERTS)  # the recent alerts, newest last
         self.alert_counts: dict[str, int] = dict.fromkeys((SLOW_FSYNC, FULL_DISK, CLOCK), 0)  # by kind
         self._clock = clock

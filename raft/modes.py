@@ -3,7 +3,7 @@
 Nodes of different modes must never share data or connect to each other. The library therefore puts the prefix
 "machine:" before the cluster's name in identity.json, in snapshots and in handshakes. The program uses the
 plain name. A configured `cluster.name` cannot contain a colon, so the names of the two modes never match.
-Even a release that predates the modes thus rejects a library node, as a node of a different cluster.
+Every release compares the cluster's name, so even a release that knows no modes rejects a library node.
 """
 
 from __future__ import annotations

@@ -6,7 +6,8 @@ it. The *machine* is the replicated state machine. The *application* is the prog
 and the clients (raft/application.py).
 
 The node has four helpers. `router` queues the clients' requests. `_housekeeping` does the periodic work.
-`_inbox` handles the peer messages that have no method here. `parts` holds the remaining components.
+`_inbox` handles the peer messages that _receive does not handle itself. `parts` holds the remaining
+components.
 
 The path of a write
 -------------------
@@ -234,11 +235,12 @@ class RaftNode:
     def _receive_all(self, messages: Iterable[tuple[int, PeerMessage]], has_requests: bool) -> None:
         """Handle the peers' messages.
 
-        An idle node *rests*, which means that it postpones housekeeping. Any event other than a heartbeat or
-        a ping ends the rest."""
+        An idle node *rests*, which means that it postpones housekeeping. Any event other than a heartbeat, a
+        heartbeat's response or a ping ends the rest."""
         state = self.core.state
         housekeeping = self._housekeeping
         is_routine = housekeeping.rests
+        # The rest continues only if the worker woke to send heartbeats or to receive routine messages.
         woke_for_peers = state.role is Role.LEADER and self.now >= state.heartbeat_due_ms
         for sender, message in messages:
             woke_for_peers = True
@@ -256,7 +258,7 @@ class RaftNode:
             elif type(message) is AppendEntriesResponse:
                 self.core.receive(sender, message, self.now)  # advances the commit index (paper 5.3, 5.4.2)
             elif isinstance(message, RequestVote):
-                if message.transfer:
+                if message.transfer:  # the old leader has handed over, so it does not count as failed
                     self.parts.placement.note_transfer(message.term)
                 self.handle_request_vote(message.term, sender, message)
             elif isinstance(message, Forward):
@@ -269,7 +271,7 @@ class RaftNode:
             self._violations.write(logging.ERROR, "protocol", f"dropped a message of node {sender}", text)
 
     def _take_events(self) -> None:
-        """Handle unfinished messages, broken connections and the events that other threads have posted."""
+        """Handle partly received messages, broken connections and the events that other threads posted."""
         if self._inbox.take_connection_events(self.now) or self._posted:
             self._housekeeping.due_ms = self.now
         while self._posted:
@@ -304,7 +306,8 @@ class RaftNode:
         if router.reads.gathered:
             router.reads.flush(self.now)  # reads: one ReadIndex (thesis 6.4)
 
-        # A ReadIndex needs a round of heartbeats, so a leader does not wait for its timer.
+        # A ReadIndex needs a round of heartbeats. The leader sends a due round here, so that the reads need
+        # not wait for the heartbeat timer.
         state = self.core.state
         if state.role is Role.LEADER and self.now >= min(self.core.next_deadline_ms(), state.round_due_ms()):
             self.send_heartbeat()
@@ -319,7 +322,9 @@ class RaftNode:
             last_index = state.log.last_index
             last_term = state.log.last_term
             if effects.log or effects.hard_state is not None:
-                self.confirmations.own = state.term, last_index  # lets a rolled-back disk be detected
+                # Update this before any message leaves. If a peer remembered a higher term or index for this
+                # node than `own`, this node would conclude that its disk was restored to an older state.
+                self.confirmations.own = state.term, last_index
 
             if effects.hard_state is not None:
                 parts.disk.save_hard_state(effects.hard_state)  # term and vote
@@ -338,7 +343,8 @@ class RaftNode:
             for peer, message in effects.messages:  # votes and responses, which promise what is on disk
                 self._send(peer, message)
             if effects.log and state.role is Role.FOLLOWER:
-                os.sched_yield()  # a leader on the same core would otherwise wait while this node applies
+                # If the leader shares this CPU, let it handle the response before this node applies entries.
+                os.sched_yield()
 
             if effects.log_lines or effects.configuration_changed or effects.hard_state is not None:
                 self._announce(effects)
@@ -369,8 +375,8 @@ class RaftNode:
         self._unfinished = applier.advance()  # calls machine.apply_commands, and then request.reply
         self._notice_role()  # a leader that has removed itself must not serve reads
 
-        # Reads and housekeeping can take long too, so they get their own iteration after a slow entry.
-        # That iteration applies nothing, so they are never postponed twice in a row.
+        # After slow entries, reads and housekeeping are postponed to the next iteration, because all three
+        # together could delay the heartbeats. That next iteration applies nothing and never postpones.
         self._postponed = not self._postponed and applier.was_slow()
         reads = self.router.reads
         if self._postponed or (reads.confirmed and reads.serve(self._log_time())):
@@ -399,19 +405,20 @@ class RaftNode:
             until = self._housekeeping.next_work_ms(now, self.now, self._log_time())
         until = min(until, self._flush_due_ms)
         if self.core.state.role is Role.LEADER:
-            # With `uses_sessions_on_leader`, the leader's own writes pass through the forwarding queue.
+            # A leader can have a forwarding queue too: see Application.uses_sessions_on_leader.
             if self.router.forwarding.can_send_more():
                 return 0.0
             until = min(until, self.core.state.round_due_ms())
-            if self.router.proposals.gathered:  # these writes wait for more writes to share their entry
+            if self.router.proposals.gathered:  # these writes wait for more writes, so check again in 1 ms
                 until = min(until, now + 1)
         return max(until - now, 0.0) / 1000
 
     def _log_time(self) -> int:
         """Return the timestamp for this iteration's entries: see LogClock in raft/worker/clock.py."""
         log_clock = self.parts.log_clock
-        # Log time is `held` while no majority agrees with this node's clock. An entry or a pong may end that
-        # within an iteration, so a held time is computed again.
+        # The result is cached for the iteration, unless log time is `held`: it runs on from the last entry,
+        # because no majority agrees with this node's clock. An applied entry or a peer's reply to a ping can
+        # end that state in the middle of an iteration.
         if self._stamped_ms != self.now or log_clock.held:
             self._stamped_ms = self.now
             leads = self._seen_role is Role.LEADER
@@ -455,7 +462,8 @@ class RaftNode:
         for message in effects.log_lines:
             log.info("%s", message)
         if effects.configuration_changed:
-            self.router.membership.reply_if_committed()  # first, because the next line may disconnect a node
+            # Reply first. The request may come from a node that was removed, which the next line disconnects.
+            self.router.membership.reply_if_committed()
             self.parts.own_membership.configuration_changed()
             if state.role is Role.LEADER and state.configuration is state.committed_configuration:
                 self._application.members_changed()
@@ -627,8 +635,8 @@ class RaftNode:
     def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None:
         """Ask a member for its vote or pre-vote, once term and vote are on disk. Worker thread only."""
         if not self.has_responded(raft_member):
-            # The pong carries the member's clock, and arrives before the vote. The winner can then check its
-            # own clock before it stamps its first entry.
+            # The reply to this ping carries the member's wall clock, and arrives before the vote. If this
+            # node wins, it can then check its own clock before it writes a timestamp into its first entry.
             self.send_ping_request(raft_member)
         self.parts.network.send(raft_member, request)
 
@@ -754,7 +762,9 @@ class RaftNode:
             self.build(storage, self._network, founding_configuration(storage.identity))
             opened.callback(self.parts.snapshots.close)
             state = self.core.state
-            if confirmed.cluster_id == state.configuration.cluster_id:  # only a committed id is saved there
+            # After a restart, the core may not know yet that the entry with the cluster's id is committed.
+            # confirmed.json only ever gets a committed id, so a matching id can be used in handshakes now.
+            if confirmed.cluster_id == state.configuration.cluster_id:
                 self._network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
 
             self._services.open(self._network, opened)
@@ -796,7 +806,8 @@ class RaftNode:
             self._stop_threads()
         if self._adapter is not None:
             self._adapter.calls.abandon(NEVER)  # fails the calls that a blocked worker has left pending
-        if not self._disk_hangs and not self._threads.is_running(WORKER):  # a blocked worker may continue
+        # Leave the files open if the worker is still blocked, because it would use them when it resumes.
+        if not self._disk_hangs and not self._threads.is_running(WORKER):
             self._opened.close()
         self._done.set()
 
@@ -844,7 +855,8 @@ class RaftNode:
         with self._fatal_lock:
             if self._stopping.is_set():
                 return
-            # If an incompatible release has written the data, a restart does not help.
+            # If an incompatible release has written the data, a restart does not help. The systemd unit does
+            # not restart after exit code 2.
             other_release = isinstance(error, OtherReleaseError)
             self.exit_code = 2 if other_release else 1
             self._stopping.set()

@@ -50,7 +50,8 @@ def new_network(
         on_fatal,
         run_id=node.run_id,
         identity=identity.identity,  # the random id of this node's data directory
-        restored=bool(identity.cluster_id),  # only a restore from a backup writes that id into identity.json
+        # identity.json has a cluster id only if the directory was restored from a backup.
+        restored=bool(identity.cluster_id),
         listen_on=cluster.listen or member.host,
         certificates=certificates,
         listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},

@@ -25,8 +25,8 @@ class Target(Enum):
     MACHINE = auto()  # the replicated state machine: through the log for a write, else after a ReadIndex
     NODE = auto()  # the process that has received the request, without the log: see Application.execute
     LEADER = auto()  # the leader's process, for example to change the members: see Application.execute
-    # A leadership transfer. It is routed like LEADER, but it succeeds once another node leads, because the
-    # old leader may never reply.
+    # A leadership transfer. It is routed like LEADER. But a follower that has forwarded it replies OK as soon
+    # as the leader has changed, because the old leader's reply may never arrive.
     TRANSFER = auto()
 
 
@@ -45,21 +45,30 @@ class Request:
         self, commands: list[list[bytes]], writes: bool, protocol: int, on_done: OnDone = ignore_replies
     ) -> None:
         self.commands = commands  # never empty
-        self.writes = writes  # False for a pure read of the state machine; always True for the other targets
-        self.protocol = protocol  # selects how the application on the leader encodes the replies
-        self.on_done = on_done
+        # For Target.MACHINE: whether any command changes the state. A request for another target must pass
+        # True even if it changes nothing, because False would route it as a read of the state machine.
+        self.writes = writes
+        self.protocol = protocol  # the encoding of the replies, for example the client's RESP version
+        self.on_done = on_done  # called with the encoded replies when the request ends
         self.target = Target.MACHINE
-        self.is_brief = False  # an optional read, which has a short deadline and never waits for an election
-        self.own_deadline = 0.0  # if not 0, the monotonic time that replaces the Raft's usual deadlines
+        # True for a read that should fail quickly, because its sender can do without it. INFO, for example,
+        # then reports possibly stale key counts. Such a read gets a quarter of the request timeout, and fails
+        # at once if there is no leader.
+        self.is_brief = False
+        # A deadline in monotonic ms that the caller has chosen. If it is 0, raft/worker/requests.py derives
+        # the deadline from the request timeout.
+        self.own_deadline = 0.0
 
         # The bookkeeping of the thread that runs the Raft loop. Times are monotonic ms.
         self.count = len(commands)  # counts towards limits.max_pending_requests
         self.done = False
-        self.may_have_run = False  # its writes are in the log, or were sent to a leader
+        self.may_have_run = False  # its writes are in the log or were sent to a leader: see give_up()
         self.held_until = 0.0  # until when the request may wait for a leader
         self.deadline = NEVER  # when the request fails for lack of a reply
-        # The rules version is the version of the state machine's behavior that all members apply. If this is
-        # not 0, the request has had to wait because this version did not support its commands.
+        # The rules version is the version of the state machine's behavior that all members apply. A request
+        # waits if it has a command that needs a newer version than the one in force. `lacking_rules` is the
+        # version that was in force when that wait began, or 0 if the request has never waited for this
+        # reason.
         self.lacking_rules = 0
 
     def encode(self, replies: list[Reply]) -> list[bytes]:
@@ -67,7 +76,10 @@ class Request:
         raise NotImplementedError
 
     def weight(self) -> int:
-        """Return the request's share of a log entry's limit, measured in ordinary commands."""
+        """Return how many commands the request counts as when the leader fills a log entry.
+
+        Requests share an entry up to a total weight of 1024 (MAX_ENTRY_COMMANDS in raft/worker/writes.py). A
+        subclass gives slow commands a weight above 1, so that an entry stays quick to apply."""
         return len(self.commands)
 
     def is_slow(self) -> bool:
@@ -75,11 +87,16 @@ class Request:
         return False
 
     def may_forward_reads(self) -> bool:
-        """Return whether a node that lags behind may forward these reads, to run them through the log."""
+        """Return whether a follower whose state machine lags may forward these reads to the leader.
+
+        The client then need not wait for the follower to catch up. But the leader treats forwarded reads like
+        forwarded writes and appends them to the log, so the reads must be valid and quick as log entries."""
         return False
 
     def may_be_logged(self, rules: int) -> bool:
-        """Return whether every node that supports this rules version can apply the commands."""
+        """Return whether the commands may enter the log while the rules version `rules` is in force.
+
+        That requires that every node which supports this version can apply them."""
         return True
 
     def reply(self, replies: list[Reply]) -> None:

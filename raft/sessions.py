@@ -5,27 +5,29 @@ the replicated state.
 
 The commands that a node forwards to the leader enter the log inside the internal command
 `~ONCE session number commands`. The first such entry executes the commands, and the table stores their
-replies. A later copy only gets the stored replies. The name of a node's session begins with "~". A node has
-only one sequence number of a session in flight, so only the last replies are stored. Replies beyond
-MAX_FORWARDED_BYTES are returned the first time, and a retry gets an error in their place.
+replies. A later copy only gets the stored replies. The name of a node's session begins with "~". A node never
+resends a sequence number once it has used the next one, so its session stores only the replies to the latest
+number. At most MAX_FORWARDED_BYTES of those replies are stored. The first execution returns all replies, but
+a retry gets an error in place of each reply that did not fit.
 
 An application may offer sessions with other names to its clients, through recall() and keep(). Such a session
-stores the replies for its KEPT_REPLIES highest sequence numbers, each up to MAX_STORED_REPLY_BYTES. A lower
-number is refused.
+stores the replies for its KEPT_REPLIES highest sequence numbers, each up to MAX_STORED_REPLY_BYTES. Once it
+has that many, a number below all of them is refused, because its command may have run already.
 
 The following holds for all sessions. Times are *log time*, the leader's timestamp in each entry, so every
 node makes the same decisions:
 
 - Reusing a sequence number for another command is an error.
 - A session expires after IDLE_MS without use. The least recently used session also expires when there are
-  more than MAX_SESSIONS sessions, or when they take more than MAX_TABLE_BYTES. That size allows about 24,000
-  sessions with 64 short replies each, or 100,000 sessions with 14.
+  more than MAX_SESSIONS sessions, or when they take more than MAX_TABLE_BYTES. MAX_TABLE_BYTES allows about
+  24,000 sessions with 64 short replies each, or 100,000 sessions with 14 each.
 - An expired session leaves a tombstone, which is an 8-byte hash of its name. That name is refused from then
   on, so a late retry is never executed again. At most MAX_TOMBSTONES are kept, each for TOMBSTONE_MS.
 
 Two risks remain. First, a retry is executed again if its session's tombstone has been removed. That happens
-after more than 31 days, or after 1,000,000 other sessions have expired. Second, with all tombstones in use,
-one new name in 10^13 has the same hash as a tombstone. That name is refused, which loses no data.
+30 days after the session expired, or earlier if 1,000,000 other sessions have expired since. Second, when the
+table has MAX_TOMBSTONES tombstones, one new name in 10^13 has the same hash as a tombstone. That name is
+refused, which loses no data.
 """
 
 from __future__ import annotations
@@ -94,7 +96,7 @@ class SavedSessions(msgspec.Struct):
     by_name: dict[bytes, Session]
     taken_bytes: int
     tombstones: list[int]
-    hours: list[list[int]]
+    hours: list[list[int]]  # when the tombstones were added: see SessionTable.hours
 
 
 def is_node_session(name: bytes) -> bool:
@@ -118,7 +120,8 @@ class SessionTable:
         self.taken_bytes = 0  # the sum of the sessions' sizes
         self.tombstones: deque[int] = deque()  # hashes of names, the oldest first
         self._tombstone_set: set[int] = set()  # the same hashes, for lookups
-        self.hours: deque[list[int]] = deque()  # [hour since the epoch, the tombstones added in that hour]
+        # The ages of `tombstones`, in the same order: pairs of [hour since the epoch, number of tombstones].
+        self.hours: deque[list[int]] = deque()
 
     def __len__(self) -> int:
         return len(self.by_name)
@@ -164,7 +167,7 @@ class SessionTable:
             return None
         if kept[:FINGERPRINT_BYTES] != fingerprint:
             raise RefusedError(_OTHER_COMMAND)
-        if len(kept) == FINGERPRINT_BYTES:
+        if len(kept) == FINGERPRINT_BYTES:  # only the fingerprint was stored, because the reply was too large
             raise RefusedError(_NOT_KEPT)
         return (unpack(kept[FINGERPRINT_BYTES:]),)
 
@@ -194,7 +197,7 @@ class SessionTable:
 
         limits = self._limits
         while self.taken_bytes > limits.table_bytes or len(self.by_name) > limits.sessions:
-            if len(self.by_name) == 1:
+            if len(self.by_name) == 1:  # never expire the session that has just been used
                 break
             self._expire(next(iter(self.by_name)), at_ms)
 
@@ -286,7 +289,8 @@ def unpack(data: bytes) -> Reply:
 
 def _pack_within_limit(replies: list[Reply], max_bytes: int) -> list[Any]:
     """Pack the replies that fit into max_bytes, and mark the other replies as lost."""
-    room = max_bytes - _LOST_BYTES * (len(replies) + 2)  # the array's header takes at most 5 bytes
+    # Reserve a _LOST value for every reply. The 2 extra values cover the array's header of at most 5 bytes.
+    room = max_bytes - _LOST_BYTES * (len(replies) + 2)
     fitting: list[Any] = []
     for reply in replies:
         packed = pack(reply)

@@ -18,8 +18,9 @@ class StateMachine(ABC):
     def apply(self, command: Any) -> Any:
         """Change the state, and return the result for RaftNode.propose.
 
-        Every node calls it with the same commands in the same order, and again after a restart. It must
-        depend only on the state and the command. If it raises, the changes that it has made remain."""
+        Every node calls it with the same commands in the same order. After a restart, a node calls it again
+        with the commands since its last snapshot. It must depend only on the state and the command. If it
+        raises, the changes that it has made remain."""
 
     @abstractmethod
     def query(self, question: Any) -> Any:

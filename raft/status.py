@@ -1,8 +1,8 @@
 """NodeStatus: an immutable view of a node's state, which any thread may read.
 
 The worker, the thread that runs the Raft loop, regularly builds a new NodeStatus and replaces the reference
-to it, so every reader sees consistent values. The application, which is the program that the Raft replicates,
-supplies the fields marked "application". Those fields are public too, but the Raft does not interpret them.
+to it, so every reader sees consistent values. The application, which is the program whose state is
+replicated, supplies the fields marked "application". The code in raft/ does not interpret those fields.
 """
 
 from __future__ import annotations
@@ -15,11 +15,12 @@ from super_node.runtime.program import VERSION
 from super_node.runtime.rules import FIRST
 from super_node.settings import Member
 
-MAX_NORMAL_LAG = 100  # a node with more unapplied entries is catching up, and not merely busy
+# In a local network, a node with more than this many unapplied entries is catching up, and not merely busy.
+MAX_NORMAL_LAG = 100
 
 
 class Heard(msgspec.Struct, frozen=True):
-    """The metrics from a peer's latest pong."""
+    """The metrics from a peer's latest pong, which is its reply to a ping."""
 
     peer: int
     round_trip_ms: float
@@ -69,7 +70,9 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     members: tuple[Member, ...]  # all members with their addresses, including this node
     voters: tuple[int, ...]  # ids, ascending
     learners: tuple[int, ...] = ()
-    waiting: tuple[int, ...] = ()  # the learner that gets its vote when the next node joins, if any
+    # With `cluster.managed`, the learner whose promotion would make the number of voters even, if there is
+    # one. It becomes a voter together with the next node that joins.
+    waiting: tuple[int, ...] = ()
     sites: dict[int, str] = {}  # application: the site names by node id, including former members
     silent: tuple[int, ...] = ()  # the peers that do not reply to this node's pings
     match: tuple[tuple[int, int], ...] = ()  # (peer id, matchIndex) on the leader; empty on other nodes
@@ -77,14 +80,16 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     database_lag: int = 0  # application: the rows that are not yet known to be in MongoDB
     database_state: str = "ok"  # application: the state of this node's writes to MongoDB
     unmeasured: str = ""  # application: why the services that the cluster scores cannot be measured
-    excused_intervals: int = 0  # application: the consecutive intervals that too many services have missed
+    # application: the consecutive scoring intervals in which too many of the scored services did not respond
+    excused_intervals: int = 0
     pending_requests: int = 0  # the accepted commands that have no reply yet
     keys: int = 0  # application
     keys_with_expiry: int = 0  # application
     expired_keys: int = 0  # application
 
     log_time_ms: int = 0  # *log time*: the leader's timestamp in the last applied entry
-    log_time_held: bool = False  # log time ignores this node's clock, because no majority agrees with it
+    # True if log time runs on from the last entry, because no majority of the clocks agrees with this node's.
+    log_time_held: bool = False
     clocks_ahead_s: tuple[tuple[int, int], ...] = ()  # (node id, seconds that its clock is ahead of log time)
 
     priority: int = 0  # this node's priority for the leadership: see raft/worker/placement.py

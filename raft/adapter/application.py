@@ -35,13 +35,13 @@ from super_node.settings.keys import RaftMember
 
 log = logging.getLogger(__name__)
 
-STEP_MS: Final = 20.0  # the target for how long the user's machine may delay the worker's heartbeats
+STEP_MS: Final = 20.0  # how long the user's machine should run at a time, because heartbeats wait meanwhile
 ENTRY_RESULT_BYTES: Final = 1 << 20  # the target size of one entry's results; the hard limit is 8 MiB
 LOG_CACHE_BYTES: Final = 4 << 20  # small, because the memory belongs to the user's program
 
 
 class Adapter(Application):
-    """Connects a user's StateMachine to the Raft. raft/application.py documents the overridden methods."""
+    """Connects a user's StateMachine to the node. raft/application.py documents the overridden methods."""
 
     def __init__(
         self,
@@ -57,6 +57,7 @@ class Adapter(Application):
         self.log_cache_bytes = LOG_CACHE_BYTES
         self.uses_sessions_on_leader = True  # the leader's own commands are resent after a failover too
         self.calls = Calls(node_id, settings.limits, clock)
+        # The same object as `services`, under a name whose type has the adapter's additional methods.
         self.lifecycle = AdapterServices(node_id, settings, clock, machine, self.calls)
         self.services = self.lifecycle
         self._user_machine = machine
@@ -69,7 +70,8 @@ class Adapter(Application):
     def attach(self, parts: Parts) -> None:
         """Restore the user's machine, and accept calls.
 
-        Raise StorageError if restore() fails. An exception of snapshot() on an empty machine propagates."""
+        Raise StorageError if restore() fails. If the node has no snapshot yet, the user's snapshot() is
+        called once as a test, and its exception propagates."""
         machine = parts.machine
         assert isinstance(machine, AdaptedMachine)
         self._parts = parts
@@ -108,16 +110,17 @@ class Adapter(Application):
         if protocol != PROTOCOL:
             return None
 
-        request = MachineRequest(commands, True, self.calls)
+        request = MachineRequest(commands, True, self.calls)  # `writes` is True: queries are never forwarded
         first = commands[0]
-        if first[0] in TARGETS and len(first) == 2:
+        if first[0] in TARGETS and len(first) == 2:  # ADD, REMOVE or TRANSFER, with its one argument
             request.target = TARGETS[first[0]]
             return request
         return request if all(is_user_command(command) for command in commands) else None
 
     def read(self, request: Request, at_ms: int) -> None:  # noqa: ARG002
         assert isinstance(request, MachineRequest)
-        request.end([self._machine.query(request.commands[0][1])])
+        request.end([self._machine.query(request.commands[0][1])])  # the only command is `QUERY question`
+        # If this pass of the loop has run for more than STEP_MS, the remaining queries wait for the next.
         request.ends_iteration = self._clock.monotonic_ms() - self._parts.router.requests.now > STEP_MS
 
     def execute(self, request: Request, now: float) -> None:
@@ -145,7 +148,9 @@ class Adapter(Application):
         took_ms = self._parts.applier.spent_ms - self._spent_ms
         self._spent_ms = self._parts.applier.spent_ms
         if machine.entry_commands:
-            # The number of entries over which these commands should have been spread.
+            # `entries` is the number of entries over which these commands should have been spread. If 100
+            # commands took 40 ms, that is 2. Each command then weighs 21 of an entry's 1024, so 48 fit into
+            # one.
             entries = max(took_ms / STEP_MS, machine.entry_result_bytes / ENTRY_RESULT_BYTES)
             self.calls.command_weight = 1 + int(entries * MAX_ENTRY_COMMANDS / machine.entry_commands)
         return int(took_ms / STEP_MS * COMMANDS_PER_ITERATION)

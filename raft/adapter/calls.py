@@ -41,7 +41,7 @@ class MachineRequest(Request):
     def __init__(self, commands: list[list[bytes]], writes: bool, calls: Calls) -> None:
         super().__init__(commands, writes, PROTOCOL)
         self.calls = calls
-        self.ends_iteration = False  # this iteration's queries have used up their time
+        self.ends_iteration = False  # set after a query if the remaining queries must wait an iteration
 
     def encode(self, replies: list[Reply]) -> list[bytes]:
         return [encode_reply(reply) for reply in replies]
@@ -68,8 +68,8 @@ class Calls:
     The thread that removes a call from `_pending` completes the call's future."""
 
     def __init__(self, node_id: int, limits: LimitSettings, clock: Clock) -> None:
-        # One command's share of a log entry. An entry has one command until Adapter.after_apply has measured
-        # how slow and large the commands are.
+        # An entry has room for MAX_ENTRY_COMMANDS / command_weight commands. That is one command at first.
+        # Adapter.after_apply adjusts the weight once it has measured the commands' duration and results.
         self.command_weight = MAX_ENTRY_COMMANDS
         self._node_id = node_id
         self._max_bytes = limits.max_request_bytes
@@ -107,7 +107,7 @@ class Calls:
         return self._submit(Call([[QUERY, self._encode(question, "question")]], False, self), timeout_s)
 
     def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> Future[Any]:
-        if host.count(":") == 1:
+        if host.count(":") == 1:  # host:port; an IPv6 address has at least two colons
             raise ValueError(f"host must be a host name or an IP address without a port, got {host!r}")
         fields = {"id": node_id, "host": host, "raft_port": raft_port}
         try:
@@ -166,7 +166,9 @@ class Calls:
             future.set_result(plain.decode(reply))
 
     def abandon(self, until_ms: float) -> None:
-        """Fail the calls whose deadline is before `until_ms`, because the worker is blocked or has ended."""
+        """Fail the calls whose deadline is before `until_ms`, because the worker is blocked or has ended.
+
+        With NEVER, fail all calls."""
         reason = f"node {self._node_id} is blocked, probably by a slow method of its machine"
         for call in list(self._pending):
             if call.own_deadline >= until_ms:

@@ -33,7 +33,7 @@ _LENGTH_BYTES = 4
 
 
 class MachineHeader(msgspec.Struct, frozen=True):
-    """The Raft's own part of the state."""
+    """The part of the replicated state that the library keeps beside the user's state."""
 
     version: int
     applied_index: int
@@ -66,7 +66,10 @@ class FrozenMachine(ReplicatedMachine):
                 yield part[start : start + MAX_CHUNK]
 
     def digest(self) -> str:
-        """Hash only the user's state. The sessions store results, which may harmlessly differ by node."""
+        """Hash only the user's state.
+
+        The sessions are left out. They store the commands' results, which may harmlessly differ between
+        nodes, for example in the file path of an exception."""
         return _hash(plain.decode(self._state)).hex()
 
     def is_small(self) -> bool:
@@ -102,7 +105,8 @@ def _hash(value: Any) -> bytes:
     """Return a SHA-256 that is the same for equal values. Like `==`, it ignores the order of a dict."""
     kind = type(value)
     if kind is dict:
-        # A sum does not depend on the order. Sorting a large dict would hold the GIL for too long.
+        # Sum the items' hashes, so that their order does not matter. Sorting the items would achieve that
+        # too, but would hold the GIL for too long on a large dict.
         total = sum(int.from_bytes(_hash([key, item])) for key, item in value.items())
         return hashlib.sha256(b"dict%x" % total).digest()
     if kind is list:

@@ -1,4 +1,4 @@
-"""Wraps a user's StateMachine, and adds the applied index, the sessions and encoded replies for the Raft.
+"""Wraps a user's StateMachine, and adds the applied index, the sessions and encoded replies.
 
 A user's command enters the log as `APPLY data`, where raft/adapter/plain.py encodes the data. The internal
 command ~ONCE wraps it, and names a *session* (raft/sessions.py). The session stores the results, so that a
@@ -27,9 +27,10 @@ from super_node.runtime.replies import OK, RefusedError, Reply
 log = logging.getLogger(__name__)
 
 APPLY: Final = b"APPLY"
-BYTES_PER_ROW: Final = 100  # the Raft measures a state in rows, and this many encoded bytes count as one row
-# A session stores as many bytes as the leader's reply to another node can carry. A command that is sent again
-# after a failover therefore gets every result that its first attempt could have returned.
+BYTES_PER_ROW: Final = 100  # snapshots are scheduled by the state's `rows`; this many bytes count as one row
+# A session stores up to MAX_REPLY_BYTES of results, which is also the limit for the leader's reply to a
+# forwarded command. A command that is sent again after a failover therefore gets every result that its first
+# attempt could have returned.
 SESSION_LIMITS: Final = Limits(forwarded_bytes=MAX_REPLY_BYTES)
 
 
@@ -77,7 +78,7 @@ class AdaptedMachine(ReplicatedMachine):
         return [self._apply_logged(command) for command in commands]
 
     def _apply_logged(self, command: list[bytes]) -> Reply:
-        if command[0] == b"~ONCE" and len(command) == 4:
+        if command[0] == b"~ONCE" and len(command) == 4:  # ~ONCE session number commands
             try:
                 return self.sessions.apply_once(command, self._at_ms, self._apply_all)
             except RefusedError as refused:
@@ -131,7 +132,9 @@ class AdaptedMachine(ReplicatedMachine):
             log.exception("the machine's snapshot() has failed at entry %d", self.applied_index)
             raise NoSnapshotError(f"snapshot() has failed with {type(error).__name__}") from error
 
-        if state == NONE:  # this is probably a mistake, and compacting the log would then lose the state
+        # snapshot() has returned None, so it probably lacks a return statement. If that were saved and the
+        # log compacted, the state would be lost.
+        if state == NONE:
             raise NoSnapshotError(
                 "snapshot() returns None: add a return statement, or wrap the None in a list"
             )

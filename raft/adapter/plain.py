@@ -2,7 +2,8 @@
 
 *Plain data* is None, bool, int, float, str, bytes, and lists and dicts of these. Only the exact built-in
 types are accepted. Any other type would change in decoding: a tuple would become a list, for example. A node
-that has restored a snapshot would then behave differently from the other nodes.
+that has restored a snapshot would then have a list where the other nodes have a tuple, and could behave
+differently.
 """
 
 from __future__ import annotations

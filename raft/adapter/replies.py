@@ -3,7 +3,7 @@
 A reply is an encoded result (raft/adapter/plain.py), or FAILED and then a list of strings in msgpack:
 
     ["RAISED", class, text, place]    the user's StateMachine has raised an exception
-    [code, text]                      an error of the Raft: raft/failures.py
+    [code, text]                      an error of the node: raft/failures.py
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ NONE: Final = plain.encode(None, "result")
 
 
 def encode_reply(reply: Reply) -> bytes:
-    """Encode a reply: the machine's result, an error of the Raft, or the OK for a change of the cluster."""
+    """Encode a reply: the machine's result, an error of the node, or OK, which becomes the result None."""
     if isinstance(reply, bytes):
         return reply
     if isinstance(reply, Error):
@@ -65,7 +65,8 @@ def decode_failure(reply: bytes, *, is_command: bool) -> Exception:
             "no leader confirmed the call before its timeout, a failover or the node's stop; it may or may "
             "not take effect"
         )
-    if code == "ERR" and is_command:  # the result was too large to be stored or sent
+    # For propose(), ERR means that the command ran, but its result was too large to be stored or sent.
+    if code == "ERR" and is_command:
         return IndeterminateError(
             "the command was applied, but its result is lost, because the results of one log entry exceeded "
             "8 MiB; do not repeat it, and read large results with query()"

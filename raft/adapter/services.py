@@ -1,4 +1,4 @@
-"""Starts, monitors and stops a node with a user's StateMachine. It adds no port or thread to the Raft's own.
+"""Starts, monitors and stops a node with a user's StateMachine. It opens no port and starts no thread.
 
 The worker is the one thread that runs the Raft loop, and an iteration is one pass of that loop.
 """
@@ -88,7 +88,7 @@ class AdapterServices(Services):
         """Enforce the calls' timeouts while the worker is blocked.
 
         This runs once a second. Even an idle worker wakes twice a second, so the worker is blocked if it has
-        begun no iteration since the last call."""
+        begun no iteration since this method last ran."""
         iteration_ms = self._calls.iteration_ms()
         if iteration_ms == self._iteration_ms:
             self._minutely_log.warning(

@@ -2,7 +2,8 @@
 
 The worker is the one thread that runs the Raft loop. In one iteration of that loop it applies a bounded
 amount, because a restarted node may have a million entries to apply and must still respond to heartbeats. The
-*cost* of an entry is measured in commands.
+*cost* of an entry is its number of commands, plus an extra cost that the application reports for unusually
+slow work. An iteration's *budget* is a cost of COMMANDS_PER_ITERATION.
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ from super_node.raft.worker.writes import InFlight, Proposals
 COMMANDS_PER_ITERATION = 4096
 BYTES_PER_COMMAND = 16  # to estimate the number of commands in a stored entry from its size
 BYTES_PER_READ = COMMANDS_PER_ITERATION * BYTES_PER_COMMAND
-# A node that lags the commit index by more entries is catching up. It then computes no digests, which are the
-# hashes of the replicated state that the members compare.
+# A node is catching up if more than LIVE_ENTRIES committed entries are not applied yet. It then computes no
+# digests, which are the hashes of the replicated state that the members compare.
 LIVE_ENTRIES = 1000
 
 
@@ -56,11 +57,15 @@ class Applier:
         replay_index: int,
     ) -> None:
         self.configuration = configuration  # the last applied configuration, encoded for the next snapshot
-        self.replay_index = replay_index  # an earlier run may have applied the log up to this index
-        # The time and the bytes of all entries that this process has applied. They predict a replay's cost.
+        # The log's last index when this process started. An earlier run may have applied those entries.
+        self.replay_index = replay_index
+        # The total time that this process has spent applying entries, and the total size of those entries.
+        # raft/worker/snapshots.py uses both to estimate how long a replay of the log would take.
         self.spent_ms = 0.0
         self.applied_bytes = 0
-        self._extra_cost = 0  # the cost that Application.after_apply has reported in this iteration
+        # The extra cost that Application.after_apply has reported in this iteration. begin_iteration() also
+        # uses it to mark the whole budget as spent.
+        self._extra_cost = 0
         self._state = core.state
         self._machine = machine
         self._application = application
@@ -69,17 +74,22 @@ class Applier:
         self._clock = clock
 
     def begin_iteration(self, *, may_apply: bool) -> None:
-        """Reset the budget of advance() for a new iteration. If `may_apply` is false, the budget is 0."""
+        """Reset the budget of advance() for a new iteration.
+
+        If `may_apply` is false, the whole budget counts as spent, so advance() applies nothing."""
         self._extra_cost = 0 if may_apply else COMMANDS_PER_ITERATION
 
     def was_slow(self) -> bool:
-        """Return whether unusually slow entries have used at least half of this iteration's budget."""
+        """Return whether the extra cost of slow entries has used at least half of this iteration's budget.
+
+        After begin_iteration(may_apply=False) the result is True although nothing was applied. The caller
+        must ignore the result in such an iteration."""
         return self._extra_cost >= COMMANDS_PER_ITERATION // 2
 
     def advance(self) -> bool:
         """Apply committed entries until the budget is used. Return whether more entries are left."""
         machine = self._machine
-        inflight = self._proposals.inflight
+        inflight = self._proposals.inflight  # this leader's unapplied entries, with their requests
         cost = self._extra_cost
         while machine.applied_index < self._state.commit_index and cost < COMMANDS_PER_ITERATION:
             if not inflight or inflight[0].index > machine.applied_index + 1:
@@ -89,6 +99,8 @@ class Applier:
             entry = inflight.popleft()
             cost += self._apply_and_reply(entry)
             if not inflight:
+                # No entry is in flight any more, so the leader could propose the next entry. Make the leader
+                # wait briefly for the clients that have just got replies, so that their next writes join it.
                 self._proposals.note_replies(entry.requests)
         return machine.applied_index < self._state.commit_index
 
@@ -133,13 +145,14 @@ class Applier:
         """Do the bookkeeping after an entry. Return the extra cost that the application reports."""
         self.spent_ms += self._clock.monotonic_ms() - began_ms
         self.applied_bytes += size
-        extra_cost = self._application.after_apply()  # may read digest_due, which is reset below
+        extra_cost = self._application.after_apply()  # may read digest_due, so it precedes the reset below
         self._extra_cost += extra_cost
 
         machine = self._machine
-        if machine.digest_due:
+        if machine.digest_due:  # the entry asks every member for a digest
             machine.digest_due = False
-            is_new = machine.applied_index > self.replay_index
+            is_new = machine.applied_index > self.replay_index  # not replayed after a restart
             is_caught_up = self._state.commit_index - machine.applied_index <= LIVE_ENTRIES
+            # With False, applied() only records the entry's index, and computes no digest.
             self._digests.applied(is_new and is_caught_up)
         return extra_cost

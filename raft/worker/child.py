@@ -10,8 +10,9 @@ The child has only the thread that forked. A lock that another thread held at th
 child forever. The child therefore runs only the code that dumps or hashes the state, the storage's system
 calls, and C code without locks. It must not write log messages, import, print or run exit handlers.
 
-The child first closes every file descriptor except its pipe. Otherwise a client or peer would not notice when
-the parent closes its socket. The child dies with its parent, and is killed after a time limit.
+The child first closes every file descriptor except its pipe to the parent. Otherwise the child's copy of a
+socket would keep the connection open after the parent has closed it. The child dies with its parent, and is
+killed after a time limit.
 
 To keep the clients' latency low, the child runs at the lowest priority and sleeps after each chunk. Its file
 is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log never waits for the whole file.
@@ -36,7 +37,8 @@ from super_node.runtime.sockets import end_with_parent, give_way
 TIMEOUT_S = 1800.0
 NICE = 19  # the lowest scheduling priority
 # After each chunk (256 KiB), the child sleeps for as long as the chunk took plus SLEEP_S, up to MAX_SLEEP_S.
-# A chunk takes longer when the CPU or the disk is busy. This limits the child to half a core and to 40 MB/s.
+# The child thus slows down further when the CPU or the disk is busy. It uses at most about half a core,
+# because it sleeps as long as it works. SLEEP_S limits its writes to about 40 MB/s.
 SLEEP_S = 0.006
 MAX_SLEEP_S = 0.025
 
@@ -236,7 +238,7 @@ def _send_error(pipe: int, text: str) -> None:
 def _result_of(status: int) -> tuple[ChildResult, str]:
     """Return the result and the error message for a status from os.waitpid."""
     code = os.waitstatus_to_exitcode(status)
-    if code == -signal.SIGBUS:  # how a memory map reports a read error
+    if code == -signal.SIGBUS:  # the child could not read a memory-mapped file
         return ChildResult.FAILED, "a temporary file in the data directory cannot be read: check the disk"
     if code < 0:
         return ChildResult.KILLED, f"killed by signal {-code}"

@@ -1,4 +1,11 @@
-"""A node's clocks, which tests can replace, and *log time*: the timestamp in the leader's log entries."""
+"""Computes *log time*: the timestamp that the leader writes into each log entry, in ms since the epoch.
+
+The state machine uses log time instead of a clock, for example to expire keys, so that all nodes get the same
+result. Log time normally equals the leader's wall clock. But log time never decreases, so a single entry from
+a clock that is a year ahead could not be undone. LogClock guards against such clocks.
+
+This file also has Clock, the interface to the operating system's clocks, which tests replace.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +17,12 @@ from typing import Protocol
 from super_node.raft.meter import CLOCK, RaftMeter
 from super_node.raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
 
-TOLERANCE_MS = 2000  # a wall clock is wrong if it differs from the other members' clocks by more than this
-# Only a larger change of this node's corrected clock counts as a jump. The limit exceeds TOLERANCE_MS because
-# the corrected clock itself moves by TOLERANCE_MS when a drifting clock begins to be corrected.
+# LogClock's docstring explains the four rules that use these constants.
+TOLERANCE_MS = 2000  # rule 1: a wall clock is wrong if it is more than this from the members' median clock
+# Rule 2: a clock has jumped if it suddenly moves by more than JUMP_MS. Rule 1 itself moves a drifting clock
+# by TOLERANCE_MS when it begins to correct that clock. JUMP_MS is larger, so that this move is not a jump.
 JUMP_MS = 2 * TOLERANCE_MS
-SLOWDOWN = 0.1  # the fraction by which log time runs slower while it is ahead of the clocks
+SLOWDOWN = 0.1  # rule 4: while log time is ahead of the clocks, it advances only 0.9 s per second
 _HELD_ALERT = (
     "no majority of the clocks agree, so log time continues from the last entry: `status` shows the clocks. "
     "Correct them, or start the other nodes"
@@ -40,31 +48,51 @@ class Clock(Protocol):
 
 
 class LogClock:
-    """Computes log time, which follows the wall clock but never decreases.
+    """Computes log time from this node's wall clock. Owned by the thread that runs the Raft loop.
 
-    It is owned by the worker, the thread that runs the Raft loop. Four rules protect log time from wrong
-    clocks:
+    stamp() applies four rules in order. Each rule works on the result of the previous rule.
 
-    - If this node's wall clock is wrong, the other members' clocks correct it: see compare().
-    - The corrected clock can still jump, for example when all clocks jump together. Log time then continues
-      at the pace of the monotonic clock, so a brief error has no lasting effect. Log time follows the jump
-      once the jump has persisted for a tenth of its size. If the clock was stable for less time
-      before the jump, the delay is only that long, because the host may have booted with a wrong clock.
-    - If log time is ahead of the clocks, it runs a tenth slower until the clocks have caught up.
-    - Log time follows a clock that is more than AGREEMENT_MS away only if a majority of the voters' clocks
-      agree. Until then log time is *held*: it follows a member's clock that is within AGREEMENT_MS, or else
-      continues from the last entry at the pace of the monotonic clock. A single node is its own majority, and
-      so is a LogClock without `members`.
+    1. Correct a wrong clock. The members report their wall clocks in their replies to pings. If this node's
+       clock is more than TOLERANCE_MS (2 s) from the median of all clocks, the median replaces it. The
+       result of this rule is the *corrected clock*.
 
-    An *offset* is a wall clock minus this node's monotonic clock. It changes only if the wall clock drifts or
-    jumps.
+       Example: this node reads 12:05:00, and its two peers read 12:00:00 and 12:00:01. The corrected clock
+       is 12:00:01.
+
+    2. Delay a jump. The corrected clock can still jump by more than JUMP_MS (4 s), for example if all nodes
+       use a faulty NTP server. The jump is then *pending*: log time ignores it and advances with the
+       monotonic clock. If the clock jumps back meanwhile, the jump never has an effect. The delay is a tenth
+       of the jump, but at most as long as the clock had been stable before the jump.
+
+       Example: a jump of 1 h takes effect after 6 min. The same jump 20 s after the node's start takes
+       effect after 20 s, because the host may have booted with a wrong clock.
+
+    3. Require a majority for a large step. The *continued time* is the last entry's log time plus the
+       monotonic time that has passed since. Log time may move more than AGREEMENT_MS (1 min) away from the
+       continued time only if a majority of the voters have clocks within AGREEMENT_MS of the new time. Until
+       then log time is *held*. Held log time does not stop. It follows a member's clock that is within
+       AGREEMENT_MS of the continued time, or the continued time itself if no clock is that close. A single
+       node is its own majority. If `members` is None, this rule is off.
+
+       Example: a cluster of three stops at 12:00. At 15:00 two nodes restart, and one of their clocks is a
+       year ahead. Log time runs on from 12:00. It steps to the real time once the third node is up and
+       confirms the correct clock.
+
+    4. Never go back. If log time is ahead of the result of rules 1 to 3, the leader advances log time at 90%
+       of the normal speed until the two meet.
+
+       Example: log time is 1 h ahead of the clocks. The clocks catch up after 10 h.
+
+    The code represents a wall clock by its *offset*: the wall clock minus this node's monotonic clock. An
+    offset stays constant as time passes, unless the wall clock drifts or jumps.
     """
 
     def __init__(
         self, clock: Clock, meter: RaftMeter | None = None, members: MemberClocks | None = None
     ) -> None:
-        self.error_ms = 0.0  # how far the wall clock was ahead at the last compare(); 0 if it was correct
-        self.held = False  # log time is held, as described above
+        # This node's wall clock minus the median at the last compare(), or 0 if that was within TOLERANCE_MS.
+        self.error_ms = 0.0
+        self.held = False  # rule 3 applied in the last stamp(): no majority confirms this node's time
         self._members = members
         self._applied_ms = 0  # the log time of the last applied entry
         self._applied_since = clock.monotonic_ms()  # when `_applied_ms` last changed
@@ -73,21 +101,31 @@ class LogClock:
         self._meter = meter or RaftMeter()
         self._stamp = 0.0  # the latest result of stamp()
         self._stamped_at = clock.monotonic_ms()  # the monotonic time of that result
-        self._median_range = -inf, inf  # this node's offset is the median if it lies in this range
-        self._offset = clock.wall_ms() - self._stamped_at  # the corrected offset that log time follows
+        # The offsets of two peers, chosen by compare(). The median of all offsets, including this node's, is
+        # this node's offset clamped to this range.
+        self._median_range = -inf, inf
+        # The offset of the corrected clock. While a jump is pending, it keeps its value from before the jump.
+        self._offset = clock.wall_ms() - self._stamped_at
+        # Since when `_offset` counts as stable: the node's start, the last jump that took effect, or the last
+        # moment at which log time was held.
         self._offset_since = self._stamped_at
-        self._jumped_offset: float | None = None  # the corrected offset after a jump that is still ignored
-        self._jumped_since = 0.0
+        self._jumped_offset: float | None = None  # the offset after the pending jump, or None without one
+        self._jumped_since = 0.0  # when the pending jump happened
         self._alerted_ahead = False
 
     def compare(self, peer_offsets: Mapping[int, float]) -> int | None:
-        """Compare this node's clock with the peers' offsets (PingBoard.clocks), and correct it from now on.
+        """Store the peers' clocks for rule 1, set `error_ms`, and return a better leader if there is one.
 
-        Return None if this node's clock is correct, and otherwise a peer whose clock is correct. The median
-        of all clocks counts as correct. With an even number of clocks, both middle clocks count, so some node
-        always has a correct clock.
+        `peer_offsets` has the offset of each peer's clock, by node id. Later calls of stamp() correct this
+        node's clock with these offsets. If this node's clock is wrong, return the id of the peer that has the
+        median clock, so that the caller can transfer the leadership to that peer. Otherwise return None.
+
+        With an even number of clocks, both middle clocks count as the median, so some node always has a
+        correct clock.
         """
         peers = sorted(peer_offsets, key=peer_offsets.__getitem__)
+        # With 2 or 3 peers, the range runs from the earliest peer's clock to the latest. With 4 or 5 peers,
+        # it runs from the second earliest to the second latest.
         low_rank = len(peers) // 2 - 1
         if low_rank < 0:  # fewer than two peers cannot outvote this node
             self._median_range = -inf, inf
@@ -112,15 +150,21 @@ class LogClock:
     def stamp(self, now: float, applied_ms: int, *, leads: bool) -> int:
         """Return the log time for the entries that are proposed now, in ms since the epoch.
 
-        Every node calls this regularly, to detect jumps. `now` is monotonic ms. `applied_ms` is the log time
-        of the last applied entry, which a former leader with another clock may have set. `leads` is true on
-        the leader. There the result never falls below the previous result, which may be in the log."""
-        corrected_ms = self._corrected_time(now)
-        continued_ms = self._continued_time(now, applied_ms, leads)
-        time_ms = self._agreed_time(corrected_ms, continued_ms, now, leads)
+        Followers call this regularly too, so that a new leader already knows of a pending jump. `now` is
+        monotonic ms. `leads` is true on the leader.
 
+        The result is never below `applied_ms`, the log time of the last applied entry. On the leader, the
+        result is also never below the previous result, because the previous result may be in an entry that is
+        not applied yet."""
+        corrected_ms = self._corrected_time(now)  # rules 1 and 2
+        continued_ms = self._continued_time(now, applied_ms, leads)
+        time_ms = self._agreed_time(corrected_ms, continued_ms, now, leads)  # rule 3
+
+        # Rule 4. The log may be ahead of `time_ms`, for example because a former leader's clock was ahead.
         stamp = max(time_ms, applied_ms)
         if leads:
+            # While a jump is pending, `time_ms` still follows the clock from before the jump, which is now in
+            # doubt. Log time does not slow down to meet that clock, and keeps the monotonic pace of rule 2.
             pace = 1 - SLOWDOWN if self._jumped_offset is None else 1
             stamp = max(stamp, self._stamp + (now - self._stamped_at) * pace)
         self._stamp = stamp
@@ -151,7 +195,9 @@ class LogClock:
         return tuple(sorted((node, int((ms - stamp) / 1000)) for node, ms in clocks.items()))
 
     def _continued_time(self, now: float, applied_ms: int, leads: bool) -> float:
-        """Return log time as it continues from the last entry, without any wall clock."""
+        """Return the continued time of rule 3, which depends on no wall clock.
+
+        The leader continues from its previous stamp. Other nodes continue from the last applied entry."""
         if applied_ms != self._applied_ms:
             self._applied_ms = applied_ms
             self._applied_since = now
@@ -161,7 +207,7 @@ class LogClock:
         return applied_ms + now - self._applied_since
 
     def _agreed_time(self, time_ms: float, continued_ms: float, now: float, leads: bool) -> float:
-        """Return `time_ms`, or the held log time if `time_ms` is a large jump that no majority confirms."""
+        """Apply rule 3: return `time_ms` if log time may move there. Otherwise return the held log time."""
         members = self._members
         self.held = False
         if members is None or abs(time_ms - continued_ms) <= AGREEMENT_MS:
@@ -171,17 +217,22 @@ class LogClock:
             return time_ms
 
         self.held = True
-        self._offset_since = now  # log time has not used this clock, so a correction applies without delay
+        # A clock that the majority does not confirm must not count as stable. _corrected_time limits a jump's
+        # delay to the time since `_offset_since`. If an operator now sets this clock right, rule 2 therefore
+        # accepts that jump at once.
+        self._offset_since = now
         clocks = members.read(now, own_ms).values()
-        if leads or self._applied_ms or members.log_has_time():
-            # Follow the latest clock that is within AGREEMENT_MS, because that member computes log time from
-            # its own clock. If this node lagged behind that clock, the member would consider each of the
-            # application's scoring intervals to be over already.
+        if leads or self._applied_ms or members.log_has_time():  # there is a log time to continue from
+            # A member whose clock is within AGREEMENT_MS of the continued time is not held, and uses its own
+            # clock. Follow the latest such clock, so that the leader's entries do not look old to that
+            # member. For example, an entry may open a 10 s interval for health checks
+            # (fleet/health_checks.py). A member that is 40 s ahead of log time would consider the interval
+            # over, and leave it unmeasured.
             return max((ms for ms in clocks if abs(ms - continued_ms) <= AGREEMENT_MS), default=continued_ms)
         return min(clocks)  # a new cluster begins at the earliest clock, because log time cannot decrease
 
     def _corrected_time(self, now: float) -> float:
-        """Return the corrected wall clock, ignoring a jump that has not persisted long enough."""
+        """Apply rules 1 and 2: return the corrected clock, without a jump that is still pending."""
         wall_ms = self._clock.wall_ms()
         corrected_ms = wall_ms - self._clock_error_ms(wall_ms, now)
         offset = corrected_ms - now
@@ -191,6 +242,7 @@ class LogClock:
             self._jumped_offset = None
             return corrected_ms
 
+        # If the clock jumps again while a jump is pending, the delay starts over.
         is_new_jump = self._jumped_offset is None or abs(offset - self._jumped_offset) > JUMP_MS
         if is_new_jump:
             self._jumped_since = now
@@ -203,7 +255,7 @@ class LogClock:
             self._jumped_offset = None
             return corrected_ms
 
-        if is_new_jump and delay_ms > TOLERANCE_MS:
+        if is_new_jump and delay_ms > TOLERANCE_MS:  # one alert for each jump, and none for a delay up to 2 s
             direction = "ahead" if jump_ms > 0 else "back"
             text = (
                 f"the clocks have jumped {_duration(abs(jump_ms))} {direction}: the log's time follows only "
@@ -215,7 +267,7 @@ class LogClock:
 
 def _duration(ms: float) -> str:
     """Return a duration as text, in hours, minutes or seconds."""
-    if ms > 5_400_000:
+    if ms > 5_400_000:  # 90 minutes
         return f"{ms / 3_600_000:.1f} h"
     return f"{ms / 60_000:.0f} min" if ms > 90_000 else f"{ms / 1000:.0f} s"
 
@@ -226,7 +278,8 @@ class SystemClock:
     def monotonic_ms(self) -> float:
         """Return the time since boot, including suspensions.
 
-        time.monotonic() stops while the host is suspended, so a leader's lease would last too long."""
+        time.monotonic() is unsuitable, because it stops while the host is suspended. A leader that wakes up
+        would then trust a read lease that has expired meanwhile."""
         return time.clock_gettime(time.CLOCK_BOOTTIME) * 1000.0
 
     def wall_ms(self) -> int:

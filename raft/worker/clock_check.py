@@ -17,9 +17,12 @@ from super_node.raft.worker.pings import PingBoard
 
 log = logging.getLogger(__name__)
 
-# The error must persist for this long. If all clocks were set at once, older pongs show a false error.
+# This node's clock must seem wrong for this long before the node acts. The peers' clocks are known from their
+# pongs (replies to pings). If all clocks are set at once, this node's clock seems wrong until new pongs
+# arrive.
 CONFIRM_MS = 500
-# The minimum time between leadership transfers. Without it, the leadership could circle forever.
+# The minimum time between two transfers by this node. Without it, nodes that each consider their own clock
+# wrong could pass the leadership around without a pause.
 TRANSFER_AGAIN_MS = 60_000
 
 
@@ -38,6 +41,7 @@ class ClockCheck:
     def check(self, now: float) -> int | None:
         """Return the member to which this node should transfer leadership now, if any."""
         peers = self._state.configuration.peers(self._state.node_id)
+        # None if this node's clock is correct. Otherwise the id of a peer whose clock is correct.
         correct_peer = self._log_clock.compare(self._pings.clocks(peers))
         if correct_peer is None:
             if self._is_wrong:

@@ -37,8 +37,8 @@ from super_node.runtime.invariants import InvariantError
 
 log = logging.getLogger(__name__)
 
-# The time between two comparisons is at least this multiple of a digest's cost, so digests use at most 1% of
-# a core.
+# The time between two comparisons is at least COST_FACTOR times the CPU time of the last digest. A digest
+# that took 2 s is followed by 200 s without one, so digests use at most 1% of a core.
 COST_FACTOR = 100
 _DIGEST = re.compile(r"[0-9a-f]{64}")
 TIMEOUT_S = 120.0  # the time limit of a child process
@@ -82,10 +82,10 @@ class DigestComparison:
         self._last_index = 0  # the last applied entry that contains ~DIGEST
         self._own = DigestReport(0, "")  # this node's latest digest; its index is 0 before the first digest
         self._peer_reports: dict[int, DigestReport] = {}  # each peer's latest digest
-        # The peers whose difference from `_own` has been logged. This node's own id means that the lack of a
-        # verdict has been logged.
+        # This set prevents repeated log messages for the index of `_own`. It has each peer whose differing
+        # digest has been logged. It has this node's own id once "no verdict" has been logged.
         self._logged_nodes: set[int] = set()
-        self._undecided_since = 0  # the first index since the last verdict at which digests differed
+        self._undecided_since = 0  # the first index without a verdict since the last verdict, or 0
         self._needs_comparison = False
         self.agreed_index = 0  # the last index at which a majority of the voters had this node's digest
 
@@ -99,7 +99,7 @@ class DigestComparison:
     def due(self, now: float) -> bool:
         """Return whether to propose ~DIGEST now. If so, schedule the next comparison.
 
-        Call this only on an established leader that has a quorum."""
+        Call this only on a leader that has a quorum, and whose earlier periodic commands are applied."""
         if not self._interval_ms or now < self._next_ms:
             return False
 
@@ -116,8 +116,8 @@ class DigestComparison:
     def applied(self, live: bool) -> None:
         """Start a digest, because the entry that was just applied contains ~DIGEST.
 
-        `live` is false if this node is catching up, and then no digest is computed. Raise InvariantError if
-        the state is inconsistent."""
+        `live` is false if this node is replaying its log after a restart, or is far behind the commit index.
+        No digest is computed then. Raise InvariantError if the state is inconsistent."""
         self._last_index = self._machine.applied_index
         if not live:
             return
@@ -262,8 +262,8 @@ class Digester:
 
     A small state is hashed directly, which is quicker than a fork. A large state is hashed by a forked child,
     whose copy of the state does not change (raft/worker/child.py explains why that is safe). The worker then
-    pauses only while the kernel copies the page tables. If the machine implements freeze(), a thread hashes
-    the copy that freeze() returns instead. Only one digest is computed at a time."""
+    pauses only while the kernel copies the page tables. If the machine's freeze() returns a copy, there is no
+    fork, and a thread hashes that copy. Only one digest is computed at a time."""
 
     def __init__(self, machine: ReplicatedMachine, fork: Fork = fork) -> None:
         self._machine = machine
@@ -346,5 +346,6 @@ def _compute_digest(machine: ReplicatedMachine) -> bytes:
     try:
         digest = machine.digest()
     except InvariantError as error:
+        # The text is cut, because a child's result may have at most 2000 bytes (raft/worker/child.py).
         return b"%b 0 %b" % (_FAILED, str(error).encode()[:1000])
     return b"%b %d %b" % (_SUCCEEDED, time.thread_time() * 1e6, digest.encode())

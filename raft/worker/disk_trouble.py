@@ -7,16 +7,17 @@ disk calls. If a call takes too long, that thread takes over the clients' reques
 and closes the connections. The process then exits with code 1, and a supervisor restarts it.
 
 The limit for a single system call is LIMIT_IN_TIMEOUTS times the longest election timeout, and at least
-MIN_LIMIT_MS. That is 1 s by default, so a hanging node exits within two election timeouts. By then a hanging
-leader has been replaced anyway, and a restart costs no more than the time that the node has already lost.
+MIN_LIMIT_MS. By default the longest election timeout is 600 ms and the limit is 1 s, so a hanging node exits
+within two election timeouts. By then the other nodes have replaced a hanging leader anyway.
 
 A disk that is merely slow, with 400 ms for each fsync for example, does not stop the node. It causes frequent
 elections until the operator raises election_timeout_ms, which also raises this limit. An iteration (one pass
 of the loop) may make several slow calls. The limit for their sum is MAX_ITERATION_WAIT_MS.
 
 Only the time in which this process was running counts. A pause of the process (SIGSTOP, a suspended host or
-no CPU time) must not be blamed on the disk. Each check therefore adds the time since the previous check, but
-a late check adds only twice the usual interval between checks.
+no CPU time) must not be blamed on the disk. A call's duration is therefore summed up check by check. Each
+check normally adds the time since the previous check. A check that comes more than `interval_ms` late
+indicates a pause, and adds only 2 * `interval_ms`.
 """
 
 from __future__ import annotations
@@ -40,7 +41,9 @@ LIMIT_IN_TIMEOUTS = 1.6
 MIN_LIMIT_MS = 1000.0
 MAX_ITERATION_WAIT_MS = 30_000.0
 CHECKS_PER_LIMIT = 12  # the number of checks within the limit while a call is running
-IDLE_CHECKS_PER_LIMIT = 2  # fewer checks suffice while no call is running, because a call records its start
+# The number of checks within the limit while no call is running. A call records its start time, so the time
+# before a check first sees the call still counts.
+IDLE_CHECKS_PER_LIMIT = 2
 
 log = logging.getLogger(__name__)
 
@@ -84,13 +87,16 @@ class DiskWatch:
             else:
                 took_ms = min(now - began_s * 1000, elapsed_ms)
             self._running[thread] = (began_s, took_ms)
+            # The call may have returned since `_calls` was copied above, so look it up again.
             if took_ms >= self._limit_ms and self._calls.get(thread) is call:
                 return (
                     f"{_name(file)}: {operation} has not returned for {took_ms / 1000:.1f} s: check the disk"
                 )
 
-        # A check may fall between two slow calls, so finding the worker outside a call only reduces the sum.
-        # A worker that waits for space on a full disk is rarely inside a call, so its sum stays low.
+        # Estimate how long this iteration has waited for the disk. Add the elapsed time if the worker is in a
+        # call, and otherwise subtract it. The sum is not reset, because a check may fall between two slow
+        # calls. A worker that waits for space on a full disk mostly sleeps outside calls, so its sum stays
+        # low.
         waited_ms = self._iteration_waited_ms + (elapsed_ms if worker in self._running else -elapsed_ms)
         is_same_iteration = iteration_ms == self._iteration_ms
         self._iteration_ms = iteration_ms
@@ -117,14 +123,15 @@ def _name(file: Path | int) -> str:
 class FullDisk:
     """Stops a node from accepting log entries while its disk is full. Owned by the worker.
 
-    The segment preparer (raft/storage/preparer.py) is the first to notice that there is no space for another
-    log file. At that point the last log file still has some room. The node can therefore reject an entry
-    before a write fails, and the core never gets ahead of the disk. Work that needs no entry continues:
+    A background thread allocates each log file in advance (raft/storage/preparer.py), so that thread is the
+    first to find the disk full. At that point the current log file still has some room. The node can
+    therefore reject an entry before a write fails, and the core accepts no entry that the disk cannot store.
+    Work that needs no entry continues:
 
     - A follower accepts entries as long as they fit. It then only acknowledges heartbeats, and notifies the
       leader, which stops sending it entries (raft/core/replication.py). The follower can still vote, because
-      the file for its next term and vote already exists. It forwards its clients' requests to the leader.
-      That includes reads, because its own state machine falls behind.
+      the file that will store its next term and vote is created in advance. It forwards its clients' requests
+      to the leader. It forwards reads too, because without new entries its own state machine falls behind.
     - A leader with a full disk transfers leadership to a voter that has space. As long as it remains the
       leader, it rejects writes and continues to serve reads.
     - Any leader rejects writes while no majority of the voters has space, because nothing could be committed.

@@ -2,7 +2,7 @@
 
 A Forward is the message with which a node passes its clients' commands to the leader. Commands for the state
 machine come with a *session* and a sequence number, which identify a resent Forward (raft/sessions.py). A
-*frame* is one message on a connection between nodes, and has a size limit.
+*frame* is one message on a connection between nodes, and carries at most 16 MiB.
 """
 
 from __future__ import annotations
@@ -20,8 +20,10 @@ from super_node.raft.worker.writes import ARGUMENT_OVERHEAD
 from super_node.runtime.replies import Error, Reply
 
 MAX_COMMANDS = 4096  # in one Forward; nodes of older releases send up to this many
-MAX_FORWARD_BYTES = 14 << 20  # the commands become an entry, which must fit into a frame after other entries
-MAX_REPLY_BYTES = 8 << 20  # for all replies to one Forward; a frame can carry twice as much
+# The commands become one log entry. That entry must fit into a frame, even behind other entries in the same
+# AppendEntries.
+MAX_FORWARD_BYTES = 14 << 20
+MAX_REPLY_BYTES = 8 << 20  # for all replies to one Forward together: half of a frame
 _MAX_SEQUENCE_NUMBER = 2**63 - 1
 
 SendReply = Callable[[ForwardReply], object]
@@ -91,7 +93,7 @@ def _send_replies(send_reply: SendReply, request_id: int, too_large: bytes, repl
 
 def within_a_frame(replies: list[bytes], too_large: bytes) -> list[bytes]:
     """Return the replies, with `too_large` in place of each reply that would not fit into a frame."""
-    room = MAX_REPLY_BYTES - len(replies) * len(too_large)
+    room = MAX_REPLY_BYTES - len(replies) * len(too_large)  # reserves space to replace every reply
     if sum(map(len, replies)) <= room:
         return replies
 

@@ -1,4 +1,4 @@
-"""A follower forwards its clients' writes to the leader, whose replies come back already encoded.
+"""A follower forwards its clients' writes to the leader, which returns the replies encoded for the client.
 
 A Forward, the message with those writes, can be sent again, even to the next leader, and is still executed
 only once. That is because it carries the name of a *session* and a sequence number, and the replicated state
@@ -7,8 +7,9 @@ each has at most one Forward in flight. Requests that arrive while all sessions 
 Forward. If the leader is lost, the same Forward is sent to the next leader, which may be this node.
 
 Each transmission of a Forward is a *copy*. A copy is *open* while its commands may have been executed and the
-result is unknown. A refusal closes a copy, because the leader has then executed nothing. A copy stays open
-after INDETERMINATE, a broken connection or a missing reply.
+result is unknown. A refusal, such as "not the leader", closes a copy, because the leader has then executed
+nothing. A copy stays open after a broken connection, a missing reply, or the error INDETERMINATE, with which
+a leader reports that its log has the commands but that they may or may not be committed.
 
 A *control* request, such as a membership change, is addressed to the leader and not to the state machine. It
 is sent alone and without a session, and is retried only after a refusal.
@@ -79,9 +80,10 @@ class Forwarding:
 
     It is owned by the worker, the thread that runs the Raft loop.
 
-    `origin` is a part of the sessions' names, and has at most 100 characters. No other process may ever have
-    used it, because the stored replies of that process would be taken for this one's. The Forwards' request
-    ids count up from `first_request_id`."""
+    `origin` is a part of the sessions' names, and has at most 100 characters. It must differ from the
+    `origin` of every other process, including earlier runs of this node. Otherwise a new Forward could be
+    mistaken for a retry of that process's Forward. The Forwards' request ids count up from
+    `first_request_id`."""
 
     def __init__(
         self,
@@ -146,7 +148,8 @@ class Forwarding:
                 self._send_copy(session, now)
 
         while self.can_send_more():
-            # Reuse the latest session, so that the others can expire and the replicated table stays small.
+            # Take the session that was freed last. Under a light load the other sessions then stay unused and
+            # expire, which keeps the replicated table of sessions small.
             session = self._free.pop()
             session.begin(self._next_requests())
             self.busy[session] = None
@@ -217,6 +220,7 @@ class Forwarding:
         send_reply = partial(self.on_reply, self._state.node_id)
         request = request_in(message, self._application, send_reply)
         if request is not None and may_accept(message, request, self._machine.rules):
+            # OnceRequest logs the commands with their session and number, so that they run only once.
             self._proposals.gathered.append(OnceRequest(message, request, send_reply))
         else:
             send_reply(ForwardReply(message.request_id, [], str(UNKNOWN_COMMAND)))
@@ -228,11 +232,11 @@ class Forwarding:
         session = self._copies.get(reply.request_id)
         if session is None:
             self._on_control_reply(sender, reply)
-        elif session.copies[reply.request_id] != sender:
+        elif session.copies[reply.request_id] != sender:  # the copy was sent to another node
             return
         elif reply.error is not None:
             self._on_refusal(session, reply.request_id, reply.error)
-        elif len(reply.replies) != len(session.commands):
+        elif len(reply.replies) != len(session.commands):  # a malformed reply, so the result is unknown
             self._give_up(session)
         else:
             first = 0
@@ -274,9 +278,11 @@ class Forwarding:
 
         del session.copies[request_id]
         del self._copies[request_id]
-        has_expired = error.startswith("SESSION")
+        has_expired = error.startswith("SESSION")  # the replicated table has refused this session
         if session.copies:
-            if has_expired:  # without the session, a further copy cannot reveal the open copies' results
+            # Another copy is still open. If the session has expired, its stored replies are gone, so no retry
+            # can reveal whether that copy has run.
+            if has_expired:
                 self._give_up(session)
                 self._rename(session)
             return
@@ -288,7 +294,8 @@ class Forwarding:
             self._rename(session)
             self.queue.extendleft(reversed(requests))
         elif error.startswith("CLUSTERDOWN") and error != NO_SPACE:
-            self._hold_all(requests)  # a new leader may still come in time
+            # A new leader may still come in time. A full disk is reported to the client without that wait.
+            self._hold_all(requests)
         elif len(requests) > 1 and not error.startswith("BUSY"):
             # Any one of the requests may have caused the refusal, so each is retried alone.
             self.alone.extend(requests)
@@ -308,6 +315,8 @@ class Forwarding:
         reply to them."""
         is_removed = not self._requests.is_member()
         for request_id, (receiver, request) in list(self._controls.items()):
+            # A leadership transfer keeps waiting, because losing the leader is its purpose. It gets its reply
+            # in finish_leadership_transfers().
             if receiver == leader and (is_removed or request.target is not Target.TRANSFER):
                 del self._controls[request_id]
                 request.give_up(NOT_TAKEN)

@@ -8,9 +8,10 @@ from statistics import median_high
 from super_node.raft.worker.pings import PingBoard
 
 HOUR_MS = 3_600_000
-REMEMBERED_HOURS = 24  # a longer round trip that persists for this long becomes the usual round trip
+REMEMBERED_HOURS = 24  # the usual round trip is the shortest one within this many hours
 CURRENT_SAMPLES = 5  # the current round trip is the median of this many pings
-# A link is degraded if its round trip exceeds the usual one times this factor, plus this margin.
+# A link is degraded if its round trip exceeds the usual one times this factor, plus this margin. For a usual
+# round trip of 40 ms, the limit is 160 ms.
 DEGRADED_FACTOR = 1.5
 DEGRADED_MARGIN_MS = 100
 
@@ -31,7 +32,7 @@ class LinkHistory:
         self._shortest_ms: dict[int, dict[int, float]] = {}  # by peer and hour
 
     def note(self, peer: int, host: str, now: float) -> None:
-        """Record the round trip of a pong. Reset the peer's history if its host has changed."""
+        """Record the peer's latest round trip. Reset the peer's history if its host has changed."""
         if self._hosts.get(peer) != host:
             self._hosts[peer] = host
             self._shortest_ms[peer] = {}
@@ -43,7 +44,7 @@ class LinkHistory:
             del by_hour[min(by_hour)]
 
     def usual_ms(self, peer: int) -> float:
-        """Return the shortest round trip within the last REMEMBERED_HOURS hours that had any pong."""
+        """Return the shortest round trip of the last REMEMBERED_HOURS hours in which the peer replied."""
         if not self._pings.responded(peer):
             return inf
         return min(self._shortest_ms.get(peer, {}).values(), default=inf)

@@ -6,8 +6,9 @@ from super_node.raft.core.messages import EntryKind
 from super_node.raft.core.state import CoreState
 from super_node.raft.worker.pings import PingBoard
 
-# Two clocks agree if they are this close. Log time, the leader's clock as stamped into log entries, may jump
-# this far without the agreement of a majority (raft/worker/clock.py).
+# Two clocks agree if they are this close. Log time, the leader's clock as stamped into log entries, also uses
+# this limit: a step of more than AGREEMENT_MS requires that a majority of the clocks agree with the new time
+# (raft/worker/clock.py).
 AGREEMENT_MS = 60_000
 
 
@@ -23,6 +24,7 @@ class MemberClocks:
     def read(self, now: float, own_ms: float) -> dict[int, float]:
         """Return the clocks of this node and of the members that reply to its pings, by node id."""
         node_id = self._state.node_id
+        # An offset is a peer's wall clock minus this node's monotonic clock.
         offsets = self._pings.clocks(self._state.configuration.peers(node_id))
         return {node_id: own_ms} | {peer: now + offset for peer, offset in offsets.items()}
 

@@ -1,7 +1,7 @@
 """The leader adds, promotes and removes members, one change at a time (thesis chapter 4).
 
 The leader also records each member's *identity*, which is the random id of the member's data directory. A
-server that later appears with the same id and another directory is then known to have lost its votes and
+server that later appears with the same node id and another directory is then known to have lost its votes and
 entries. If a member has moved, the leader records the new addresses too.
 """
 
@@ -33,7 +33,7 @@ MAX_WAITING = 16  # the most requested changes in the queue
 
 
 class _NotYetError(RefusedError):
-    """A refusal that may be temporary, because the leader or a member is new and awaits a response."""
+    """A refusal that is retried for a while: a learner may still catch up, or a voter may still respond."""
 
 
 class _Change(NamedTuple):
@@ -50,8 +50,8 @@ class Membership:
     Call add(), promote() and remove() on the leader. Their request gets OK once the change is committed.
 
     `new_cluster_id` becomes the cluster's id if this node is the cluster's first leader. `is_managed` is the
-    setting `cluster.managed`. If it is true, the leader promotes learners automatically, whenever that leads
-    to a larger, odd number of voters.
+    setting `cluster.managed`. If it is true, the leader promotes learners automatically, once enough of them
+    are ready to reach the next odd number of voters. With 3 voters, it waits for 2 learners.
     """
 
     def __init__(
@@ -88,7 +88,9 @@ class Membership:
         self._queue(_Change(request, partial(_without, self._state, node_id, self._mode)), now)
 
     def moved(self, server: Server | None) -> None:
-        """Note the new addresses of a member. The member repeats them until the log has them."""
+        """Note a member's new addresses, if any.
+
+        Only the leader keeps them. The member repeats them in its replies to pings until the log has them."""
         state = self._state
         if server is not None and state.role is Role.LEADER and state.configuration.has(server.id):
             self._moved[server.id] = server
@@ -109,13 +111,15 @@ class Membership:
             return
 
         self.reply_if_committed()
-        # Wait until the previous change is complete, and until this leader has committed an entry of its own
-        # term. No change begins during a leadership transfer.
+        # Wait until the previous change is committed and a removal is finished (`departing`). Also wait until
+        # this leader has committed an entry of its own term, because an earlier leader's change may be
+        # pending. No change begins during a leadership transfer.
         is_changing = state.configuration_index > state.commit_index or state.departing
         if is_changing or state.commit_index < state.term_first_index or state.transfer_target is not None:
             return
 
-        # The leader's own changes come first. Each call may append an entry, and then no other change begins.
+        # The leader's automatic changes come before the requested changes. Each of these calls returns True
+        # if it has appended a change, and the next change must wait for that commit.
         if self._record_identities(now) or self._record_addresses(now) or self._promote_when_due(now):
             return
 
@@ -125,8 +129,9 @@ class Membership:
                 if not change.request.done:  # a request that is done has been given up
                     self._begin(change, now)
             except _NotYetError as refused:
-                # A change's deadline allows for twice the request timeout. It is retried only during the
-                # first half, so that the reason for a refusal still reaches another node's client in time.
+                # The request normally has two request timeouts, and is retried only until one timeout is
+                # left. A node that has forwarded the request has a deadline too. Failing early lets its
+                # client get the reason for the refusal instead of a timeout.
                 if now < change.request.deadline - self._requests.timeout_ms:
                     return
                 change.request.fail(refused.error)
@@ -175,14 +180,16 @@ class Membership:
         if isinstance(index_or_refusal, str):
             raise RefusedError(f"ERR {index_or_refusal}")
         request.may_have_run = True
-        request.deadline = request.own_deadline or NEVER  # `own_deadline` is 0 unless the caller has set one
+        # The reply now follows the commit or the end of the leadership. Only a deadline that the caller has
+        # chosen still applies. `own_deadline` is 0 if there is none.
+        request.deadline = request.own_deadline or NEVER
         self._under_way = (index_or_refusal, request)
 
     def _has_room(self, configuration: Configuration) -> bool:
         """Return whether this leader and a majority of the configuration's voters have disk space."""
         return not self._state.log.is_nearly_full and self._state.quorum_has_disk_space(configuration)
 
-    # --- the leader's own changes: each method returns whether it has appended an entry ---------------
+    # --- automatic changes: each method returns whether it has appended an entry ----------------------
 
     def _record_identities(self, now: float) -> bool:
         configuration = self._state.configuration
@@ -191,6 +198,7 @@ class Membership:
 
         identities = {**self._peers.presented_identities(), self._state.node_id: self._state.identity}
         changed = configuration.with_identities(identities, self._new_cluster_id)
+        # change_configuration() returns the new entry's index, or a string with the reason for a refusal.
         return changed != configuration and isinstance(self._core.change_configuration(changed, now), int)
 
     def _record_addresses(self, now: float) -> bool:
@@ -227,7 +235,7 @@ def _with_learner(state: CoreState, server: Server, promote: bool) -> Configurat
     configuration = state.configuration
     existing = configuration.server(server.id)
     if existing is not None:
-        if replace(existing, identity="") == server:
+        if replace(existing, identity="") == server:  # a repeated request; `server` has no identity yet
             return None
         raise RefusedError(f"ERR node {server.id} is a member already, at {_address(existing)}")
 

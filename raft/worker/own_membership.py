@@ -51,8 +51,8 @@ class OwnMembership:
     def moved_to(self) -> Server | None:
         """Return this node's configured address if the log records a different address, and otherwise None.
 
-        A member must first have reached this node at the new address, because the address may be valid only
-        on this host. A node without peers needs no such proof."""
+        The result stays None until a member has connected to this node at the new address, because the
+        address may be valid only on this host. A node without peers reports its new address at once."""
         node_id = self._state.node_id
         configuration = self._state.configuration
         if configuration.server(node_id) == self._server:
@@ -64,7 +64,8 @@ class OwnMembership:
     def _is_member(self) -> bool:
         """Return whether the committed configuration has this node with its current data directory.
 
-        The directory must match too. A new node replays the configurations from before it joined, and must
-        not conclude from them that it has been removed."""
+        The node id alone is not enough. A new node replays the configurations from before it joined. One of
+        them may list its id, for example for a predecessor, and a later one may not. That must not be logged
+        as this node's removal."""
         server = self._state.committed_configuration.server(self._state.node_id)
         return server is not None and server.identity == self._state.identity

@@ -84,13 +84,15 @@ class Parts:
             node, storage, applied_configuration, snapshot_index, application.log_cache_bytes
         )
         state = self.core.state
-        node.confirmations.own = state.term, state.log.last_index  # lets a rolled-back disk be detected
-        if not settings.cluster.managed:
+        # Handshakes compare these values with what the peers remember of this node. Lower values here mean
+        # that the disk was restored to an older state.
+        node.confirmations.own = state.term, state.log.last_index
+        if not settings.cluster.managed:  # the operator maintains the list of members in config.yaml
             warn_of_differences(settings.cluster.nodes, state.configuration, node.node_id, application.mode)
 
         self.own_membership = OwnMembership(state, network.peers, member, application.mode)
         self.own_membership.connect_members()
-        network.update_admission(None, False, machine.rules)
+        network.update_admission(None, False, machine.rules)  # no leader is known yet; admit only members
         self.versions = Versions(state, machine, network)
         self.router = self._new_router(node)
         self.disk = DiskWriter(storage, node.clock, while_full, meter, node.worker_ends)
@@ -105,7 +107,8 @@ class Parts:
         self.board = self._new_board(node)
 
     def _new_router(self, node: OwningNode) -> RequestRouter:
-        first_request_id = node.rng.getrandbits(48) << 14  # random, so that no earlier run has used the ids
+        # A random start, so that no earlier run has used the ids. It is below 2**62, so the ids fit 64 bits.
+        first_request_id = node.rng.getrandbits(48) << 14
         new_cluster_id = f"{node.rng.getrandbits(128):032x}"
         limit = node.settings.limits.max_pending_requests
         requests = Requests(self.core.state, self.machine, self.versions, self.network.poller, limit)

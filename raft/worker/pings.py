@@ -16,12 +16,13 @@ REMEMBERED_PINGS = 32  # per peer; a pong for an older ping is ignored
 MISSED_PINGS = 2  # a peer is *silent* after more than this many consecutive pings without a pong
 
 # A peer's *distance* is the shortest of its latest round trips, because the longer round trips include
-# queueing, pauses and retransmissions. The timeouts and the choice of the leader use different sample sizes.
+# queueing, pauses and retransmissions. The election and request timeouts use the last TIMEOUT_SAMPLES round
+# trips. The choice of the best leader (raft/worker/placement.py) uses the last DISTANCE_SAMPLES.
 TIMEOUT_SAMPLES = 3  # few, because the timeouts must adapt quickly to a longer route
 DISTANCE_SAMPLES = 30  # many, because the leadership must not move only because a node is busy
 
-# The timeouts adapt to a round trip that is rounded down to this step, so a local network leaves them as
-# configured.
+# The timeouts grow with the round trip, rounded down to a multiple of STEP_MS. A local network's round trip
+# becomes 0, which leaves the timeouts as configured.
 STEP_MS = 10
 MAX_ROUND_TRIP_MS = 1000  # the longest round trip that the timeouts adapt to
 _NO_METRICS = Figures()
@@ -56,7 +57,7 @@ class PingBoard:
         """Record that a ping is sent now, and return its nonce."""
         pings = self._peers.setdefault(peer, PeerPings())
         pings.nonce += 1
-        pings.missed += 1
+        pings.missed += 1  # a ping counts as missed until its pong arrives
         pings.sent_ms[pings.nonce] = now
         pings.sent_ms.pop(pings.nonce - REMEMBERED_PINGS, None)
         return pings.nonce
@@ -77,7 +78,7 @@ class PingBoard:
         if pings is None or sent_ms is None:
             return
 
-        pings.missed = min(pings.missed, pings.nonce - nonce)
+        pings.missed = min(pings.missed, pings.nonce - nonce)  # only the pings after this one are missing
         pings.replied_ping_sent_ms = max(pings.replied_ping_sent_ms, sent_ms)
         pings.round_trip_ms = now - sent_ms
         # The peer is assumed to have read its clock half a round trip ago.
@@ -92,7 +93,7 @@ class PingBoard:
                 pings.samples_ms.popleft()
 
         if peer not in self._round_trips:
-            self._round_trips[peer] = Histogram(0.0001, 16)
+            self._round_trips[peer] = Histogram(0.0001, 16)  # buckets from 0.1 ms to 3.3 s
         self._round_trips[peer].add(pings.round_trip_ms / 1000)
 
         others = [heard for heard in self.heard if heard.peer != peer]

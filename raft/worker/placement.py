@@ -4,18 +4,19 @@ The best node has the highest `priority`. Among equal priorities, the best node 
 shortest round trip to a majority. A leader with a slow disk also yields to a node with a clearly faster disk.
 
 Each node reports its own priority and round trip, which are its *standing*, in its replies to pings (pongs).
-All leaders therefore rank the nodes alike, even if their config.yaml files differ. These rules prevent the
-leadership from moving back and forth:
+A leader never takes another node's priority from its own config.yaml. All leaders therefore rank the nodes
+alike, even if their config.yaml files differ. These rules prevent the leadership from moving back and forth:
 
-- A nearer node must be nearer by a margin.
+- A node of equal priority must be nearer than the leader by at least 20 ms and at least 20%.
 - A link is *degraded* if its round trip is much longer than usual (raft/worker/link_history.py). A node with
   a degraded link does not take over from a leader with a normal link. A leader with a degraded link transfers
   leadership to a nearer node, regardless of priorities.
 - A node must have been better, and healthy, for SETTLE_MS without interruption.
-- After a transfer or an attempted transfer, the leadership stays for HOLD_MS. After an operator's RAFT
-  TRANSFER it stays for the whole term, unless some voter has a priority other than 0.
-- A node that has failed as the leader is skipped for BACKOFF_MS. The backoff triples with each further
-  failure, up to MAX_BACKOFF_MS. Every node counts the failures, because any node may be the next leader.
+- After a transfer or an attempted transfer, the leadership stays for HOLD_MS. If all voters have the default
+  priority 0, a leader that an operator has chosen with RAFT TRANSFER stays for its whole term.
+- A node that has failed as the leader, or has failed to take over, is skipped for BACKOFF_MS. The backoff
+  triples with each further failure, up to MAX_BACKOFF_MS. Every node counts the failures that it sees,
+  because any node may be the next leader.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ def is_better(other: Standing, own: Standing) -> bool:
 
 
 def is_slower(fsync_ms: float, other_ms: float) -> bool:
-    """Return whether a disk is slow, and clearly slower than another disk."""
+    """Return whether an fsync time exceeds both SLOW_S (100 ms) and twice another disk's fsync time."""
     return fsync_ms > max(1000 * SLOW_S, 2 * other_ms)
 
 
@@ -72,7 +73,7 @@ class Placement:
         # The last known fsync time of each node, including this node. An idle node reports no fsync time.
         self._fsync_ms: dict[int, float] = {}
         self._better_since_ms: dict[int, float] = {}  # since when each peer has been a better leader
-        self._held_until_ms = -inf
+        self._held_until_ms = -inf  # check() starts no transfer before this time
         self._manual_term = 0  # the last term that RAFT TRANSFER gave to this node
         self._transferred_term = 0  # the last term that began with a transfer
         self._leader: int | None = None  # the last known leader
@@ -214,7 +215,7 @@ class Placement:
             return False
 
         _, round_trip_ms = self._pings.last_pong(peer)
-        late_ms = round_trip_ms - self._pings.distance_ms(peer)
+        late_ms = round_trip_ms - self._pings.distance_ms(peer)  # the latest round trip minus the shortest
         # This node cannot read a pong during its own fsync, and that delay is not the peer's fault.
         own_delay_ms = 2 * self._fsync_ms.get(self._state.node_id, 0.0)
         return late_ms <= self._state.options.election_timeout_min_ms + own_delay_ms
@@ -222,8 +223,8 @@ class Placement:
     def _has_slow_disk(self, peer: int) -> bool:
         """Return whether the peer's disk is clearly slower than the fastest disk of a possible leader.
 
-        A comparison with this node alone would not suffice: as the leader, the peer would pass the leadership
-        on to any node with a clearly faster disk."""
+        Comparing the peer only with this node would not suffice. If a third node had a clearly faster disk,
+        the peer would take the leadership only to pass it on to that node."""
         fastest_ms = self._fsync_ms.get(self._state.node_id, 0.0)
         for voter in self._state.configuration.voters:
             if self._standings.get(voter) is not None and self._pings.responded(voter):
@@ -233,7 +234,8 @@ class Placement:
     def _has_faster_disk(self, peer: int) -> bool:
         """Return whether this node's disk is slow, and the peer's disk is clearly faster.
 
-        Only this node's current fsyncs count, so one slow fsync on an idle leader causes no transfer."""
+        For this node it uses the current metrics, not the remembered `_fsync_ms`. An idle leader has no
+        current fsync time, so one slow fsync long ago causes no transfer."""
         return is_slower(self._meter.figures.fsync_p99_ms or 0.0, self._fsync_ms.get(peer, inf))
 
     def _is_caught_up(self, peer: int) -> bool:
@@ -243,6 +245,7 @@ class Placement:
         state = self._state
         progress = state.progress[peer]
         missing = state.log.last_index - progress.match_index
+        # While `probing`, the leader is still searching for the last entry that the peer's log shares.
         return not progress.probing and missing <= normal_lag_entries(state.options.round_trip_ms)
 
     def _count_failure(self, peer: int, now: float) -> None:

@@ -2,8 +2,8 @@
 
 A request waits for a read index, and then waits until the state machine has applied that index. A follower
 that was restarted or unreachable may need seconds to catch up. A read that has waited for half of the request
-timeout is therefore forwarded to the leader instead, if the application allows that. So are later reads,
-until the state machine has caught up.
+timeout is therefore forwarded to the leader instead, if the application allows that. New reads are then
+forwarded at once, until the state machine has applied the index for which that read waited.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from super_node.raft.request import Request
 from super_node.raft.worker.clock import Clock
 from super_node.raft.worker.requests import Requests
 
-# The approximate limit for one iteration of the Raft loop. A slow read ends the iteration's reads at once.
+# One iteration of the Raft loop stops serving reads after this many commands, or after one slow request.
 READS_PER_ITERATION = 512
 
 
@@ -46,7 +46,7 @@ class Reads:
 
     def gather(self, request: Request) -> None:
         """Queue a request for the next read index."""
-        if request.is_brief:  # an optional read, whose client prefers a quick failure
+        if request.is_brief:  # its sender can do without the result, and prefers a quick failure
             request.deadline = self._requests.now + self._requests.timeout_ms / 4
         self.gathered.append(request)
 
@@ -57,9 +57,9 @@ class Reads:
     def flush(self, now: float) -> None:
         """Ask the core for one read index for all gathered requests."""
         if self._core.state.options.lease_reads:
-            # The lease must hold at a moment after all these reads arrived (thesis 6.4.1). `now` is too old
-            # for that check: since then, the process may have stalled, and another thread may have submitted
-            # a read. So the clock is read again.
+            # The lease must hold at a moment after all these reads arrived (thesis 6.4.1). `now` is the start
+            # of the iteration, and another thread may have submitted a read after that, even after a long
+            # stall of this process. The lease is therefore checked against the current time.
             self._core.check_lease(self._clock.monotonic_ms())
 
         request_id = next(self._ids)
@@ -105,6 +105,7 @@ class Reads:
             read_index, requests = self.confirmed.popleft()
             waiting = deque([request for request in requests if not request.done])
             if waiting and self._is_late(read_index, waiting[0]):
+                # Until this index is applied, the router forwards new reads without letting them wait here.
                 self._requests.late_index = max(self._requests.late_index, read_index)
                 if self._core.state.role is not Role.LEADER:
                     waiting = self._forward_to_leader(waiting)
@@ -112,11 +113,14 @@ class Reads:
                 self.confirmed.append((read_index, waiting))
 
     def _is_late(self, read_index: int, request: Request) -> bool:
+        # `held_until` is the request's original deadline, normally one timeout after its arrival.
         has_used_half = request.held_until - self._requests.timeout_ms / 2 <= self._requests.now
         return has_used_half and read_index > self._machine.applied_index
 
     def _forward_to_leader(self, requests: deque[Request]) -> deque[Request]:
-        """Queue the reads that may be forwarded, so that the router sends them on. Return the other reads."""
+        """Hand the reads that may be forwarded back to the router. Return the other reads.
+
+        hold() queues a read to be routed again. The router then sees `late_index`, and forwards the read."""
         remaining: deque[Request] = deque()
         for request in requests:
             if request.may_forward_reads():

@@ -1,11 +1,12 @@
 """Ensures that every request which this node has accepted gets a reply, and limits the pending requests.
 
-By default, a request's deadline is `timeout_ms` after its arrival. The part that works on the request may
-extend that deadline. A request's `own_deadline`, unless it is 0, replaces these deadlines.
+By default, a request's deadline is `timeout_ms` after its arrival. The router extends that deadline, for
+example when it forwards the request to the leader. If the caller has set `own_deadline`, that time replaces
+both the default and the extended deadline.
 
 Without a leader the request is *held*: it waits in a queue, so that clients see an election as a delay and
 not as an error. A request is *given up*, which means that it gets an error reply, when its deadline passes or
-the node stops. The part that still has the request drops it later.
+the node stops. A queue that still contains such a request drops it later, on seeing that it is `done`.
 
 The *rules version* is the version of the state machine's behavior that all members apply (runtime/rules.py).
 """
@@ -48,7 +49,7 @@ class Requests:
     ) -> None:
         self.now = state.now  # the monotonic time of this iteration, in ms
         self.submitted: list[Request] = []  # requests from other threads that the worker has not accepted yet
-        self.late_index = 0  # the latest read index that the state machine did not reach in time
+        self.late_index = 0  # the highest read index for which a read has waited too long: see `behind`
         self._state = state
         self._machine = machine
         self._versions = versions
@@ -98,7 +99,7 @@ class Requests:
         return True
 
     def extend_deadline(self, request: Request) -> None:
-        """Give the request twice the timeout from now, to allow for the leader's work on it."""
+        """Allow twice the timeout from now for the leader's work, unless the request has an own_deadline."""
         request.deadline = request.own_deadline or self.now + 2 * self.timeout_ms
 
     def admit(self, request: Request) -> bool:
@@ -134,6 +135,8 @@ class Requests:
         """Let the request wait for a leader that accepts it. Give it up if it cannot wait."""
         if request.done:
             return
+        # A request cannot wait if its time is up, if this node has been removed, or if its sender prefers a
+        # quick failure (`is_brief`).
         if request.held_until <= self.now or not self.is_member() or request.is_brief:
             request.give_up(self._refusal(request))
             return
@@ -147,10 +150,11 @@ class Requests:
     def hold_for_rules(self, request: Request) -> None:
         """Let a request wait for the rules version that its commands need (raft/worker/versions.py).
 
-        The wait may succeed, because a new leader raises the version soon after its election."""
-        if not request.lacking_rules:
+        The wait is worthwhile, because a new leader raises the version soon after its election if all members
+        support the newer version."""
+        if not request.lacking_rules:  # the first wait of this request: remember the version that is too old
             request.lacking_rules = self._machine.rules
-            # A long election may have used up the request's time.
+            # A long election may have used up the request's time, so allow at least half a timeout from now.
             request.held_until = max(request.held_until, self.now + self.timeout_ms / 2)
         self.hold(request)
 
@@ -208,7 +212,8 @@ class Requests:
             return NOT_A_MEMBER
         if self._state.leader_id is None:
             return NO_LEADER
-        if request.lacking_rules:
+        if request.lacking_rules:  # the rules version was too old for the request's commands
+            # RULES_PENDING means that a retry will help. UNKNOWN_COMMAND means that nodes need an upgrade.
             has_risen = self._machine.rules > request.lacking_rules
             return RULES_PENDING if has_risen or self._rules_will_rise() else UNKNOWN_COMMAND
         return NOT_APPLIED if self.behind and not request.writes else NOT_TAKEN
@@ -216,7 +221,8 @@ class Requests:
     def _rules_will_rise(self) -> bool:
         """Return whether the rules version will rise without the operator upgrading or starting a node."""
         rules = self._machine.rules
-        # The members of a new cluster may still be starting, so those that are not connected do not count.
+        # A new cluster begins at the version FIRST. Its members may still be starting, so for STARTING_MS the
+        # members that are not connected are assumed to support a newer version.
         if rules == FIRST and self.now - self._started_ms < STARTING_MS:
             return self._versions.of_connected_members() > rules
         return self._versions.of_all_members() > rules

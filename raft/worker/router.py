@@ -10,9 +10,10 @@ A request's target says what executes it:
 A follower forwards writes to the leader with a *session* and a sequence number, by which the state machine
 recognizes a write that it has executed already. If the leader is lost, the follower can therefore send the
 write again to the next leader (raft/worker/forwarding.py). The leader's own writes normally have no session,
-so they fail with INDETERMINATE if the leadership ends before their commit. If the application sets
-`uses_sessions_on_leader`, the leader passes its own writes through the forwarding queue too. They then get a
-session, and can be sent again like a follower's writes.
+so they cannot be sent again. If the leadership ends before their commit, they fail with INDETERMINATE: they
+may or may not be executed. If the application sets `uses_sessions_on_leader`, the leader passes its own
+writes through the forwarding queue too. They then get a session, and can be sent again like a follower's
+writes.
 
 To *hold* a request is to let it wait in a queue, from which it is routed again until its deadline.
 raft/worker/requests.py has that queue, and ensures that every request gets a reply.
@@ -45,8 +46,9 @@ class RequestRouter:
     """Passes each request to the part that handles it. Owned by the worker, the thread of the Raft loop.
 
     `origin` is a part of the names of this process's sessions. The ids that match the leader's replies to
-    this node's requests count up from `first_request_id`. Both must differ from every earlier run's values.
-    Otherwise a reply that is stored for an earlier run, or still on its way, could be taken for a new one."""
+    this node's requests count up from `first_request_id`. Both must differ from the values of this node's
+    earlier runs. Otherwise a reply to a request from before a restart could be taken for the reply to a new
+    request."""
 
     def __init__(
         self,
@@ -87,7 +89,7 @@ class RequestRouter:
             self._route_on_leader(request)
         elif leader_id is None:
             self.requests.hold(request)
-        elif request.writes or self._forwards_reads(request):
+        elif request.writes or self._forwards_reads(request):  # `writes` is also true for Target.LEADER
             self.requests.extend_deadline(request)
             if request.target is Target.MACHINE:
                 self.forwarding.queue.append(request)
@@ -97,8 +99,9 @@ class RequestRouter:
             self.reads.gather(request)
 
     def _route_on_leader(self, request: Request) -> None:
-        # The rules version: the version of the state machine's behavior that all members apply. An older
-        # version may lack a command. NEWEST has all commands that this release knows, so it needs no check.
+        # The rules version: the version of the state machine's behavior that all members apply. A command
+        # that the version in force lacks must not enter the log. NEWEST has all commands that this release
+        # knows, so under NEWEST the check is skipped.
         rules = self._machine.rules
         if not request.writes:
             self.reads.gather(request)
@@ -147,8 +150,8 @@ class RequestRouter:
         # A command without a session is for the leader itself, such as a membership change.
         needs_log = bool(message.session)
         if needs_log and self.refusal is not None:
-            # This leader appends nothing at present. It refuses an invalid request and a write. It serves a
-            # read through a read index instead of the log, if the only problem is a lack of disk space.
+            # This leader appends nothing at present, because disks are full (NO_SPACE). It can still serve a
+            # valid request that only reads, by using a read index instead of the log. It refuses all others.
             if request is None or request.writes or self.refusal is not NO_SPACE:
                 return self.refusal
             needs_log = False
@@ -156,7 +159,7 @@ class RequestRouter:
             return UNKNOWN_COMMAND
 
         if needs_log:
-            request = OnceRequest(message, request, send_reply)
+            request = OnceRequest(message, request, send_reply)  # adds the session, so it runs only once
         if not self.requests.admit(request):
             return BUSY
 
@@ -190,7 +193,8 @@ class RequestRouter:
         """Enforce the clients' deadlines while the worker is blocked in a write to a full disk.
 
         New requests are held until their deadline. Requests that are in the log fail with INDETERMINATE once
-        the write has waited for twice the request timeout. A forwarded request gets the same time."""
+        the write has waited for twice the request timeout. A request that this node has forwarded keeps its
+        deadline, which is also twice the request timeout."""
         self.proposals.hold_gathered()
         for request in arrived + self.requests.take_submitted():
             if self.requests.accept(request):

@@ -28,8 +28,8 @@ from super_node.raft.worker.interfaces import Network, Storage
 log = logging.getLogger(__name__)
 
 DISK_FULL_PAUSE_MS = 5000.0  # the wait before another attempt to receive a snapshot on a full disk
-# The wait after a damaged snapshot. It doubles each time, because a leader whose file is damaged would send
-# that file forever.
+# The wait after a damaged snapshot. It doubles each time, up to MAX_PAUSE_MS, because the leader's own file
+# may be damaged. Every further attempt would then fail too.
 REFUSED_PAUSE_MS = 1000.0
 MAX_PAUSE_MS = 60_000.0
 JOIN_S = 5.0  # how long close() waits for the loader thread
@@ -40,8 +40,8 @@ _Loaded = tuple[SnapshotHeader, Configuration, ReplicatedMachine]
 class _Source(NamedTuple):
     """Identifies the file that a chunk belongs to.
 
-    Two nodes' snapshots of the same entry have equal content, but not equal bytes. A transfer therefore
-    resumes only with the same leader and the same size. The leader's term may differ."""
+    Two nodes' snapshots of the same entry describe the same state, but their bytes may differ. A transfer
+    therefore resumes only with the same leader and the same size. The leader's term may differ."""
 
     leader: int
     last_index: int
@@ -70,8 +70,8 @@ class SnapshotReceiver:
 
     The leader decides which snapshot is sent. The first chunk of another file replaces the unfinished file,
     even if the unfinished file covers a later entry. A restarted leader may have only an older snapshot, and
-    would otherwise wait forever. Any other unexpected chunk is dropped, and the reply names the offset that
-    this node needs.
+    insisting on the later one would block the transfer forever. Any other unexpected chunk is dropped, and
+    the reply names the offset that this node needs.
 
     The file is never held in memory. During the load, memory holds both the current and the new state.
     """
@@ -100,8 +100,9 @@ class SnapshotReceiver:
         """Write a chunk to disk and request the next chunk. Call it after the core has handled the message.
 
         Raise StorageError if the disk fails."""
-        # Neither a reply nor a snapshot may have a later term than the term on disk. The leader sends an
-        # ignored chunk again.
+        # If the chunk begins a new term, the core has not saved that term yet. This node must not reply or
+        # store a snapshot in a term that a crash could make it forget. So it ignores the chunk, which the
+        # leader sends again.
         if not accepts_chunk(self._core.state, chunk) or chunk.term > self._storage.hard_state.term:
             return
 
@@ -151,8 +152,8 @@ class SnapshotReceiver:
         """Append the chunk's new bytes to the file. Return the offset that this node needs next."""
         incoming = self.incoming
         if incoming is not None and self.loading:
-            # The snapshot that is being loaded makes an older snapshot unnecessary. A newer snapshot must
-            # wait until the loader thread has finished.
+            # Report a snapshot as complete if it is no newer than the one being loaded. For a newer snapshot,
+            # keep asking for offset 0 until the loader thread has finished.
             return source.total if source.last_index <= incoming.source.last_index else 0
 
         if incoming is None or incoming.source != source:
@@ -208,7 +209,8 @@ class SnapshotReceiver:
         header, configuration, machine = loaded
         self.incoming = None
         self._store.put_in_place(file, header)
-        self._store.prune()  # a node that often lags may receive many snapshots before it takes its own
+        # Remove old snapshots here too. A node that often lags may receive many before it takes its own.
+        self._store.prune()
 
         self._logged_disk_full = False
         self._refused_pause_ms = REFUSED_PAUSE_MS

@@ -14,10 +14,11 @@ Only the follower's `wanted` determines which bytes have arrived. The sender con
 whether the offset has moved forwards or backwards. No special message is therefore needed for a lost chunk, a
 broken connection, a restarted follower (which requests offset 0), or a follower that has half of the file.
 
-Several chunks are in flight, so that the round-trip time does not limit the rate. Heartbeats share the
-connection and wait behind these chunks. The *window*, which limits the bytes in flight, is therefore the
-number of bytes that the follower has acknowledged in the last few round trips. The window grows as long as
-the link has spare capacity. On a slow link, it queues no more data than those round trips can carry.
+Several chunks are in flight, so that the round-trip time does not limit the rate. But heartbeats share the
+connection and wait behind these chunks, so a *window* limits the bytes in flight. The window is one small
+chunk plus the bytes that the follower has acknowledged in the last three round trips. If the link has spare
+capacity, the window therefore grows with each round trip. If the link is saturated, the window is what the
+link carries in about three round trips, which bounds a heartbeat's wait.
 """
 
 from __future__ import annotations
@@ -135,9 +136,9 @@ class SnapshotSender:
         if not 0 <= message.wanted <= stream.info.bytes:
             raise ProtocolViolation(f"node {peer} requests byte {message.wanted} of {stream.info.bytes}")
 
-        # Ignore an unchanged offset. If the peer has received a duplicate chunk, another chunk would cause
-        # every later chunk to be duplicated too. If the peer accepts no data at present (its disk is full, or
-        # it is loading), another chunk would start a busy loop.
+        # Send nothing in response to an unchanged offset, which has two causes. The peer may have received a
+        # chunk twice: replying to both responses would send every later chunk twice too. Or the peer accepts
+        # no data at present (its disk is full, or it is loading): replying would start a busy loop.
         if message.wanted == stream.wanted:
             return
 

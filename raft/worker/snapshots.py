@@ -2,14 +2,16 @@
 
 A forked child (raft/worker/child.py) or a thread (raft/worker/thread_job.py) writes the snapshot. Meanwhile
 the worker, the one thread that runs the Raft loop, continues. A snapshot begins on request, or when the
-entries since the last snapshot are too many, too large, or too slow to replay. The last two limits grow with
-the state, because a larger state makes a snapshot more expensive.
+entries since the last snapshot are too many, too large, or too slow to replay. The limits for the size and
+the replay time grow with the state, because a larger state makes a snapshot more expensive.
 
-Once a snapshot is durable, the log is removed up to the *previous* snapshot, one file at a time. The previous
-snapshot can then replace a damaged one, and a follower that was briefly unreachable still finds its entries.
+Once a snapshot is durable, the log is removed up to the *previous* snapshot, one file at a time. If the
+newest snapshot turns out to be damaged, the node can then start from the previous snapshot and the log. Also,
+a follower that was briefly unreachable still finds its entries.
 
-If a command has erased data that must not remain anywhere, a *purge* removes that data from the disk: two
-consecutive snapshots replace all snapshot files and log files that contain it.
+If a command has erased data that must not remain anywhere, a *purge* removes that data from the disk: the
+node takes two snapshots in a row. It needs two, because it keeps the previous snapshot and the log after that
+snapshot.
 """
 
 from __future__ import annotations
@@ -33,12 +35,14 @@ from super_node.runtime.replies import OK, Error, Reply
 log = logging.getLogger(__name__)
 
 # A snapshot is due when applying the entries since the last snapshot has taken REPLAY_MS, plus
-# REPLAY_MS_PER_ROW for each row (item) of the state. That is about what a row adds to the cost of a snapshot.
+# REPLAY_MS_PER_ROW for each row (item) of the state. With a million rows, that is 6 s. REPLAY_MS_PER_ROW is
+# about the time that one row adds to writing a snapshot.
 REPLAY_MS = 1000.0
 REPLAY_MS_PER_ROW = 0.005
 
-# A *cooldown* follows each snapshot, and multiplies that time limit by COOLDOWN_FACTOR. Snapshots are not
-# suspended altogether, because the log could then grow so long that a restart would be slow.
+# A *cooldown* follows each snapshot. During the cooldown, the time limit above is multiplied by
+# COOLDOWN_FACTOR. A cooldown does not forbid snapshots, because the log could then grow so long that a
+# restart would be slow.
 COOLDOWN_DURATIONS = 10  # the cooldown's length, as a multiple of the snapshot's duration
 COOLDOWN_FACTOR = 3
 
@@ -48,7 +52,7 @@ LOG_BYTES = 64 << 20
 
 POLL_MS = 20.0  # how often a running job is polled
 COMPACT_EVERY_MS = 20.0  # the pause between removing two log files; each removal fsyncs the directory
-RETRY_MS = 60_000.0  # the pause after a failure that is not fatal; a client's request ignores it
+RETRY_MS = 60_000.0  # the pause after a failure that is not fatal, unless a client requests a snapshot
 
 Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], Job]
 
@@ -67,7 +71,8 @@ class Snapshots:
     """Takes snapshots and compacts the log. Owned by the worker.
 
     Call advance() at the end of a pass of the loop, when the core's effects have been executed. `applier`
-    supplies the applied configuration. `sender` names the entries that a snapshot's recipient needs next.
+    supplies the applied configuration. `sender` reports which entries must stay in the log for a follower
+    that is receiving a snapshot. `every_entries` is the number of applied entries that makes a snapshot due.
     """
 
     def __init__(
@@ -272,7 +277,7 @@ class Snapshots:
         if info.index == index and previous_index < index:
             self._compact_to = previous_index
             self._compact_at = now
-            if previous_index >= self._purge_to:
+            if previous_index >= self._purge_to:  # both kept snapshots are from after the erasure
                 self._purge_to = 0
         self._queue_replies(info.index, OK)
 

@@ -25,8 +25,8 @@ log = logging.getLogger(__name__)
 
 PROGRESS_INTERVAL_S = 2.0  # how often the progress of a long snapshot load is logged
 
-# How long a leader may delay entries for the peers that the quickest majority does not include. See
-# raft/core/replication.py.
+# A commit needs only the quickest majority. The leader may leave the other peers out of its broadcasts for
+# this long, and then sends them the entries together. See raft/core/replication.py.
 LEAVE_OUT_MS = 10.0
 
 

@@ -165,7 +165,8 @@ class StatusBoard:
     def _refusal(self) -> str:
         """Return why the other nodes permanently reject this node, and the fix. Normally return "".
 
-        The rejection of a new data directory ends once the log records that directory for this node."""
+        Peers reject a node whose data directory is not the one that their log records for its id. That
+        rejection is no longer reported once this node's log records its current directory."""
         state = self._state
         mode = self._application.mode
         if self._confirmations.is_outdated:  # the peers have seen a later state than this disk has
@@ -215,7 +216,8 @@ def _is_recorded(state: CoreState) -> bool:
 def _waiting_learners(configuration: Configuration, silent: tuple[int, ...]) -> tuple[int, ...]:
     """Return the reachable learners if too few of them exist for a promotion, and otherwise nothing.
 
-    The result has at most one learner, whose vote alone would make the number of voters even."""
+    Learners are promoted only to reach an odd number of voters. With 3 voters, for example, a single learner
+    waits for a second one. The result therefore has at most one learner."""
     learners = tuple(learner for learner in configuration.learners if learner not in silent)
     return () if is_promotion_due(len(configuration.voters), len(learners)) else learners
 

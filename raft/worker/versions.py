@@ -3,8 +3,8 @@
 The rules version is the version of the state machine's behavior that all members apply. In its handshakes,
 each node announces the newest version that it supports. Once all members support a version, the leader's
 application proposes a command that increases ReplicatedMachine.rules. From then on, a node that does not
-support that version is rejected (raft/peers/members.py). The application, which is the program that the Raft
-replicates, defines what each version means.
+support that version is rejected (raft/peers/members.py). The application, which is the program whose state is
+replicated, defines what each version means.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ class Versions:
     def of_all_members(self) -> int:
         """Return the newest version that all members support.
 
-        If that is not yet the version in force, the result is 0 while a member is not connected."""
+        If this node's newest version is in force already, return it without asking the peers. Otherwise
+        return 0 if any member has no connection to this node, because that member's version is unknown."""
         newest = self._machine.newest_rules
         if self._machine.rules == newest:  # the usual case: all members support the version in force
             return newest
@@ -37,6 +38,6 @@ class Versions:
         return min([self._machine.newest_rules, *connected])
 
     def _of_peers(self) -> list[int]:
-        """Return each peer's newest version, or 0 for a peer that is not connected."""
+        """Return each peer's newest version, or 0 for a peer that has no incoming connection to this node."""
         peers = self._state.configuration.peers(self._state.node_id)
         return [self._network.newest_rules(peer) for peer in peers]

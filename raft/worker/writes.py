@@ -2,8 +2,8 @@
 
 An entry costs many times as much as one command in it, so many commands share an entry (group commit). New
 writes therefore wait while an earlier entry of this leader is *in flight*: proposed, but not applied yet.
-Once that entry is applied, the writes wait until most of its clients have sent their next commands. Each wait
-lasts at most GATHER_MS.
+Once that entry is applied, its clients get their replies and usually send their next commands. The gathered
+writes wait for most of those commands too. Each of the two waits lasts at most GATHER_MS.
 """
 
 from __future__ import annotations
@@ -22,11 +22,14 @@ from super_node.runtime.replies import Error, Reply
 
 log = logging.getLogger(__name__)
 
-# The most commands in one entry, counted with Request.weight(). A node cannot stop in the middle of an entry.
+# The most commands in one entry, counted with Request.weight(). A node applies an entry without interruption,
+# so a long entry would delay its heartbeats.
 MAX_ENTRY_COMMANDS = 1024
-MAX_ENTRY_BYTES = 512 * 1024  # the encoded size; a larger request gets its own entry
+MAX_ENTRY_BYTES = 512 * 1024  # the limit for an entry's encoded size; a request above it gets its own entry
 GATHER_MS = 2.0  # short, so that new writes do not wait for the responses of distant peers
-EXPECTED_SHARE = 0.9  # the next entry waits for this fraction of the active clients
+# The next entry waits for this fraction of the expected requests. If 80 requests have just got their replies
+# and 20 are gathered, it waits until 90 are gathered.
+EXPECTED_SHARE = 0.9
 ARGUMENT_OVERHEAD: Final = 5  # the most bytes that encoding adds to each argument of a command
 
 
@@ -68,7 +71,8 @@ class Proposals:
     All of them belong to one term as leader. give_up() removes them when that leadership ends."""
 
     def __init__(self, core: RaftCore, requests: Requests) -> None:
-        # The requests for the next entry. A request's reads are logged with its writes, to keep their order.
+        # The requests for the next entry. If a request mixes reads and writes, all its commands enter the
+        # log, so that they run in order.
         self.gathered: list[Request] = []
         self.inflight: deque[InFlight] = deque()
         self._core = core
@@ -113,6 +117,7 @@ class Proposals:
             for command in request.commands:
                 for argument in command:
                     size += len(argument) + ARGUMENT_OVERHEAD
+            # The first request is always taken, even if it exceeds a limit by itself.
             if count and (size > MAX_ENTRY_BYTES or weight > MAX_ENTRY_COMMANDS):
                 break
             count += 1
@@ -138,7 +143,7 @@ class Proposals:
         self.hold_gathered()
         while self.inflight:
             for request in self.inflight.popleft().requests:
-                request.give_up(NOT_LEADER)
+                request.give_up(NOT_LEADER)  # replies INDETERMINATE instead, because `may_have_run` is set
 
     def hold_gathered(self) -> None:
         """Let the requests that are not in the log wait for the next leader."""

@@ -296,7 +296,7 @@ class Records:
         projection = [{"$project": {"node": 0, "applied_index": 0}}]
         pauses, days, corrections, *documents_by_kind = self._query(
             _PAUSES,
-            # A follower has at most one document a day, so this limit includes a day before the longest length.
+            # A follower has at most one document a day, so these include one from before each period.
             Query("days", of_follower, "-day", max(lengths) + 1),
             _corrections(name, min(begins)),
             Query("adjustments", of_follower | _within(tenure, "at"), "-at", count, projection),

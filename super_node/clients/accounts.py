@@ -15,7 +15,7 @@ def verify(account: str) -> None:
     if IBAN.fullmatch(account):
         _verify_iban(account)
     elif ETHEREUM.fullmatch(account):
-        _verify_ethereum(account[2:])
+        _verify_ethereum(account[2:])  # without "0x"
     elif account.startswith(OTHER):
         _verify_other(account.removeprefix(OTHER))
 
@@ -23,8 +23,8 @@ def verify(account: str) -> None:
 def email_warning(address: str) -> str:
     """Return a warning if the email address has a dot where RFC 5321 forbids one, or else "".
 
-    This is not an error, because a few providers have issued such addresses."""
-    if address.startswith(OTHER):
+    It is only a warning, because a few providers have issued such addresses."""
+    if address.startswith(OTHER):  # an account with the prefix `other:` is free text, not an email address
         return ""
     if address.startswith(".") or ".." in address or ".@" in address:
         return f"the address {address} has a misplaced dot, so most mail servers reject it: {_ADVICE}"
@@ -40,6 +40,7 @@ def _verify_other(text: str) -> None:
 
     compact = iban.compact(text).removeprefix("IBAN").removeprefix(":")
     if IBAN.fullmatch(compact):
+        # is_valid() tests the format and the checksum. Correcting the check digits leaves only the format.
         corrected = compact[:2] + iban.calc_check_digits(compact) + compact[4:]
         if iban.is_valid(corrected, check_country=False):
             _verify_iban(compact)

@@ -3,6 +3,10 @@
 A user is either defined in this node's users file, or replicated through the Raft log. security/users.py
 holds both kinds, and security/permissions.py checks their permissions. ACL SETUSER and ACL DELUSER change the
 replicated users: prepare_for_log validates these commands here, and machine/users.py executes them.
+
+`Users.by_name` has the users from the file. `Users.replicated_in_force` has the replicated users' ACL rules
+by name. It is None on a node without a users file, which ignores the replicated users. If a name is in both,
+the user from the file takes precedence.
 """
 
 from __future__ import annotations
@@ -34,7 +38,7 @@ def prepare_for_log(users: Users, arguments: Arguments) -> Error | None:
     Return the error if this node rejects the command, or else None."""
     if users.replicated_in_force is None:  # this node has no users file
         return _NO_FILE
-    if len(arguments) > 3 + MAX_ACL_ARGUMENTS:
+    if len(arguments) > 3 + MAX_ACL_ARGUMENTS:  # the rules follow the three arguments `ACL SETUSER name`
         return TOO_LONG
 
     is_set_user = arguments[1].upper() == b"SETUSER"
@@ -78,6 +82,7 @@ def _generate(_connection: Connection, arguments: Arguments) -> Reply:
     bits = integer(arguments[2]) if len(arguments) == 3 else 256
     if not 0 < bits <= _MAX_BITS:
         return Error(f"ERR ACL GENPASS wants a number of bits from 1 to {_MAX_BITS}")
+    # Return one hex digit for every 4 bits, rounded up. token_hex takes a number of bytes.
     return secrets.token_hex((bits + 7) // 8)[: (bits + 3) // 4]
 
 
@@ -85,7 +90,7 @@ def _generate(_connection: Connection, arguments: Arguments) -> Reply:
 def _users(connection: Connection, _arguments: Arguments) -> Reply:
     users = connection.server.users
     replicated = [name for name in list(users.replicated_in_force or ()) if name not in users.by_name]
-    return [*users.by_name, *replicated]  # `by_name` has the users from the file
+    return [*users.by_name, *replicated]
 
 
 @_admin("ACL LIST", arity=2, bulk=True, help="Lists the users and their permissions in ACL file format")
@@ -96,7 +101,8 @@ def _list(connection: Connection, _arguments: Arguments) -> Reply:
     lines = [user.acl for user in users.by_name.values()]
     lines += [f"user {name} {rules}" for name, rules in replicated.items() if name not in users.by_name]
 
-    # The client would be disconnected for so large a reply. The 16 bytes allow for each line's framing.
+    # A client with more than MAX_UNREAD_BYTES of unsent output is disconnected, so it gets an error instead
+    # of such a reply. The 16 bytes allow for each line's RESP framing.
     if sum(len(line) + 16 for line in lines) > MAX_UNREAD_BYTES:
         return Error("ERR the list would be too large: ask ACL USERS, and ACL GETUSER for each")
     return [*lines]

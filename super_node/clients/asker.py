@@ -21,7 +21,8 @@ from super_node.commands import Error
 from super_node.runtime.asking import TRY_AGAIN, ClusterError, NoPermissionError, cluster_error
 from super_node.security.permissions import User
 
-# The worker (the thread that runs the Raft loop) has shorter deadlines, so this expires only if it stalls.
+# The worker, which is the thread that runs the Raft loop, replies with an error when a request passes its
+# own, shorter deadline. So this timeout expires only if the worker itself has stalled.
 _REPLY_TIMEOUT_S = 60.0
 _RETRY_PAUSE_S = 0.2
 _READ_BYTES = 65536
@@ -33,10 +34,10 @@ class UserAsker:
     The class implements the interface BatchAsker (runtime/asking.py).
 
     An asker belongs to one thread, and blocks until the worker replies. So it must not be used on the worker,
-    which would wait for itself, or on the HTTP thread, which must not block."""
+    which would wait for itself. Nor may it be used on the HTTP server's thread, which must never block."""
 
     def __init__(self, user: User, serve: Callable[[socket.socket], None], retry_s: float = 0.0) -> None:
-        """Create an asker. `serve` passes a socket to the port, as a connection of this user.
+        """Create an asker. `serve` makes the node's Redis port take over a socket as a client of this user.
 
         While the cluster is unavailable, commands are retried for `retry_s` seconds. A retry repeats the
         whole pipeline, so send only idempotent commands if `retry_s` is not 0."""
@@ -100,7 +101,7 @@ class UserAsker:
         try:
             sock = self._connected()
             while len(replies) < len(commands):
-                if (reply := reader.gets()) is not False:
+                if (reply := reader.gets()) is not False:  # False means that no complete reply has arrived
                     replies.append(reply)
                 elif unsent and not _must_read_first(sock):
                     unsent = unsent[sock.send(unsent) :]
@@ -110,7 +111,7 @@ class UserAsker:
                     raise ConnectionResetError
         except OSError as error:
             self.close()
-            if self._user.revoked:
+            if self._user.revoked:  # the node closes the connections of a user who is changed or deleted
                 raise NoPermissionError(f"NOPERM user {self._user.name} has changed: log in again") from None
             raise ClusterError(
                 "INDETERMINATE this node did not reply: it may be stopping, or at limits.max_clients"
@@ -128,7 +129,8 @@ class UserAsker:
 def _must_read_first(sock: socket.socket) -> bool:
     """Wait until the socket is readable or writable, and return whether it is readable.
 
-    The port stops reading while its replies are unread, so sending a large batch in one go would deadlock."""
+    The node stops reading a client's commands while that client leaves replies unread. If the asker sent a
+    large pipeline without reading in between, each side would wait for the other."""
     poll = select.poll()
     poll.register(sock, select.POLLIN | select.POLLOUT)
     if not (ready := poll.poll(_REPLY_TIMEOUT_S * 1000)):

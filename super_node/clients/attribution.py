@@ -24,10 +24,13 @@ from super_node.security.permissions import User
 
 def concerns_ledger(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether the ledger needs the user of this command, or of a command inside it."""
-    if not connection.server.users.digest and not connection.is_page:  # no digest: no users file
+    # `digest` is the hash of the users file, and is empty without one. `is_page` marks the node's web pages.
+    if not connection.server.users.digest and not connection.is_page:
         return False
 
-    if connection.queue is None:  # outside MULTI, only ONCE (Reach.COMMAND) contains another command
+    if connection.queue is None:  # the client is not inside MULTI
+        # Reach.COMMAND marks the commands that wrap another command, which begins at `arguments[3]`:
+        # `ONCE session seq COMMAND …` and `FLEET APPLY run COMMAND …`.
         inner_commands = [lookup(arguments[3:]) if command.reach is Reach.COMMAND else command]
     elif command.name == b"EXEC":
         inner_commands = [lookup(queued) for queued in connection.queue.commands]
@@ -54,10 +57,13 @@ def may_be_behind(connection: Connection, command: Command, arguments: Arguments
     """Return whether this node must catch up with the log before it can decide to wrap the command.
 
     The rules version is the version of the state machine's behavior that all members apply
-    (runtime/rules.py). Wrapping requires the version Rules.OWNERS. The leader may have activated that version
-    in an entry that this node has not applied yet. The command would then be recorded without its user.
+    (runtime/rules.py). Wrapping requires the version Rules.OWNERS. Suppose that the connected members support
+    that version (`known_rules`), but it is not active on this node (`rules_in_force`). The leader may then
+    have activated it in an entry that this node has not applied yet. Unless the node applies that entry
+    first, it would send the command unwrapped, and the ledger would record the command without its user.
 
-    FOLLOWER JOIN does not wait, because it needs its user only to reverse an admin's removal."""
+    FOLLOWER JOIN, with which a service enrolls, does not wait. Its user matters only if an admin has removed
+    that service before."""
     backend = connection.server.backend
     return (
         command.name != b"FOLLOWER JOIN"
@@ -76,14 +82,16 @@ def is_wrapped(connection: Connection, command: Command, arguments: Arguments) -
 
 
 def is_in_browser(connection: Connection) -> bool:
-    """Return whether to mark the commands as sent from a web page. See ledger/enrollment/edits.py."""
+    """Return whether to mark the commands as sent from a web page.
+
+    The ledger then records which values were last set in a browser (ledger/enrollment/edits.py)."""
     return connection.is_page and connection.server.backend.rules_in_force() >= Rules.BROWSER_EDITS
 
 
 def wrapped(user: User, arguments: Arguments, *, logged: bool, in_browser: bool = False) -> Arguments:
     """Return the command inside ~BY if it goes into the Raft log (`logged`), or else inside ~FOR.
 
-    A user has the role of an admin if the user may run FOLLOWER RETIRE."""
+    A user has the role of an admin if the user may run FOLLOWER RETIRE, which removes a service."""
     role = ADMIN if user.may_run(COMMANDS[b"FOLLOWER RETIRE"]) else USER
     if user.owner:
         role = f"{OWNER}{user.owner}"

@@ -30,7 +30,7 @@ class BulkQueue:
     def take(self) -> list[Request]:
         """Return a list with the next request, or an empty list if no request can start now.
 
-        A request starts only after the previous request has ended. Its cost is checked when it starts,
+        A request starts only after the previous request has ended. A request's cost is checked only now,
         because the data may have grown while the request waited."""
         if not self.waiting or (self._running is not None and not self._running.done):
             return []
@@ -47,8 +47,8 @@ class BulkQueue:
     def _on_replies(self, on_done: OnDone, replies: list[bytes]) -> None:
         """Pass on the replies of the running request, and wake the worker for the next request.
 
-        If the cluster has no leader, fail all waiting requests with the same error. Otherwise they would time
-        out one after another."""
+        If the running request has failed with CLUSTERDOWN, give that error to all waiting requests at once.
+        Without this, each of them would wait for a leader in turn, until its own timeout."""
         on_done(replies)
 
         while self.waiting and replies[-1].startswith(b"-CLUSTERDOWN"):

@@ -3,9 +3,11 @@
 To catch up, the node makes a linearizable read of the internal command ~VERSION. The read returns once the
 node has applied every entry that was committed before the read began.
 
-Connection.caught_up holds the outcome. A success is valid only for the next command, or for consecutive RAFT
-BACKUP commands that were read from the socket together. A failure is valid for all commands that were read
-together, so that a pipeline does not wait for an unreachable quorum once per command.
+Connection.caught_up holds the outcome. After a success, one command runs, and the next command that needs it
+catches up again. The exception is RAFT BACKUP, with which a client downloads a backup in many pieces:
+consecutive RAFT BACKUP commands that were read from the socket together share one success. A failure applies
+to all commands that were read together, so that a pipeline does not wait for an unreachable quorum once per
+command.
 
 Only the worker, the thread that runs the Raft loop, may call this module.
 """
@@ -28,17 +30,19 @@ class Need(Enum):
 
     MUST = auto()  # the command is rejected
     TRY = auto()  # the command runs on the node's possibly stale state
-    BRIEFLY = auto()  # like TRY, but the node does not wait for an election (Request.is_brief)
+    # Like TRY, but the attempt has a quarter of the usual deadline, and does not wait for an election.
+    BRIEFLY = auto()
 
 
 def need_of(connection: Connection, command: Command, arguments: Arguments) -> Need | None:
     """Return how much the command needs the node to catch up, or None if the command does not wait."""
     queued = connection.queue is not None  # the client is inside MULTI
     if command.reach is Reach.MESSAGE:  # PUBLISH or SPUBLISH
-        # Only a replicated user (clients/logins.py) has a rules_hash. Such a user may have lost permissions
-        # in an entry that this node has not applied. Inside MULTI, the transaction's log entry checks that.
+        # Only a user who is stored in the replicated state has a `rules_hash`, the hash of its ACL rules.
+        # Such a user may have lost permissions in an entry that this node has not applied. Inside MULTI there
+        # is no need to wait: EXEC goes through the log, and fails there if the user has changed.
         return Need.MUST if connection.user.rules_hash and not queued else None
-    if command.name == b"INFO":
+    if command.name == b"INFO":  # its count of keys should include the writes that have been acknowledged
         return Need.BRIEFLY if not queued and counts_keys(arguments) else None
     if command.name in _TOPOLOGY_COMMANDS:
         # Cluster clients request the topology as soon as their node fails, and cache the reply for a while. A
@@ -59,8 +63,9 @@ def need_of(connection: Connection, command: Command, arguments: Arguments) -> N
 def request(connection: Connection, briefly: bool) -> Request:
     """Return a request that catches up, and stores the outcome in `connection.caught_up`.
 
-    A failed brief attempt is stored as OK. Its command runs anyway, and the next command that needs the node
-    to catch up makes an attempt of its own."""
+    With `briefly` (Need.BRIEFLY), even a failure is stored as OK. The waiting command runs in either case. A
+    stored failure would also reject the later commands of the pipeline, whereas after OK they make an attempt
+    of their own, with the full deadline."""
 
     def store_outcome(failure: Error | None) -> None:
         connection.caught_up = OK if failure is None or briefly else failure

@@ -74,7 +74,7 @@ def _clients(status: NodeStatus, server: ServerState) -> _Fields:
 
 def _memory(_status: NodeStatus, server: ServerState) -> _Fields:
     clients = list(server.connections.values())
-    pages = int(Path("/proc/self/statm").read_text().split()[1])
+    pages = int(Path("/proc/self/statm").read_text().split()[1])  # the resident set size
     used = pages * resource.getpagesize()
     peak = max(used, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024)
     return {
@@ -128,8 +128,8 @@ def _stats(status: NodeStatus, server: ServerState) -> _Fields:
 def _command_stats(_status: NodeStatus, server: ServerState) -> _Fields:
     """Return the Commandstats section.
 
-    `usec` is measured only for commands that become a request for the Raft loop. It is the time until the
-    reply, so it includes the log, the disks and the network."""
+    `usec` is measured only for commands that become a request for the Raft loop, such as GET and SET. It is
+    the time until the reply, which includes waiting for the disks and for the other nodes."""
     meter = server.meter
     calls = by_shown_name(meter.calls)
     seconds = by_shown_name(meter.seconds)
@@ -164,6 +164,7 @@ def _replication(status: NodeStatus, _server: ServerState) -> _Fields:
         fields["master_link_status"] = "up" if leader is not None else "down"
     else:
         others = (member for member in status.members if member.id != status.node_id)
+        # The time of each peer's last reply. For a peer that has never replied, `lag` counts from the start.
         heard_s = {contact.peer: contact.heard_monotonic_s for contact in status.heard}
         for number, member in enumerate(others):
             state = "down" if member.id in status.silent else "online"
@@ -257,9 +258,11 @@ def _wanted_sections(arguments: Arguments) -> set[str]:
 def counts_keys(arguments: Arguments) -> bool:
     """Return whether the reply to this INFO command may include the Keyspace section.
 
-    If so, the node first tries to catch up with the log, because the leader acknowledges a write before the
-    other nodes have applied it. This function runs in the Raft loop, which must not be delayed. So it returns
-    True for a command with very many arguments, without parsing them."""
+    If so, the node first tries to apply all committed log entries. Otherwise its count of keys could miss a
+    write that the leader has already acknowledged.
+
+    This function runs in the Raft loop, which must not be delayed. So if the command has more arguments than
+    there are sections, it returns True without parsing them."""
     return len(arguments) > len(_SECTIONS) or "keyspace" in _wanted_sections(arguments)
 
 
@@ -275,8 +278,8 @@ def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
     """Return `key:value` lines. Lists are separated by commas, and a node id of 0 means none.
 
     `rules` is the version of the state machine's behavior that all members apply (runtime/rules.py). A digest
-    is a hash that the members compare. `threads` names all live threads of this process, so that a missing
-    thread is noticed."""
+    is a hash of the replicated state, which the members compare. `threads` names all live threads of this
+    process, so that a thread that has died is noticed. NodeStatus explains the other fields."""
     status = connection.server.backend.status()
     fields: _Fields = {
         "node_id": status.node_id,
@@ -386,7 +389,9 @@ def _shard(status: NodeStatus) -> list[Member]:
 
 @_command("CLUSTER SLOTS", arity=2, help="Returns the slot ranges and their nodes")
 def _cluster_slots(connection: Connection, _arguments: Arguments) -> Reply:
-    """Return the slot range. As in Redis, omit unreachable replicas, since clients connect to every node."""
+    """Return the one slot range, with the leader and the reachable replicas.
+
+    As in Redis, unreachable replicas are omitted, because clients connect to every node in the reply."""
     status = connection.server.backend.status()
     nodes: list[Reply] = [
         [member.host, member.client_port, cluster_id(status.cluster_name, member.id), []]
@@ -394,7 +399,7 @@ def _cluster_slots(connection: Connection, _arguments: Arguments) -> Reply:
         if member.id == status.leader_id or member.id not in status.silent
     ]
 
-    # node-redis never asks again after an empty reply.
+    # Without a leader, the reply is empty. node-redis would never ask again after that, so it gets an error.
     if not nodes and connection.library.startswith(b"node-redis"):
         return Error(f"CLUSTERDOWN node {status.node_id} knows of no leader; ask another node, or again")
     return [[0, _LAST_SLOT, *nodes]] if nodes else []
@@ -420,7 +425,10 @@ def _cluster_shards(connection: Connection, _arguments: Arguments) -> Reply:
 
 
 def _offset(status: NodeStatus, member: Member) -> int:
-    """Return the index up to which the member's log is known to match the leader's log."""
+    """Return a member's replication offset, which is a log index.
+
+    For this node, it is the last index of its log. For another member, it is Raft's matchIndex, or 0 if this
+    node has none for that member."""
     if member.id == status.node_id:
         return status.last_log_index
     return dict(status.match).get(member.id, 0)

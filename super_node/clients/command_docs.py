@@ -63,6 +63,7 @@ class Argument(NamedTuple):
 
 def parse_arguments(description: Command) -> tuple[Argument, ...]:
     """Return the arguments in a command's `use`. Raise ValueError if `use` does not follow the notation."""
+    # After the command's name, each bracket is a piece, and so is each word between spaces and brackets.
     pieces = deque(re.findall(r"[\[\]]|[^\s\[\]]+", description.use[len(description.name) :]))
     parsed = _choice(pieces) if pieces else ()
     if pieces:
@@ -94,7 +95,7 @@ def _sequence(pieces: deque[str]) -> tuple[Argument, ...]:
         elif not piece.isupper():
             parsed += (Argument(piece, _TYPES.get(piece, "string")),)
         elif pieces and (pieces[0].islower() or "|" in pieces[0][1:]):
-            # A token with its values, such as "EX seconds".
+            # A token with values, as in "EX seconds", or with a choice, as in "TYPE NORMAL|MASTER".
             parsed += (_as_one(_sequence(pieces))._replace(token=piece),)
         else:
             parsed += (_token(piece),)
@@ -123,6 +124,7 @@ def _token(text: str) -> Argument:
 
 
 def _as_one(parts: tuple[Argument, ...]) -> Argument:
+    """Return a single argument unchanged, and several arguments as one "block"."""
     return parts[0] if len(parts) == 1 else _group("block", parts)
 
 
@@ -225,6 +227,9 @@ def _entry(name: bytes) -> Reply:
 
 
 def _fields(description: Command, subcommands: list[Reply]) -> Reply:
+    """Return name, arity, flags, first key, last key, key step, three empty lists, and the subcommands.
+
+    In Redis, the three lists have the ACL categories, the tips and the key specifications."""
     flags: list[Reply] = [Simple(_FLAGS[description.kind])] if description.kind in _FLAGS else []
     if description.group == "pubsub":
         flags.append(Simple("pubsub"))

@@ -43,7 +43,7 @@ from super_node.settings import Settings
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter
 
-# The Redis version whose behaviour clients may rely on. With its cache on, redis-py rejects older versions.
+# The Redis version that the node reports. With client-side caching on, redis-py rejects a server below 7.4.
 REDIS_VERSION = "7.4.0"
 
 TARGET_REPLY_BYTES: Final = 4 * 1024 * 1024  # batches are sized so that their replies stay roughly below this
@@ -54,7 +54,8 @@ MAX_PUSH_BYTES = 8 * 1024 * 1024  # replaces MAX_UNREAD_BYTES for a subscriber, 
 PRE_AUTH_ARGUMENTS = 10  # the most arguments in one command
 PRE_AUTH_ARGUMENT_BYTES = 16 * 1024  # the longest argument
 PRE_AUTH_UNREAD_BYTES = 64 * 1024  # replaces MAX_UNREAD_BYTES
-PRE_AUTH_LOOKUPS = 8  # the most lookups of replicated users; each costs the leader a round trip to a quorum
+# How often the node will catch up for such a client. Each time costs the leader a round trip to a quorum.
+PRE_AUTH_LOOKUPS = 8
 MAX_WRONG_PASSWORDS = 3  # a connection is closed after this many failed logins
 GRACE_S = 10.0  # how long a client has to log in, and how long it may keep sending after a protocol error
 
@@ -88,7 +89,7 @@ class Connection:
         self.batch_limit = 32  # the most commands that the next batch may have
         self.batch_size = 0  # the number of commands in the latest batch
         self.reply_bytes = 0  # the size of the latest batch's replies
-        self.busy = False  # a batch is in progress
+        self.busy = False  # a batch is in progress, or the node is catching up for this connection
         self.request: Request | None = None  # the reads and writes of the batch in progress
         self.registered = False  # the socket is registered with the worker's poller
         self.poked = False  # the connection is in ServerState.ready
@@ -115,7 +116,7 @@ class Connection:
         self.lookup_error: Error | None = None  # set if that lookup has failed
         self.user: User = users.default if self.pending_certificate_user else users.initial_user(name)
 
-        self.protocol = 2
+        self.protocol = 2  # the RESP version
         self.name = b""
         self.library = b""
         self.library_version = b""
@@ -162,8 +163,8 @@ class Connection:
     def _buffer_output(self, data: bytes) -> None:
         self.output += data
         if len(self.output) == len(data):
-            # The buffer was empty until now. epoll may already have reported the socket as writable, and it
-            # does not repeat that event.
+            # The buffer was empty until now, so ask the worker to flush it. Waiting for epoll is not enough:
+            # it may already have reported the socket as writable, and it does not repeat that event.
             self.poke()
 
         limit = MAX_PUSH_BYTES if self.subscribed else MAX_UNREAD_BYTES
@@ -183,9 +184,10 @@ class Connection:
     def deliver(self, replies: list[bytes]) -> None:
         """Send a batch's replies, and free the connection for the next batch.
 
-        No wake-up is lost when the client-handler thread calls this method. The worker writes
-        `may_have_input` and then reads `busy`, while this method writes `busy` and then reads
-        `may_have_input`. So at least one thread sees the other thread's write, as in Dekker's algorithm.
+        The client-handler thread can call this method just as new input arrives, and that input must not be
+        overlooked. The worker sets `may_have_input` and then reads `busy`, while this method clears `busy`
+        and then reads `may_have_input`. As in Dekker's algorithm, at least one thread sees the other's write.
+        So either the worker reads the input at once, or this method pokes the worker.
         """
         data = replies[0] if len(replies) == 1 else b"".join(replies)
         self.reply_bytes = len(data)
@@ -196,13 +198,14 @@ class Connection:
         self.busy = False
         has_input = self.may_have_input or bool(self.backlog) or self.parser.ready
         must_close = self.closing or self.server.stopping or self.parser.error is not None
-        # For a client that is not logged in, the worker must enforce the time limit (clients/port.py).
+        # If the client is not logged in, the worker must start the GRACE_S for logging in (clients/port.py).
         if has_input or must_close or not self.user.logged_in:
             self.poke()
 
     def close(self) -> None:
         """Close the socket, unless it is already closed. Replies that arrive later are discarded."""
-        with self._lock:  # no other thread may be in send() when the descriptor's number becomes reusable
+        # Without the lock, a send() on another thread could write to a new socket that reuses the descriptor.
+        with self._lock:
             if self.closed:
                 return
             self.closed = True
@@ -256,7 +259,7 @@ class Queue:
         return error
 
     def all_commands(self) -> list[Arguments]:
-        """Return the commands in the order in which they run."""
+        """Return the commands in the order in which they run: first `commands`, then `local`."""
         return [*self.commands, *[arguments for _, arguments in self.local.values()]]
 
     @property
@@ -321,7 +324,7 @@ class ServerState:
         self._quiet_log = QuietLog(logging.getLogger(__name__))
 
     def warn(self, cause: str, address: str, text: str) -> None:
-        """Log a warning that any client can trigger at will, at most once a minute per host and cause."""
+        """Log a warning at most once a minute per host and cause, so that a client cannot flood the log."""
         self._quiet_log.warning(cause, f"client {address.rpartition(':')[0]}", text)
 
     def _close_revoked(self) -> None:
@@ -341,7 +344,7 @@ class ServerState:
             if name not in PLAIN:  # PLAIN has the simple one-word commands, such as GET and SET
                 name = name_of(commands[run_start])
             elif run_end < len(commands) and commands[run_end][0] == name:
-                continue
+                continue  # the run goes on
             calls[name] = calls.get(name, 0) + run_end - run_start
             run_start = run_end
 
@@ -360,14 +363,14 @@ class ServerState:
         took_s = monotonic() - connection.last_s
         count = request.count
         if took_s >= SLOW_S and name_of(request.commands[0]) in (b"FLEET TEST", b"FLEET TESTALL"):
-            return  # these commands wait for a monitored service, so their time says nothing about this node
+            return  # these commands wait for an outside service, so their time says nothing about this node
 
         times = meter.writes if request.writes else meter.reads
         times.add(took_s, count)
         name = connection.last_command
         seconds = meter.seconds
         seconds[name] = seconds.get(name, 0.0) + took_s * count
-        if took_s >= SLOW_S * meter.slow_factor:
+        if took_s >= SLOW_S * meter.slow_factor:  # the factor grows with the round trip time between nodes
             self._record_slow(connection, request.commands[0], took_s)
 
     def _record_outcomes(self, connection: Connection, replies: list[bytes], reads: bool) -> None:
@@ -381,23 +384,24 @@ class ServerState:
             kind = reply[0]
             if kind == _MINUS:
                 meter.failed(reply)
-                # NOSCRIPT gets no warning, because a library then retries with the script's text.
+                # Only EVAL gets this error. EVALSHA gets NOSCRIPT, after which a library retries with EVAL.
                 if reply.startswith(_UNKNOWN_SCRIPT):
                     self.warn("script", connection.address, f"was answered: {reply[1:].decode().strip()}")
             elif reads and kind in (_DOLLAR, _UNDERSCORE):
-                if kind == _DOLLAR and reply[1] != _MINUS:
+                if kind == _DOLLAR and reply[1] != _MINUS:  # a null is "$-1" in RESP2, and "_" in RESP3
                     meter.hits += 1
                 else:
                     meter.misses += 1
 
     def _record_slow(self, connection: Connection, arguments: Arguments, took_s: float) -> None:
         """Add a command to the slow log, without its secrets. For a pipeline, pass the first command."""
-        arguments = unwrapped(arguments)
+        arguments = unwrapped(arguments)  # without the internal wrappers that name the user, such as ~AS
         name = name_of(arguments)
         if name.upper() == b"ONCE":
-            name = name_of(arguments[3:])  # the command inside `ONCE session seq`
+            # `ONCE session seq COMMAND …` makes COMMAND safe to retry. Record it under COMMAND's name.
+            name = name_of(arguments[3:])
         elif name == b"ACL SETUSER":
-            arguments = arguments[:3]  # only users who may run ACL LIST may see password hashes
+            arguments = arguments[:3]  # drop the ACL rules, which can contain password hashes
         if name in _WITH_SECRETS:
             arguments = name.split()
         if not name:  # an internal command, such as the ~EXEC that is submitted for EXEC

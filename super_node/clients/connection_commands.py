@@ -1,6 +1,13 @@
 """Commands that a node executes without the Raft log, such as HELLO, AUTH, CLIENT, SCRIPT and CONFIG GET.
 
-Each command's function takes the connection and the command's arguments.
+Each command's function takes the connection and the command's arguments. These options of the decorators
+occur (commands.py explains all of them):
+
+    quick         The thread that runs the Raft loop executes the command, not the client-handler thread.
+    at_once       Inside MULTI, the command is executed instead of being queued.
+    subscribed    A RESP2 client can send the command while it is subscribed.
+    Reach.OPEN    A client can send the command before it has logged in.
+    bulk          The command can work through many rows, so clients/costs.py limits it inside MULTI.
 """
 
 from __future__ import annotations
@@ -106,7 +113,7 @@ def _client_list(connection: Connection, arguments: Arguments) -> Reply:
         if client_type in (b"NORMAL", b"PUBSUB"):
             clients = [client for client in clients if client.subscribed == subscribed]
         else:
-            clients = []  # the other nodes connect to another port
+            clients = []  # no client is a master or a replica, because nodes connect to another port
     elif option == b"ID" and len(arguments) > 3:
         try:
             numbers = {int(argument) for argument in arguments[3:]}
@@ -216,7 +223,8 @@ def _quit(connection: Connection, _arguments: Arguments) -> Reply:
 )
 def _reset(connection: Connection, _arguments: Arguments) -> Reply:
     connection.server.subscriptions.remove(connection)
-    # `lookups` limits the work that a client can cause before it logs in, so only a login may clear it.
+    # `lookups` counts the linearizable reads that the client has caused before logging in, and is limited.
+    # If RESET always cleared it, a client could evade that limit without ever logging in.
     if connection.user.logged_in:
         connection.lookups = 0
     connection.reset_session()
@@ -254,8 +262,9 @@ def _auth(connection: Connection, arguments: Arguments) -> Reply:
 def _login(connection: Connection, name: bytes, password: bytes) -> User:
     """Return the user with this name and password, or raise RefusedError.
 
-    The connection is closed after MAX_WRONG_PASSWORDS failures. A transaction can contain further attempts,
-    which run before the connection closes. They fail without a check of the password."""
+    The connection is closed after MAX_WRONG_PASSWORDS failures. However, a transaction can queue more AUTH
+    commands than that, and all of them run before the connection closes. So the attempts beyond the limit
+    fail without a check of the password."""
     if connection.wrong_passwords < MAX_WRONG_PASSWORDS:
         user = connection.server.users.login(
             name.decode("utf-8", "backslashreplace"),
@@ -309,7 +318,8 @@ def _hello(connection: Connection, arguments: Arguments) -> Reply:
         return _HELLO_NEEDS_AUTH
 
     _switch_user(connection, user)
-    connection.tracking = connection.tracking and protocol == 3  # RESP2 has no pushes
+    # RESP2 ends CLIENT TRACKING, whose invalidations are sent as RESP3 pushes.
+    connection.tracking = connection.tracking and protocol == 3
     connection.protocol = protocol
     connection.name = name
 

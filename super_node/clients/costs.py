@@ -1,11 +1,11 @@
 """Estimates how long bulk commands would take on this node's data, and rejects those that would stall it.
 
 A bulk command can work through many keys or rows in one call. The node that receives the command decides
-whether to pass it on. If that takes an estimate, the node first applies all committed log entries. No other
-node repeats the decision, so nodes of different releases may have different estimates.
+whether to accept it. If the decision needs an estimate, the node first applies all committed log entries. The
+other nodes apply a logged command without estimating it again, so a new release can safely change the costs.
 
-Some bulk commands work on the ledger, the part of the replicated state with the scored services (followers),
-their points and their pay.
+Some bulk commands work on the ledger, the part of the replicated state with the services that the cluster
+scores, their points and their pay. In this file, a *follower* is such a service, never a Raft follower.
 
 Costs are in microseconds of uncompiled Python. Only the worker, the thread that runs the Raft loop, may call
 this module.
@@ -41,9 +41,11 @@ from super_node.machine.strings import KeyValue
 
 BUDGET_US = 200_000  # below the shortest election timeout of the default settings
 FEW_BULK = 16  # in a transaction with at most this many bulk commands, only slow patterns are estimated
-# A pattern's effort is how often matching may examine each byte of a name (commands.Glob). A pattern is
-# *slow* if its effort exceeds MOST_EFFORT. For a key or channel up to this length, even a slow pattern costs
-# little more than a pattern with MOST_EFFORT.
+
+# A pattern's *effort* is the most times that matching examines each byte of a name (commands.Glob). It is 0
+# for `a*b`, 1 for `*abc*`, and 3 for `*a?c*`. A pattern is *slow* if its effort is above the threshold
+# MOST_EFFORT (64). On a key or channel of at most SHORT_NAME_BYTES, even a slow pattern costs little more
+# than a pattern at that threshold. So matching_long_names() counts only the longer names.
 SHORT_NAME_BYTES = 512
 
 _COMMAND_US = 10  # per bulk command
@@ -51,7 +53,7 @@ _NAME_US = 0.15  # per key or channel that is examined
 _MATCH_US = 0.5  # per key or channel that matches
 _COMPARISON_US = 0.006  # per byte of a name and per unit of the pattern's effort (commands.Glob)
 _SAMPLE = 32  # the number of names from which the fraction of matches is estimated
-_BUCKET = 32  # the number of keys that a page of SCAN may have beyond its COUNT
+_BUCKET = 32  # an allowance for the keys beyond COUNT in a page of SCAN, which consists of whole hash buckets
 
 _TOO_MUCH_WORK = (
     "its bulk commands, such as KEYS and SCAN, would go through too much data in one step: send them outside "
@@ -64,7 +66,7 @@ _SLOW_PATTERN = (
 
 
 def depends_on_data(connection: Connection, command: Command, arguments: Arguments) -> bool:
-    """Return whether the command's admission depends on the node's data.
+    """Return whether the node must estimate the command's cost on its data before it accepts the command.
 
     A command inside a transaction is checked only when EXEC arrives."""
     queue = connection.queue
@@ -74,7 +76,11 @@ def depends_on_data(connection: Connection, command: Command, arguments: Argumen
 
 
 def _without_once(command: Command, arguments: Arguments) -> Arguments:
-    """Return the command inside `ONCE session seq`, or any other command unchanged."""
+    """Return the command inside a wrapper, or any other command unchanged.
+
+    Reach.COMMAND marks the two wrappers. `ONCE session seq COMMAND …` keeps a retry from running COMMAND
+    again. `FLEET APPLY run COMMAND …` runs COMMAND only if the client holds the lease for changing followers.
+    """
     return arguments[3:] if command.reach is Reach.COMMAND else arguments
 
 
@@ -83,7 +89,9 @@ def _needs_estimate(queue: Queue) -> bool:
 
 
 def why_not_run(connection: Connection, command: Command, arguments: Arguments) -> Error | None:
-    """Return an error if a command outside a transaction would stall the node, or else None."""
+    """Check a single command outside MULTI. Return an error if it would stall the node, or else None.
+
+    Only a slow pattern can cause that error. For a transaction, see why_not_executed()."""
     if connection.queue is not None or not depends_on_data(connection, command, arguments):
         return None
 
@@ -92,7 +100,7 @@ def why_not_run(connection: Connection, command: Command, arguments: Arguments) 
 
 
 def why_not_executed(server: ServerState, queue: Queue) -> Error | None:
-    """Return an error if the transaction would stall the nodes, or else None."""
+    """Check a whole transaction at EXEC. Return an error if it would stall the nodes, or else None."""
     if not _needs_estimate(queue):
         return None
 
@@ -101,7 +109,10 @@ def why_not_executed(server: ServerState, queue: Queue) -> Error | None:
 
 
 def _why_too_costly(server: ServerState, commands: list[Arguments], bulk_count: int) -> str:
-    """Return the reason why the commands exceed BUDGET_US, or "" if they do not."""
+    """Return the reason why the commands exceed BUDGET_US, or "" if they do not.
+
+    `bulk_count` is the number of bulk commands among them. Above FEW_BULK, each bulk command counts with its
+    full cost. Otherwise only the matching of slow patterns against long names counts."""
     data = _Data(server)
     total_us = 0.0
     for command, arguments in _with_descriptions(commands):
@@ -118,6 +129,7 @@ def _why_too_costly(server: ServerState, commands: list[Arguments], bulk_count: 
 
 
 def _with_descriptions(commands: Iterable[Arguments]) -> Iterator[tuple[Command, Arguments]]:
+    """Yield each command's record from commands.py together with its arguments. Skip invalid commands."""
     for arguments in commands:
         command = lookup(arguments)
         if isinstance(command, Command):
@@ -139,6 +151,7 @@ def _pattern_in(arguments: Arguments) -> bytes:
 def _has_slow_pattern(arguments: Arguments) -> bool:
     try:
         pattern = _pattern_in(arguments)
+        # The effort never exceeds the pattern's length, so a short pattern need not be compiled.
         return len(pattern) > MOST_EFFORT and compile_glob(pattern).effort > MOST_EFFORT
     except RefusedError:
         return False
@@ -161,6 +174,8 @@ class _Data:
 
         A write on keys, or a script, is assumed to create every key that it names. Any other write is assumed
         to create one row for every four arguments."""
+        # `calls` is set only for the scripts, `EVAL script numkeys …` and EVALSHA. Every argument after
+        # `numkeys` is counted as a key.
         if command.on is KeyValue or command.calls is not None:
             keys = command.keys_in(arguments) if command.calls is None else arguments[3:]
             self._new_keys.update((key, None) for key in keys if key not in self._kv.values)
@@ -171,23 +186,29 @@ class _Data:
                 self._new_followers += 1
 
     def rows(self, existing: int, limit: float = float("inf")) -> float:
-        """Return how many rows one command can reach in a table that has `existing` rows now."""
+        """Return how many rows one command can reach in a table that has `existing` rows now.
+
+        `limit` is the most rows that the command handles in one call."""
         return min(existing + self._new_rows, limit)
 
     def followers(self, limit: float = float("inf")) -> float:
-        """Return how many followers (scored services) one command can reach."""
+        """Return how many followers (scored services) a command reaches if it handles at most `limit`."""
         return min(len(self.ledger.followers.in_order) + self._new_followers, limit)
 
     def users(self) -> float:
-        """Return how many users there are."""
+        """Return the number of users in this node's users file plus the number of replicated users."""
+        # `by_name` has the file's users. `replicated_in_force` has the users that ACL SETUSER has created, or
+        # is None if the node has no users file and therefore ignores them.
         return self.rows(len(self.server.users.by_name) + len(self.server.users.replicated_in_force or ()))
 
     def matching(self, arguments: Arguments) -> float:
-        """Return the cost of KEYS, SCAN or PUBSUB CHANNELS. Raise RefusedError for invalid arguments."""
+        """Return the microseconds that KEYS, SCAN or PUBSUB CHANNELS needs to match its pattern.
+
+        Raise RefusedError for invalid arguments."""
         pattern = _pattern_in(arguments)
         glob = compile_glob(pattern)
         compile_us = 30 + 15 * pattern.count(b"*") + 2 * len(pattern)
-        cost_us = 0.0 if is_prefix_pattern(pattern) else compile_us
+        cost_us = 0.0 if is_prefix_pattern(pattern) else compile_us  # `prefix*` needs no regular expression
 
         # Estimating takes time too, so the costly steps are skipped once the budget is exceeded.
         for names in self._names(arguments):
@@ -201,7 +222,9 @@ class _Data:
         return cost_us
 
     def matching_long_names(self, arguments: Arguments) -> float:
-        """Return the cost of matching only the long names. Raise RefusedError for invalid arguments."""
+        """Return the microseconds for matching the pattern against the names longer than SHORT_NAME_BYTES.
+
+        Raise RefusedError for invalid arguments."""
         lengths = (length for names in self._names(arguments) for length in map(len, names))
         long_bytes = sum(length for length in lengths if length > SHORT_NAME_BYTES)
         return _COMPARISON_US * compile_glob(_pattern_in(arguments)).effort * long_bytes
@@ -215,9 +238,11 @@ class _Data:
             channels = subscriptions.channels if subcommand == b"CHANNELS" else subscriptions.shards
             return [list(channels)]  # a copy, because the client-handler thread owns the subscriptions
 
+        # A valid cursor is a 64-bit number, which has at most 20 digits.
         if name == b"SCAN" and (cursor := arguments[1]).isdigit() and len(cursor) <= 20:
             _, count, _ = scan_options(arguments[2:])
-            # Use the actual page if it is smaller than the whole keyspace and is cheap to fetch here.
+            # Fetch the page that SCAN would return, if COUNT is below the number of keys and fetching takes
+            # less than a tenth of the budget. Otherwise assume that SCAN examines all keys.
             if count < len(self._kv.values) + len(self._new_keys) and count * _NAME_US < BUDGET_US / 10:
                 new_keys = [self._longest_new_key] * min(len(self._new_keys), count + _BUCKET)
                 _, page = self._kv.index.page(int(cursor), count)
@@ -231,16 +256,24 @@ def _default_cost(_data: _Data, _arguments: Arguments) -> float:
 
 
 def _count(argument: bytes, default: int, limit: int) -> int:
+    """Return a count argument as a number of at most `limit`, or `default` if it is not a number."""
     return min(int(argument[:20]), limit) if argument.isdigit() else default
 
 
 def _follower_list(data: _Data, arguments: Arguments) -> float:
+    """Return the cost of `FOLLOWER LIST cursor [COUNT n] [STATE state]`. The default COUNT is 100.
+
+    With STATE, the command may examine up to MAX_EXAMINED followers to find those that it returns."""
     options = dict(zip(map(bytes.upper, arguments[3::2]), arguments[4::2], strict=False))
     returned = data.followers(_count(options.get(b"COUNT", b""), 100, MAX_EXAMINED))
     return 0.8 * returned + (0.1 * data.followers(MAX_EXAMINED) if b"STATE" in options else 0)
 
 
 def _fleet_announce(data: _Data, arguments: Arguments) -> float:
+    """Return the cost of `FLEET ANNOUNCE id from seconds reason [option ...]`, which schedules maintenance.
+
+    With the option GROUP, the command searches the followers for a member of that group. This estimate adds
+    the cost of that search for any option."""
     cost_us = 50 + data.rows(len(data.ledger.terms.windows))
     has_options = len(arguments) > 6
     if has_options:
@@ -249,7 +282,8 @@ def _fleet_announce(data: _Data, arguments: Arguments) -> float:
 
 
 # The cost function of every bulk command that a transaction can contain. Most costs are the microseconds for
-# one row, multiplied by the number of rows that one call can reach.
+# one row, multiplied by the number of rows that one call can reach. The constants named MAX_… or …_A_PAGE are
+# the commands' own limits on that number.
 COSTS: dict[bytes, Callable[[_Data, Arguments], float]] = {
     b"KEYS": _Data.matching,
     b"SCAN": _Data.matching,
@@ -263,9 +297,11 @@ COSTS: dict[bytes, Callable[[_Data, Arguments], float]] = {
     b"REWARD TOP": lambda data, arguments: (
         0.05 * data.followers() + 2 * data.followers(_count(arguments[-1], 10, MAX_TOP_COUNT))
     ),
+    # A payout is made in batches. One call of these three commands handles at most PIECE followers.
     b"REWARD DUE": lambda data, _: 2 * data.followers(PIECE),
     b"REWARD PAYOUT": lambda data, _: 10 * data.followers(PIECE),
     b"REWARD UNDO": lambda data, _: 10 * data.followers(PIECE),
+    # `REWARD PAYOUTS [name]` returns one payout if it has a name, and otherwise a list.
     b"REWARD PAYOUTS": lambda data, arguments: (
         30 * data.rows(len(data.ledger.payouts), 1 if arguments[2:] else MAX_LISTED)
     ),
@@ -274,6 +310,9 @@ COSTS: dict[bytes, Callable[[_Data, Arguments], float]] = {
     ),
     b"FLEET ANNOUNCE": _fleet_announce,
     b"FLEET WINDOWS": lambda data, _: 10 * data.rows(len(data.ledger.terms.windows)),
+    # `FLEET EXCUSE id from until reason [FOLLOWER name | GROUP text]` turns past downtime into maintenance.
+    # With FOLLOWER, it changes one follower. Otherwise one call changes at most about 100 followers, so 120
+    # is on the safe side. The 100 is _PIECE divided by _CHANGE in ledger/money/excuse_commands.py.
     b"FLEET EXCUSE": lambda data, arguments: (
         100 * data.followers(1 if arguments[6:] and arguments[6].upper() == b"FOLLOWER" else 120)
     ),

@@ -15,6 +15,8 @@ INFO, need no Request. The worker executes them if they are marked as `quick`. T
 
 A *bulk* command, such as KEYS, can work through many keys or rows in one call. If a request with such a
 command goes into the log, it first waits in the BulkQueue, which lets one request through at a time.
+
+To *catch up* means that this node applies all committed log entries before it runs a command.
 """
 
 from __future__ import annotations
@@ -59,8 +61,8 @@ from super_node.machine.users import CHANGED, UserTable
 from super_node.raft.request import Request
 from super_node.security.permissions import permitted
 
-# The most commands that a _Plan passes on for execution. This is below the limit of the fast path, because
-# commands for the ledger take longer than commands on keys.
+# The most commands that a _Plan passes on for execution. A batch on the fast path of run_as_user() can have
+# 1,024 (clients/port.py). This limit is lower, because commands for the ledger take longer than SET and GET.
 MAX_PLANNED: Final = 256
 
 
@@ -114,7 +116,7 @@ class _Plan:
         self._handler = handler
         self._repeats = repeats
         self._bulk = bulk
-        self._has_bulk = False  # the request has a bulk command, possibly inside another command
+        self._has_bulk = False  # the request has a bulk command, possibly inside a transaction or a wrapper
         self._admission: Admission | None = None  # checks the cost of a transaction with bulk commands
         self._user = connection.user
         # One item for each command that is not in `_local`. Bytes are a finished reply. None is a placeholder
@@ -123,14 +125,14 @@ class _Plan:
         self._request_commands: list[Arguments] = []
         self._wrapped: list[int] = []  # the positions in `_request_commands` that need attribution
         self._writes = False  # the request has a command other than a read
-        # The request has a command of the kind LEADER or NODE. The worker of the leader, or of this node,
-        # executes such a command without the log.
+        # The request has a command of the kind LEADER, which the leader's worker executes, or of the kind
+        # NODE, which this node's worker executes. Such a command is not itself appended to the log.
         self._bypasses_log = False
         # The end of the batch, for the client-handler thread: one command, or several commands that publish.
         self._local: LocalCommands = {}
         self._need: Need | None = None  # whether the command that was checked last needs the node to catch up
         self._keys_read: Arguments = []  # the keys that the batch reads, if CLIENT TRACKING is on
-        self._invalidation = b""  # the message that invalidates those keys
+        self._invalidation = b""  # the message that tells the client not to cache those keys (tracking.py)
 
     def build(self, commands: list[Arguments]) -> Request | None:
         """Add commands to the batch until a command has to wait for the earlier commands to finish.
@@ -139,6 +141,7 @@ class _Plan:
         there is none."""
         connection = self._connection
         for arguments in commands:
+            # After a command for the client-handler thread, only PUBLISH or SPUBLISH can join the batch.
             if self._local and arguments[0].upper() not in pubsub.PUBLISHING:
                 break
             if not self._take(arguments) or len(self._request_commands) + len(self._local) == MAX_PLANNED:
@@ -149,7 +152,9 @@ class _Plan:
         if not taken:  # the first command has to wait until the node has caught up with the log
             return catching_up.request(connection, briefly=self._need is Need.BRIEFLY)
 
-        if commands[taken - 1][0] in PLAIN:  # even if the command has the wrong arity, as in Redis
+        # PLAIN has the simple commands, such as GET. As in Redis, CLIENT LIST shows such a command as the
+        # latest one even if it had the wrong number of arguments.
+        if commands[taken - 1][0] in PLAIN:
             connection.last_command = commands[taken - 1][0]
         connection.server.record_commands(commands[:taken])
 
@@ -169,10 +174,11 @@ class _Plan:
 
         request = ClientRequest(self._request_commands, self._writes, connection.protocol, self._on_replies)
         connection.request = request
-        # A user that is stored in the replicated state has a hash of its ACL rules. The user may have changed
-        # in an entry that this node has not applied yet. So reads run on this node, which checks the user
-        # afterwards. Writes are wrapped in the internal command ~AS, which checks the hash when it is
-        # applied.
+        # Only a user that is stored in the replicated state has a `rules_hash`, the hash of its ACL rules.
+        # The user may have changed in an entry that this node has not applied yet, so it is checked again:
+        # - Reads are never forwarded to the leader. A linearizable read makes this node apply that entry, and
+        #   the user is checked before the replies are sent.
+        # - Writes are wrapped in the internal command ~AS, which fails if the user's hash has changed.
         if self._user.rules_hash and not self._writes:
             request.must_read_locally = True
             request.on_done = self._on_replies_unless_revoked
@@ -206,11 +212,12 @@ class _Plan:
                 return False
             if self._need is Need.MUST and isinstance(connection.caught_up, Error):
                 command = connection.caught_up
-        # Having caught up counts for only one command, except that consecutive RAFT BACKUP commands share it.
+        # Forget a success, so that the next command catches up again. Only consecutive RAFT BACKUP commands,
+        # which download one backup in pieces, share a success.
         if connection.caught_up is OK and connection.last_command != b"RAFT BACKUP":
             connection.caught_up = None
 
-        if not isinstance(command, Error) and command.reach is Reach.MESSAGE:
+        if not isinstance(command, Error) and command.reach is Reach.MESSAGE:  # PUBLISH or SPUBLISH
             command = pubsub.why_not_published(connection, arguments) or command
         elif not isinstance(command, Error) and (command.kind is WRITE or command.bulk):
             error = validation.why_not_logged(connection, command, arguments)
@@ -222,9 +229,12 @@ class _Plan:
         elif connection.queue is not None and not command.at_once:  # at_once: EXEC, DISCARD and the like
             reply = queue_command(connection.queue, command, arguments)
         elif connection.protocol == 2 and connection.subscribed and not command.subscribed:
+            # `command.subscribed` marks the few commands that RESP2 allows while the client is subscribed.
             reply = _not_while_subscribed(command)
         elif self._request_commands and self._needs_next_batch(command, arguments):
-            return False  # the next batch checks the command again, so _prepare must not have rewritten it
+            # This test must precede _prepare. The next batch checks the command again, and _prepare would
+            # then rewrite its arguments a second time.
+            return False
         elif command.check is not None and (error := _prepare(connection, command, arguments)) is not None:
             reply = error
         else:
@@ -255,6 +265,7 @@ class _Plan:
             if not self._bypasses_log and is_bulk(command, arguments):
                 self._has_bulk = True
             writes = command.kind is not READ
+            # Some users must not see the secrets in the reply of FOLLOWER INFO.
             hides = private_fields.must_hide(self._connection, arguments)
             placeholder = DeferredReply(arguments, writes, private_fields.hide) if hides else None
             self._add_to_request(arguments, writes, placeholder, wraps)
@@ -262,6 +273,7 @@ class _Plan:
             self._local[len(self._replies) + len(self._local)] = (command, arguments)
             return command.reach is Reach.MESSAGE  # only another PUBLISH or SPUBLISH may follow
         elif isinstance(reply := execute_locally(self._connection, command, arguments), DeferredReply):
+            # The command is EXEC or WATCH, which submits an internal command in its place.
             self._add_to_request(reply.arguments, reply.writes, reply, wraps)
             if reply.admission is not None:
                 self._has_bulk = True
@@ -284,7 +296,8 @@ class _Plan:
     def _on_replies_unless_revoked(self, request_replies: list[bytes]) -> None:
         """Finish the reads of a user from the replicated state, or fail them if the user has changed.
 
-        This check has to wait until now, when the node has applied all entries before the reads."""
+        Only now is the check reliable: to serve the linearizable reads, the node has applied every entry that
+        was committed before them, including any entry that changed the user."""
         changed = self._user.revoked
         self._on_replies([encode_reply(CHANGED, 2)] * len(request_replies) if changed else request_replies)
 
@@ -321,7 +334,8 @@ class _Plan:
 def _needs_own_batch(command: Command, arguments: Arguments) -> bool:
     """Return whether the command needs a batch of its own, because it bypasses the log or takes long.
 
-    WATCH, which is marked as `alone`, needs one because the earlier commands must have finished first."""
+    WATCH, which is marked as `alone`, also needs its own batch. It records the applied log index, which must
+    include the client's earlier writes."""
     if command.kind is CONNECTION:
         return command.alone or not command.quick
     if command.kind is READ:
@@ -332,7 +346,8 @@ def _needs_own_batch(command: Command, arguments: Arguments) -> bool:
 def _prepare(connection: Connection, command: Command, arguments: Arguments) -> Error | None:
     """Run the command's `check`, and rewrite its arguments in place into the form that is logged.
 
-    Return the error if the command must not be logged, or else None."""
+    ACL SETUSER gets hashes in place of its passwords. ONCE, which makes another command safe to retry, gets
+    the user's name in its session name. Return the error if the command must not be logged, or else None."""
     if command.on is UserTable:  # ACL SETUSER or ACL DELUSER
         error = prepare_for_log(connection.server.users, arguments)
         if error:

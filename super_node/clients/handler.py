@@ -31,8 +31,11 @@ log = logging.getLogger(__name__)
 
 MAX_EVENTS = 100_000  # the most events that may wait for this thread
 _EVENTS_S = 0.005  # the time slice for events in each round
-_MESSAGES_S = 0.0005  # the time slice for other nodes' messages; this node's publishers get another
-# The pause after a full slice of messages. Without it, the worker waits 5 ms for the GIL after each syscall.
+# Each round has two time slices of this length for messages: one to deliver the messages from other nodes,
+# and one to execute the PUBLISH commands of this node's clients.
+_MESSAGES_S = 0.0005
+# This thread sleeps after it has used up a slice for messages, to release the GIL. If it never slept, the
+# worker would wait for Python's switch interval of 5 ms to get the GIL back after each system call.
 _PAUSE_S = 0.0001
 _TOO_MUCH = encode_reply(Error("ERR not carried out: the answers before it are too large"), 2)
 
@@ -42,9 +45,11 @@ class Handler:
 
     def __init__(self, server: ServerState) -> None:
         self._server = server
-        # A connection has at most one batch here, and one final job that ends its subscriptions.
+        # This queue needs no limit. A connection has at most one batch in it, and the jobs that end its
+        # subscriptions when it closes.
         self._jobs: deque[Callable[[], None]] = deque()
-        # An item is a channel and a payload. The one extra item shows that the limit has been exceeded.
+        # An item is a channel and a payload. A full deque silently drops its oldest item. It holds one item
+        # more than MAX_EVENTS, so that _deliver_events() can detect an overflow from its length.
         self._events: deque[tuple[bytes, bytes]] = deque(maxlen=MAX_EVENTS + 1)
         self._publishers: deque[_Batch] = deque()  # batches whose next command publishes, served round-robin
         self._mailbox = server.backend.mailbox  # carries messages to and from the other nodes
@@ -65,7 +70,7 @@ class Handler:
     def publish(self, channel: str, payload: str) -> None:
         """Send an event to every subscriber of the channel on this node."""
         name = channel.encode()
-        # Check before queueing: the node can publish 10,000 events at once, usually to no subscriber.
+        # The node can publish 10,000 events at once, and usually nobody subscribes. Do not queue them then.
         if self._server.subscriptions.may_have_subscriber(name):
             self._events.append((name, payload.encode()))
             self._work.set()
@@ -101,8 +106,9 @@ class Handler:
     def _finish(self, batch: _Batch) -> None:
         """Execute the batch's remaining commands and deliver its replies.
 
-        Return early if the next command publishes or is slow. Once that command has run, this method is
-        called again."""
+        Return early if the next command publishes, because it must wait for a time slice. Also return early
+        if the next command is slow, such as ACL LOAD, because it gets its own thread. Once that command has
+        run, this method is called again."""
         while batch.local and not batch.connection.closed:
             if batch.publishes:
                 self._publishers.append(batch)
@@ -148,7 +154,7 @@ class Handler:
             if messages:
                 _, sent_bytes = server.subscriptions.deliver(*messages.popleft())
                 server.meter.bytes_out += sent_bytes
-            if not messages:
+            if not messages:  # this group of messages is done, so the worker can acknowledge it to its sender
                 self._mailbox.delivered.append(incoming.popleft())
                 server.poller.wake()
             if time.monotonic() >= deadline:
@@ -174,7 +180,7 @@ class _Batch:
         self.connection = connection
         self.replies = replies
         self.local = deque(local.items())  # the remaining commands, each with the position of its reply
-        self.room = MAX_UNREAD_BYTES  # the bytes that are left for their replies
+        self.room = MAX_UNREAD_BYTES  # the bytes left for their replies; once used up, commands get an error
 
     @property
     def next_command(self) -> Command:

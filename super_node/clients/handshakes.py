@@ -21,8 +21,9 @@ from super_node.runtime.sockets import Stream
 from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
 
 DEADLINE_S = 10.0
-# This many handshakes may be in progress even if the port has no room for another client. The number is lower
-# if the process has few file descriptors (ports.share).
+# Normally, as many handshakes can be in progress as the port has room for further clients. If it has room for
+# fewer than MIN_HANDSHAKES, or is full, MIN_HANDSHAKES is the limit. If the process has few file descriptors,
+# the lower number ports.share() replaces MIN_HANDSHAKES.
 MIN_HANDSHAKES = 100
 _NEW_PER_ROUND = 32  # the most handshakes that one call of advance() starts
 _SPEAK_TLS = b"-ERR this port speaks TLS: use redis-cli --tls\r\n"
@@ -76,7 +77,8 @@ class Handshakes:
         clients = [self._clients[fd] for fd, _ in events if fd in self._clients]
         new = [client for client in clients if client.tls is None]
 
-        for client in new[_NEW_PER_ROUND:]:  # this node delays these clients, so their deadline is renewed
+        # These clients must wait for a later call. That is not their fault, so their deadline starts again.
+        for client in new[_NEW_PER_ROUND:]:
             fd = client.sock.fileno()
             client.deadline_s = time.monotonic() + DEADLINE_S
             self._clients[fd] = self._clients.pop(fd)  # move the client to the end of the order
@@ -120,7 +122,9 @@ class Handshakes:
         self._clients.clear()
 
     def _handle_plaintext(self, client: _Client, first_byte: bytes, migrating: bool) -> None:
-        """Serve or reject a client that does not use TLS. `first_byte` is empty if it has disconnected."""
+        """Serve or reject a client that does not use TLS. `first_byte` is empty if it has disconnected.
+
+        `migrating` is the setting security.tls.migrating, which admits such clients during a move to TLS."""
         if not first_byte:
             self._drop(client, None)
         elif migrating:

@@ -1,6 +1,6 @@
 """Decides which commands the leader may append to the Raft log.
 
-A node stops at a logged command that it does not know, and stops there again after every restart. The
+A node exits when it has to apply a command that it does not know, and again after every restart. The
 commands that a node knows depend on the rules versions that it supports. A rules version is a version of the
 state machine's behavior (runtime/rules.py).
 
@@ -23,7 +23,8 @@ def may_be_logged(arguments: Arguments, rules: int = NEWEST) -> bool:
         return False
 
     name = arguments[0]
-    # PLAIN has the simple one-word commands, but not their versions. A row begins with the range of arities.
+    # PLAIN has the minimum and maximum arity of the simple commands, such as GET and SET. It does not say
+    # which version added a command, so this shortcut is valid only for the newest version.
     row = PLAIN.get(name) if rules == NEWEST else None
     if row is not None and row[0] <= len(arguments) <= row[1]:  # the common case
         return True
@@ -37,6 +38,7 @@ def may_be_logged(arguments: Arguments, rules: int = NEWEST) -> bool:
             and may_be_logged(arguments[3:], rules)
         )
     if name == b"~BY":
+        # ~AS may contain ~BY, but ~BY may contain neither wrapper.
         is_innermost = arguments[3:4] not in ([b"~AS"], [b"~BY"])
         return rules >= INTERNAL[name].rules and is_innermost and may_be_logged(arguments[3:], rules)
     if name in FROM_PAGES:  # the other internal writes that a node may forward to the leader
@@ -47,7 +49,9 @@ def may_be_logged(arguments: Arguments, rules: int = NEWEST) -> bool:
         return False
     if command.kind is READ and not command.nested:  # only reads that MULTI accepts may be logged
         return False
-    if command.reach is Reach.COMMAND and not may_be_logged(arguments[3:], rules):  # ONCE wraps a command
+    # Reach.COMMAND marks the client commands that wrap another command: `ONCE session seq COMMAND …` and
+    # `FLEET APPLY run COMMAND …`.
+    if command.reach is Reach.COMMAND and not may_be_logged(arguments[3:], rules):
         return False
     return command.check is None or command.check(arguments) is None
 

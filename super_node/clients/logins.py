@@ -5,7 +5,8 @@ user has a `rules_hash`, the hash of its ACL rules. Before the user logs in, the
 that it applies all committed log entries (clients/catching_up.py). The user's later reads and writes need no
 extra wait (clients/dispatch.py):
 
-- A linearizable read catches up anyway. It is rejected if the newly applied entries have revoked the user.
+- A linearizable read catches up anyway. It is rejected if the newly applied entries have changed or deleted
+  the user.
 - A write is wrapped in the internal command ~AS, which checks the user when the entry is applied.
 
 Users from the node's users file log in without catching up, so they can log in without a quorum.
@@ -29,7 +30,8 @@ _ABOUT_ONE_USER = (b"ACL GETUSER", b"ACL DRYRUN")
 
 def depends_on_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether the command depends on the replicated users, so that the node must catch up first."""
-    # `replicated_in_force` is None on a node without a users file, which accepts no replicated users.
+    # Reads and writes check the user in their own way (see above). `replicated_in_force` is None on a node
+    # without a users file, which accepts no replicated users.
     if command.kind is READ or command.kind is WRITE or connection.server.users.replicated_in_force is None:
         return False
 
@@ -42,7 +44,7 @@ def depends_on_users(connection: Connection, command: Command, arguments: Argume
 
 
 def _needs_latest_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
-    if command.name in _LOGINS:
+    if command.name in _LOGINS:  # a name may be that of a replicated user if it is not in the users file
         return any(map(connection.server.users.may_be_replicated, _names_in(arguments)))
     if connection.user.rules_hash and (command.admin or command.kind is not CONNECTION):
         # RAFT REMOVE, RAFT BACKUP, SLOWLOG and similar commands are neither Raft log entries nor linearizable
@@ -62,6 +64,7 @@ def _names_in(arguments: Arguments) -> list[str]:
     if command_name == b"AUTH" and len(arguments) == 2:
         return ["default"]
 
+    # In `AUTH name password` and in `HELLO 3 AUTH name password`, the name follows the word AUTH.
     positions = [at + 1 for at in range(len(arguments) - 2) if arguments[at].upper() == b"AUTH"]
     return [arguments[position].decode("latin-1") for position in positions]
 
@@ -77,6 +80,8 @@ def look_up_certificate(connection: Connection) -> Request:
         if failure is None:
             connection.user = users.initial_user(name)
         elif not users.may_fall_back_to_default(name):
+            # After a failure, the client stays the user `default` only if `default` needs no password and
+            # this node has no user with the certificate's name. Otherwise the client is not logged in.
             connection.user = users.unauthenticated
             connection.lookup_error = failure
 

@@ -14,7 +14,8 @@ from super_node.clients.subscriptions import MAX_NAME_BYTES
 from super_node.commands import Error, shown
 from super_node.ledger.events import is_own_channel
 
-MAX_PAYLOAD_BYTES = 1024 * 1024  # limited, because a Raft heartbeat may have to wait behind one message
+# Messages share the connections between nodes with Raft, so a very large message would delay a heartbeat.
+MAX_PAYLOAD_BYTES = 1024 * 1024
 MAX_OUTGOING = 256 * 1024  # publishers wait once the outgoing messages have this total weight()
 _MESSAGE_OVERHEAD = 256
 
@@ -28,7 +29,7 @@ def weight(message: Message) -> int:
 
 def publish_error(channel: bytes, payload: bytes) -> Error | None:
     """Return the error if no client may publish this message, or None if the message is allowed."""
-    if is_own_channel(channel):
+    if is_own_channel(channel):  # a channel on which the nodes publish the cluster's own events
         return Error(
             f"ERR only the cluster itself publishes on '{shown(channel)}': take another channel than turns, "
             "cluster and rewards:*"
@@ -87,6 +88,7 @@ class Mailbox:
             total += weight(messages[-1])
 
         self._taken += total
-        if self._posted - self._taken + total >= MAX_OUTGOING:  # the mailbox was full, so publishers may wait
+        # If the mailbox was full before this call, publishers may be waiting for room. Wake their thread.
+        if self._posted - self._taken + total >= MAX_OUTGOING:
             self.work.set()
         return messages, total

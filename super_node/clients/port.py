@@ -5,7 +5,8 @@ loop. A *batch* is a run of commands from one connection that are replied to tog
 most one batch in progress, which clients/dispatch.py runs as the connection's user.
 
 epoll is edge-triggered, so it does not repeat an event. An event therefore sets Connection.may_have_input,
-and the input is read once the connection has no batch in progress.
+and the input is read once the connection has no batch in progress. Any thread can also *poke* a connection,
+which queues it for the worker without an epoll event.
 """
 
 from __future__ import annotations
@@ -53,8 +54,8 @@ class ClientPort:
         self._handler = handler
         self._by_fd: dict[int, Connection] = {}
         self._buffer = Buffer(READ_BYTES)
-        # The deadlines of the connections that have had a protocol error or are not logged in. The values are
-        # in time.monotonic(), and the earliest comes first.
+        # When to close each connection that has had a protocol error or is not logged in. The values are in
+        # time.monotonic(), and the earliest comes first.
         self._close_at: dict[Connection, float] = {}
         # The cache invalidations of CLIENT TRACKING that must be sent to their clients again.
         self._repeated_invalidations = tracking.Repeats()
@@ -66,9 +67,9 @@ class ClientPort:
     def receive(self, events: list[tuple[int, int]]) -> list[Request]:
         """Serve the connections that have an event or were poked, and return their requests.
 
-        First spend up to SERVE_S on the invalidations that are due. Then spend up to another SERVE_S on the
-        connections, and leave the remaining connections for the next call. An exception while serving a
-        connection closes only that connection."""
+        First spend up to SERVE_S on repeating the invalidations of CLIENT TRACKING (clients/tracking.py).
+        Then spend up to another SERVE_S on the connections, and leave the remaining connections for the next
+        call. An exception while serving a connection closes only that connection."""
         ready = self._server.ready
         for fd, mask in events:
             connection = self._by_fd.get(fd)
@@ -122,7 +123,7 @@ class ClientPort:
 
         if not connection.registered:
             self._register(connection)
-        if not connection.user.logged_in:  # a revoked user is not logged in
+        if not connection.user.logged_in:  # also true once the connection's user has been changed or deleted
             self._enforce_login(connection)
         if connection.output:
             connection.flush()
@@ -148,8 +149,10 @@ class ClientPort:
     def _read(self, connection: Connection) -> list[Arguments]:
         """Read from the socket if necessary, and return the commands for the next batch.
 
-        Batches grow while their replies are small, and shrink when the replies are large. Back-pressure works
-        only between batches, so the node may have to buffer a whole batch's replies for a client."""
+        The node may have to buffer a whole batch's replies, because it can pause a client only between
+        batches. So the number of commands in a batch adapts. The limit doubles after each full batch, up to
+        MAX_BATCH_COMMANDS. If the last batch's replies exceeded TARGET_REPLY_BYTES, the next batch is smaller
+        in proportion: after 100 commands with twice that many bytes of replies, the limit is 50."""
         # Some commands wait until this node has applied all committed entries (clients/catching_up.py).
         # Forget the outcome of the last such wait, so that the node tries again for the new commands.
         connection.caught_up = None
@@ -166,6 +169,8 @@ class ClientPort:
             except OSError as error:  # `data` stays empty, so the connection is closed below
                 log.debug("%r: reading failed: %s", connection, error.strerror)
 
+            # Detect a client that begins a TLS handshake although this connection does not use TLS. The byte
+            # means that only at the start of a command, and not in the input after a protocol error.
             if (
                 data
                 and data[0] == _TLS_HANDSHAKE
@@ -181,7 +186,9 @@ class ClientPort:
                 return []
 
             self._server.meter.bytes_in += len(data)
-            # After a short read, the kernel has no more input, and epoll will report any later input.
+            # If the read did not fill the buffer, the kernel has no more input, and epoll will report any
+            # later input. With TLS, the size of the decrypted data does not show this, so the TLS layer is
+            # asked.
             has_more = len(data) == READ_BYTES if connection.tls is None else connection.tls.more
             # After a hangup, no further event comes. Reading must continue until it finds the end of input.
             connection.may_have_input = connection.hangup or has_more
@@ -250,6 +257,7 @@ class ClientPort:
             if self._close_at[connection] > now:
                 return
             del self._close_at[connection]
+            # A client that has logged in meanwhile stays connected, unless it has had a protocol error.
             if connection.refused or not connection.user.logged_in:
                 self._close(connection)
 
@@ -270,8 +278,9 @@ class ClientPort:
 def _take_before_login(connection: Connection, data: bytes) -> list[Arguments]:
     """Return at most one command from a client that has not logged in, within the PRE_AUTH limits.
 
-    Only one command is parsed. If it is AUTH, the command after it is then no longer subject to those limits.
-    The node also buffers at most one reply for such a client."""
+    Commands are parsed one at a time for two reasons. A large command that is pipelined after AUTH is parsed
+    only after the login, when these limits no longer apply. And the node buffers at most one reply for a
+    client that has not logged in."""
     commands = connection.parser.take(data, 1, PRE_AUTH_ARGUMENTS * PRE_AUTH_ARGUMENT_BYTES)
     for arguments in commands:
         if len(arguments) > PRE_AUTH_ARGUMENTS or max(map(len, arguments)) > PRE_AUTH_ARGUMENT_BYTES:

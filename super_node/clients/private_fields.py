@@ -1,7 +1,8 @@
 """Hides the private parts of a health check in FOLLOWER INFO from clients that act as the user `default`.
 
-FOLLOWER INFO describes a follower, which is a service that the cluster scores. The state machine cannot hide
-these parts, because its reply must not depend on the client's connection.
+FOLLOWER INFO describes a follower, which is a service that the cluster scores. Its health check can contain
+secrets, in the fields that PRIVATE_FIELDS lists. The state machine cannot hide them, because its reply must
+not depend on the client's connection. So this module edits the reply after it has been encoded in RESP.
 """
 
 from __future__ import annotations
@@ -16,15 +17,17 @@ from super_node.security.permissions import Denied, permitted
 
 
 def _is_follower_info(arguments: Arguments) -> bool:
-    inner = arguments[3:] if arguments[0].upper() == b"ONCE" else arguments  # skip `ONCE session seq`
+    # The command can be wrapped in `ONCE session seq`, which makes a command safe to retry.
+    inner = arguments[3:] if arguments[0].upper() == b"ONCE" else arguments
     return len(inner) > 2 and inner[0].upper() == b"FOLLOWER" and inner[1].upper() == b"INFO"
 
 
 def must_hide(connection: Connection, arguments: Arguments) -> bool:
     """Return whether the command is FOLLOWER INFO and its reply must be passed through hide().
 
-    The reply is hidden only from the user `default`, and only if that user may not take a backup, which would
-    reveal the health check anyway. On a node without a users file, every client may take a backup."""
+    The private parts are hidden only from the user `default`. They are not hidden if that user is permitted
+    to take a backup, because a backup contains them anyway. So nothing is hidden on a node without a users
+    file, where every client has all permissions."""
     user = connection.user
     if user is not connection.server.users.default or not _is_follower_info(arguments):
         return False
@@ -58,7 +61,7 @@ def _hider(change: Callable[[str], str]) -> Callable[[bytes], bytes]:
     """Return a function that applies `change` to the text of an encoded string."""
 
     def hide_value(value: bytes) -> bytes:
-        text = value.partition(b"\r\n")[2][:-2]  # empty for a null
+        text = value.partition(b"\r\n")[2][:-2]  # the text in "$length\r\ntext\r\n"; empty for a null
         return encode_reply(change(text.decode()), 2) if text else value
 
     return hide_value

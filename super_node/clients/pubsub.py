@@ -1,6 +1,7 @@
 """The pub/sub commands. Each command's function takes the connection and the command's arguments.
 
-As in a Redis Cluster, a message is sent to all nodes, but a count covers only the node that replies.
+As in a Redis Cluster, a message reaches the subscribers on all nodes. However, the counts that PUBLISH and
+PUBSUB return include only the subscribers on the node that replies.
 """
 
 from __future__ import annotations
@@ -34,6 +35,8 @@ _NOT_YET = Error(
 _NOT_A_MEMBER = Error("CLUSTERDOWN this node is not a member of the cluster; nothing was published")
 
 _pubsub = partial(command, kind=CONNECTION, group="pubsub")
+# `subscribed` allows a command while a RESP2 client is subscribed. `reach` says what the user's ACL rules
+# must permit besides the command, such as its channels (commands.py).
 _subscribing = partial(_pubsub, arity=(2, ANY), subscribed=True)
 _unsubscribing = partial(_pubsub, arity=(1, ANY), reach=Reach.NOTHING, subscribed=True)
 
@@ -49,7 +52,8 @@ _unsubscribing = partial(_pubsub, arity=(1, ANY), reach=Reach.NOTHING, subscribe
     help="Publishes a message on a shard channel",
 )
 def _publish(connection: Connection, arguments: Arguments) -> Reply:
-    # The user may have changed while the message waited for room in the mailbox, the queue to other nodes.
+    # The command may have waited for room in the mailbox, which is the queue of messages for the other nodes.
+    # In that time, the user may have been deleted or have lost the permission to publish.
     if connection.user.revoked:
         return CHANGED
 

@@ -26,14 +26,16 @@ from super_node.commands import (
 )
 from super_node.raft.request import OnDone, Request, Target, ignore_replies
 
-# The limit for one request's replies. A client with half as much unread is disconnected.
+# The limit for one request's replies. It is twice MAX_UNREAD_BYTES (clients/connection.py), the amount of
+# unread output above which a client is disconnected.
 MAX_REPLIES_BYTES: Final = 128 * 1024 * 1024
 _LARGE: Final = 64 * 1024  # only replies above this size count toward the limit
 _TOO_MUCH: Final = encode_reply(
     Error("ERR the command was carried out, but the answers before it are too large: ask for less at a time"),
     2,
 )
-# A FOLLOWER command, which concerns a scored service, takes much longer to apply than a command on a key.
+# A command such as FOLLOWER REPORT, which concerns a service that the cluster scores, takes much longer to
+# apply than a command on a key. So it counts as this many commands toward the size of a log entry.
 FOLLOWER_WEIGHT: Final = 4
 
 
@@ -53,7 +55,7 @@ class ClientRequest(Request):
         super().__init__(commands, writes, protocol, on_done)
         self.must_read_locally = False  # these reads must not be forwarded to another node
         self.expiry_by: ExpiryBy | None = None  # None until one of the reads finds an expired key
-        self.command: Command | None = None  # set if the worker thread executes it, not the state machine
+        self.command: Command | None = None  # the request's LEADER or NODE command, if it has one
 
         # A LEADER or NODE command counts as a write, and is always the only command of its request. PLAIN has
         # the simple reads and writes, such as GET and SET, which need no lookup.
@@ -85,12 +87,12 @@ class ClientRequest(Request):
         return len(self.commands)
 
     def is_slow(self) -> bool:
-        """Return whether the request is a slow read. A slow read always has a request of its own."""
+        """Return whether the request is a slow read, such as KEYS. Such a read is alone in its request."""
         arguments = self.commands[0]
         if arguments[0] in PLAIN or len(self.commands) != 1:
             return False
 
-        arguments = unwrapped(arguments)
+        arguments = unwrapped(arguments)  # without the internal wrappers that name the user, such as ~FOR
         command = lookup(arguments)
         return isinstance(command, Command) and command.is_slow(arguments)
 
@@ -98,7 +100,7 @@ class ClientRequest(Request):
         """Return whether a lagging node may forward these reads to the leader, which puts them into the log.
 
         A slow read in the log would stall every node. An internal read, such as ~VERSION, is not valid in a
-        log entry, so every node would stop at that entry permanently."""
+        log entry. Every node would exit at that entry, and again after each restart."""
         if self.must_read_locally or self.is_slow():
             return False
         return all(arguments[0] not in INTERNAL for arguments in self.commands)

@@ -160,16 +160,18 @@ def _append(parts: list[bytes], reply: Reply, protocol: int) -> None:
 MAX_INLINE_BYTES = 65536  # Redis' PROTO_INLINE_MAX_SIZE
 _MAX_HEADER_BYTES = 32  # "*1048576\r\n" needs 10
 _SMALLEST_ARGUMENT = 6  # "$0\r\n\r\n"
-# The most arguments and lines that one take() parses outside the fast path. Parsing runs in the Raft loop,
-# and a command may have a million arguments.
+# The most arguments and lines that one take() parses outside the fast path. A command can have a million
+# arguments, and parsing them all at once would stall the Raft loop, whose thread does the parsing.
 MAX_STEPS = 2048
 _ARRAY = ord("*")
 _BULK = ord("$")
 _ARGUMENT_COUNTS = {b"*%d" % count: count for count in range(1, 129)}  # by a command's first line
+# The templates of an encoded command with two or with three arguments.
 _TWO = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
 _THREE = b"*3\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n"
-# The number of lines in a command with three arguments. If the commands are longer, split_commands may return
-# fewer commands than its limit allows.
+# The number of lines in a command with three arguments, such as SET. split_commands splits off this many
+# lines for each command that it may return. If the commands have more lines, it returns fewer commands per
+# call.
 _USUAL_LINES = 7
 
 
@@ -278,6 +280,7 @@ class RequestParser:
             end = body if body > len(data) else body + length + 2  # the header may still be incomplete
             if length < 0:
                 raise ProtocolError("invalid bulk length")
+            # The command's size if all of its remaining arguments are empty.
             minimum_size = self._parsed_bytes + end - start + (self._arguments_left - 1) * _SMALLEST_ARGUMENT
             if body <= len(data) and minimum_size > max_bytes:
                 raise _too_big("invalid bulk length", max_bytes)
@@ -300,6 +303,7 @@ def split_commands(data: bytes, limit: int, max_bytes: int) -> tuple[list[list[b
     well-formed. Otherwise, such as when an argument contains a line break, it returns no commands.
     """
     commands: list[list[bytes]] = []
+    # Data within `max_bytes` cannot contain an oversized command. RequestParser handles any longer data.
     if len(data) > max_bytes or data[:1] != b"*":
         return commands, 0
 
@@ -338,10 +342,10 @@ def encoded(arguments: list[bytes]) -> bytes:
 
 def encoded_length(arguments: list[bytes]) -> int:
     """Return the length of a command that is encoded as an array of bulk strings."""
-    total = 3 + len(str(len(arguments)))
+    total = 3 + len(str(len(arguments)))  # "*", the digits of the count, and CRLF
     for argument in arguments:
         length = len(argument)
-        # The framing is "$", the digits of the length, and two line breaks.
+        # The framing is "$" and two CRLFs, which make 5 bytes, plus the digits of the length.
         if length < 10:
             total += length + 6
         elif length < 100:
@@ -389,7 +393,8 @@ def _parse_inline(data: bytes, start: int, max_bytes: int) -> tuple[list[bytes],
 
     arguments = split_inline(data[start:end])
     if arguments and arguments[0].lower() in (b"post", b"host:"):
-        # A web page can make a browser send an HTTP request here. Its body must not be executed as commands.
+        # These words begin lines of an HTTP request. A web page can make a browser send such a request to
+        # this port, and the lines of its body must not be executed as inline commands.
         raise ProtocolError("this port does not speak HTTP")
     return arguments, end + 1
 

@@ -39,10 +39,11 @@ OnFatal = Callable[[str, BaseException], None]
 log = logging.getLogger(__name__)
 
 _BACKLOG = 1024
-# The TLS handshakes advance after this many accepts. The number of handshakes is limited, so in a burst, new
-# clients would otherwise evict earlier clients whose handshakes had not even started.
+# After accepting this many clients, the acceptor thread works on the TLS handshakes. When too many handshakes
+# are pending, each new client evicts the oldest one. If the thread accepted a whole burst of clients at once,
+# it would evict clients whose handshakes it had not even started.
 _ACCEPTS_PER_ROUND = 32
-_JOIN_S = 2.0
+_JOIN_S = 2.0  # how long close() waits for each thread to end
 _FULL = b"-ERR max number of clients reached\r\n"
 
 
@@ -85,7 +86,7 @@ class ClientServer:
         self._listener: socket.socket | None = None
         self._running = False
         self._lock = threading.Lock()  # makes adding a client atomic with respect to finish()
-        self._accepting = Poller()
+        self._accepting = Poller()  # the acceptor thread's own poller
         self._threads = [
             threading.Thread(target=self._run, args=(name, body), name=name, daemon=True)
             for name, body in (("clients-acceptor", self._accept_all), ("client-handler", self.handler.run))
@@ -185,6 +186,7 @@ class ClientServer:
         close_gently(sock)
 
     def _room(self) -> int:
+        """Return how many more clients can connect."""
         return ports.most_clients(self._max_clients) - self.connected
 
     def _how_to_take_more(self) -> str:
@@ -229,4 +231,4 @@ def _tune(sock: socket.socket) -> None:
     if sock.family in (socket.AF_INET, socket.AF_INET6):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)  # detects clients that have vanished
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 300)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 300)  # seconds, as Redis' tcp-keepalive

@@ -1,8 +1,8 @@
 """The SLOWLOG and LATENCY commands, with which Redis tools find out what was slow on this node.
 
 Both cover the commands that become a request for the Raft loop. The time runs from reading a command to
-sending its reply, so it includes the Raft log, the disks and the network. Commands that the client-handler
-thread executes are never recorded, which keeps the passwords of AUTH and HELLO out of the slow log.
+sending its reply, so it includes waiting for the disks and for the other nodes. AUTH and HELLO never become
+such a request, so their passwords stay out of the slow log.
 """
 
 from __future__ import annotations

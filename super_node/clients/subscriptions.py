@@ -17,7 +17,9 @@ MAX_NAME_BYTES = LONGEST_PATTERN  # limits the name of a channel or a pattern, b
 # These two limits apply to all patterns on the node together. They bound the cost of a PUBLISH, whose channel
 # is compared with every pattern.
 MAX_PATTERN_BYTES = 1024 * 1024
-MAX_PATTERN_EFFORT = 16_384  # how often matching may examine each byte of a channel's name (commands.Glob)
+# A pattern's *effort* is the most times that matching examines each byte of a channel's name (commands.Glob).
+# It is 0 for `news.*`, 1 for `*news*`, and 4 for `*n?ws*`.
+MAX_PATTERN_EFFORT = 16_384
 
 
 class SubscriptionKind(Enum):
@@ -52,7 +54,7 @@ class Subscriptions:
         self.channels: dict[bytes, set[Listener]] = {}
         self.patterns: dict[bytes, set[Listener]] = {}
         self.shards: dict[bytes, set[Listener]] = {}
-        self._globs: dict[bytes, Glob] = {}
+        self._globs: dict[bytes, Glob] = {}  # the compiled form of each pattern
         self._pattern_bytes = 0
         self._pattern_effort = 0
 
@@ -173,6 +175,7 @@ def _names_of(connection: Listener, kind: SubscriptionKind) -> set[bytes]:
 
 
 def _confirm(connection: Listener, kind: SubscriptionKind, action: bytes, name: bytes | None) -> bytes:
+    """Return a confirmation. As in Redis, its count covers either the sharded or the other subscriptions."""
     unsharded = len(connection.channels) + len(connection.patterns)
     count = len(connection.shards) if kind is SubscriptionKind.SHARD else unsharded
     return encode_push([kind.value + action, name, count], connection.protocol)

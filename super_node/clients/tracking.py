@@ -1,15 +1,16 @@
 """CLIENT TRACKING: lets a client with client-side caching connect, but keeps its cache empty.
 
 A node tracks no keys. However, node-redis and redis-py fail to connect if CLIENT TRACKING is rejected. So the
-node replies OK. Before it replies to a read, it then sends an invalidation of the keys in that read. Both
-libraries put a placeholder into their cache before they send a read. They do not cache the reply if an
-invalidation has removed the placeholder. Other libraries may cache the reply anyway, and so does node-redis 5
-after a connection failure. So only the libraries in _LIBRARIES get OK.
+node accepts the command, and from then on precedes the reply to each read with an invalidation of the keys in
+that read. Both libraries put a placeholder into their cache before they send a read. They do not cache the
+reply if an invalidation has removed the placeholder. Other libraries might cache the reply and serve it after
+the key has changed, as node-redis 5 does after a connection failure. So the node accepts CLIENT TRACKING only
+from the libraries in _LIBRARIES.
 
 A program may also build its own cache on these libraries, for example with emitInvalidate in node-redis. Such
-a cache stores a value only when the reply arrives, and a node cannot detect it from the commands. So the node
-repeats each invalidation after the reply. It does so several times, because the client may process an early
-repeat together with the reply, before the program has stored the value.
+a cache has no placeholders, so an invalidation before the reply has no effect on it. A node cannot tell which
+clients have such a cache, so it repeats every invalidation after the reply. It does so three times, because
+the client may process an early repeat together with the reply, before the program has stored the value.
 """
 
 from __future__ import annotations
@@ -70,7 +71,8 @@ def _tracking(connection: Connection, arguments: Arguments) -> Reply:
 def _is_supported_library(connection: Connection) -> bool:
     """Return whether the library and release that CLIENT SETINFO has reported are in _LIBRARIES.
 
-    A framework that is built on a library appends its own name in parentheses, which is ignored."""
+    A framework that is built on a library reports a name such as "redis-py(framework)". The part in
+    parentheses is ignored."""
     oldest = _LIBRARIES.get(connection.library.partition(b"(")[0])
     release = [int(number) for number in re.findall(rb"\d+", connection.library_version)]
     return oldest is not None and release >= oldest

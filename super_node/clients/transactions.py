@@ -5,8 +5,8 @@ Queued commands of the kind CONNECTION, such as PING and INFO, do not go into th
 thread (clients/handler.py) executes them after ~EXEC, and inserts their replies at the right positions. EXEC
 always ends the transaction, even if it fails.
 
-WATCH reads the applied index with the internal command ~VERSION. ~EXEC executes nothing if a watched key has
-changed after that index.
+WATCH gets the index of the last applied log entry, by a linearizable read of the internal command ~VERSION.
+~EXEC executes nothing if a later entry has changed a watched key.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from super_node.security.permissions import Denied, User
 _transactions = partial(command, kind=CONNECTION, group="transactions", quick=True)
 
 MAX_COMMANDS = 16_384  # a transaction is applied in one step, which blocks the Raft loop
-MAX_BYTES = 4 * 1024 * 1024  # a transaction, with its watched keys, must fit into a frame between nodes
+MAX_BYTES = 4 * 1024 * 1024  # a transaction, with its watched keys, must fit into one message between nodes
 
 _QUEUED = Simple("QUEUED")
 _ABORTED = Error("EXECABORT Transaction discarded because of previous errors.")
@@ -71,7 +71,7 @@ class DeferredReply:
         # Checks the cost of a ~EXEC. It is set only if a queued command can work through many keys or rows.
         self.admission = admission
         self.arguments = arguments
-        self.writes = writes
+        self.writes = writes  # the request goes into the log
         self.finish = finish  # converts the encoded reply of the state machine into the client's reply
         self.local = local  # the queued commands that the client-handler thread executes after ~EXEC
 
@@ -80,7 +80,7 @@ class DeferredReply:
 def _multi(connection: Connection, _arguments: Arguments) -> Reply:
     if connection.queue is not None:
         return Error("ERR MULTI calls can not be nested")
-    connection.queue = Queue(sum(map(len, connection.watched)))
+    connection.queue = Queue(sum(map(len, connection.watched)))  # the watched keys count toward MAX_BYTES
     return OK
 
 
@@ -110,7 +110,8 @@ def _exec(connection: Connection, _arguments: Arguments) -> Reply | DeferredRepl
 def _finish_exec(hidden: list[int], reply: bytes) -> bytes:
     """Convert the reply of ~EXEC into EXEC's reply.
 
-    `hidden` has the positions of the replies with private parts, which this client may not see."""
+    `hidden` has the positions of the replies with secrets that this client must not see. These secrets are
+    removed (clients/private_fields.py)."""
     if reply == NULL_BYTES[2]:
         return NULL_ARRAY  # a watched key has changed; only RESP2 has a separate null for arrays
     if not hidden or not reply.startswith(b"*"):
@@ -175,7 +176,9 @@ def queue_command(queue: Queue, description: Command, arguments: Arguments) -> R
     """Queue a command inside MULTI and return QUEUED, or abort the transaction and return the error."""
     if not description.nested or description.kind not in (READ, WRITE, CONNECTION):
         return queue.abort(_NOT_INSIDE)
-    if description.reach is Reach.MESSAGE and queue.subscribes:  # a message could overtake the confirmation
+    # Reject PUBLISH after SUBSCRIBE. A message is pushed at once, but the confirmation of SUBSCRIBE is part
+    # of EXEC's reply. So the client could receive its own message before that confirmation.
+    if description.reach is Reach.MESSAGE and queue.subscribes:
         return queue.abort(Error("ERR in a transaction, publish before you subscribe"))
 
     queue.subscribes = queue.subscribes or description.reach in (Reach.CHANNELS, Reach.PATTERNS)
@@ -196,8 +199,9 @@ def check_and_name_session(user: User, description: Command, arguments: Argument
     """Run the command's `check`. Return the error if the command must not be logged, or else None.
 
     `ONCE session seq COMMAND …` executes a command at most once (machine/sessions.py). For ONCE, also rewrite
-    `arguments` so that the session's name includes the user. No other user can then fetch the stored
-    replies."""
+    `arguments` so that the session is named "user:session". No other user can then fetch the stored replies.
+    On a node without a users file, `session_prefix` is empty, and the command is spelled "Once" to show
+    that."""
     error = description.check(arguments) if description.check is not None else None
     if error is not None or description.name != b"ONCE":
         return error

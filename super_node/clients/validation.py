@@ -48,10 +48,10 @@ _NO_PAYEE_DETAILS = Error(
 def why_not_logged(connection: Connection, command: Command, arguments: Arguments) -> Error | None:
     """Return the error if this node must keep the command out of the Raft log, or else None.
 
-    For `ONCE session seq COMMAND …`, check the inner command."""
-    if command.reach is Reach.COMMAND:
+    For the wrappers `ONCE session seq COMMAND …` and `FLEET APPLY run COMMAND …`, check COMMAND."""
+    if command.reach is Reach.COMMAND:  # one of those two wrappers
         inner = lookup(arguments[3:])
-        if isinstance(inner, Error):
+        if isinstance(inner, Error):  # the wrapper's own `check` rejects an invalid inner command later
             return None
         command = inner
         arguments = arguments[3:]
@@ -60,17 +60,20 @@ def why_not_logged(connection: Connection, command: Command, arguments: Argument
     try:
         return None if verify is None else verify(connection, arguments)
     except RefusedError as refused:
-        # A verifier could not parse the command. An invalid FOLLOWER CHECK is left to the ledger, which
-        # parses it by the active rules version. The exception is a command with more than MAX_WORDS_8
-        # arguments, because a leader that runs release 0.8.0 would not pass it to the ledger.
+        # A verifier could not parse the command. FOLLOWER CHECK is passed on anyway: its syntax depends on
+        # the active rules version, so the ledger decides whether it is valid. But a leader that runs release
+        # 0.8.0 does not log it with more than MAX_WORDS_8 (12) arguments, so such a command gets its error
+        # here.
         if command.name == b"FOLLOWER CHECK" and len(arguments) <= MAX_WORDS_8:
             return None
         return refused.error
 
 
 def _follower_check(connection: Connection, arguments: Arguments) -> Error | None:
+    """Verify `FOLLOWER CHECK name url [option ...]`, which sets a service's health check."""
     if connection.server.backend.known_rules() >= Rules.TYPED_CHECKS:
-        # From this version on, the ledger normalizes some spellings before it parses the health check.
+        # From this version on, the ledger rewrites spellings such as `!== 'error'` before it parses the
+        # health check. Do the same here.
         arguments = [*arguments[:3], *words_as_meant(arguments[3:])]
     url = arguments[3]
     check = parse_check(url, arguments[4:])
@@ -101,7 +104,10 @@ def _fits_version_8(arguments: Arguments) -> bool:
 
 
 def _follower_set(connection: Connection, arguments: Arguments) -> Error | None:
-    # Parse the command only if it may have a JSONPath, or if some member may not support its health check.
+    """Verify the health check in `FOLLOWER SET name [option ...] [CHECK url [option ...]]`."""
+    # The options JSON, FRESH and AGE can have a JSONPath. Rules.TLS_TEXT is the newest feature that
+    # _why_unusable tests. Without those options, and with that feature on all members, it would find no
+    # error.
     has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, arguments))
     if not has_paths and connection.server.backend.known_rules() >= Rules.TLS_TEXT:
         return None
@@ -132,6 +138,7 @@ def _why_unusable(connection: Connection, check: Check) -> Error | None:
 
 
 def _owner_set(connection: Connection, arguments: Arguments) -> Error | None:
+    """Verify `OWNER SET owner [field value ...]`. An owner is the person who is paid for a service."""
     fields = parse_details(arguments[3:])
     has_details = not fields.keys().isdisjoint(PAYEE_FIELDS)
     if has_details and connection.server.backend.known_rules() < Rules.PAYEE_DETAILS:
@@ -140,12 +147,13 @@ def _owner_set(connection: Connection, arguments: Arguments) -> Error | None:
 
 
 def _request_account(connection: Connection, arguments: Arguments) -> Error | None:
+    """Verify the payment account in `REQUEST ACCOUNT id owner account holder [note]`."""
     account = parse_account(arguments[4])
     return _account(connection, account)
 
 
 def _account(connection: Connection, account: str) -> Error | None:
-    is_other = account.startswith(OTHER)
+    is_other = account.startswith(OTHER)  # `other:TEXT` is an account that is paid by hand
     if is_other and connection.server.backend.known_rules() < Rules.OTHER_ACCOUNTS:
         return Error("ERR an account with other: requires release 0.11.0 on every node: upgrade the nodes")
     return _checksum(account)
@@ -160,6 +168,7 @@ def _checksum(account: str) -> Error | None:
 
 
 def _fleet_announce(_connection: Connection, arguments: Arguments) -> Error | None:
+    """Verify the time zone in `FLEET ANNOUNCE id from seconds reason [WEEKLY zone] …`."""
     zone = windows.parse_window_options(arguments[6:]).get("weekly", b"UTC").decode()
     try:
         zone_named(zone)
@@ -171,13 +180,13 @@ def _fleet_announce(_connection: Connection, arguments: Arguments) -> Error | No
 def _login(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify a LOGIN command, which also requires the permission for ACL SETUSER.
 
-    A user who can issue login links for the web pages can become any user. So the ACL rules `+@all -acl` must
-    not permit these commands."""
+    A user who can issue login links for the web pages can become any user, which is as powerful as ACL
+    SETUSER. Without this check, a user with the ACL rules `+@all -acl` could get around the `-acl`."""
     if denied := connection.user.refusal(COMMANDS[b"ACL SETUSER"], arguments):
         return denied
 
     name = arguments[2]
-    rules = arguments[5:]  # only LOGIN ADD has ACL rules
+    rules = arguments[5:]  # only `LOGIN ADD user role email [rule ...]` has ACL rules
     if rules and name.decode("latin-1") in connection.server.users.by_name:
         return Error(f"ERR the user {name.decode()} already exists in the users file")
     if any(rule.startswith((b">", b"<")) for rule in rules):  # a password must not reach the log
@@ -192,7 +201,7 @@ def _login(connection: Connection, arguments: Arguments) -> Error | None:
 
 
 def _settings_set(connection: Connection, arguments: Arguments) -> Error | None:
-    """Verify SETTINGS SET, which also requires the permission for PLAN SET or for ACL SETUSER.
+    """Verify `SETTINGS SET setting json`, which also requires the permission for PLAN SET or ACL SETUSER.
 
     A setting under `payouts.` requires PLAN SET, which changes the pay plan. Any other setting requires ACL
     SETUSER, because a user who chooses the mail server or the web pages' address can receive other users'
@@ -211,12 +220,14 @@ def _settings_set(connection: Connection, arguments: Arguments) -> Error | None:
         if key == PAYER_IBAN and value:
             return _checksum("".join(value.split()).upper())
     except RefusedError as refused:
-        # Invalid JSON is not left to the ledger, because the limit on its nesting differs between nodes.
+        # Reject invalid JSON here, not in the ledger. How deeply JSON can be nested differs between nodes, so
+        # one node's ledger could accept a value that another node's ledger rejects.
         return refused.error
     except ConfigError as error:
         return Error(f"ERR {error}")
 
-    # The ledger stores the value as it was sent, and would treat a string such as "no" as true.
+    # valid_value() converts a value to the setting's type, such as the string "no" to false. But the ledger
+    # stores the value as it was sent, and "no" would count as true. So reject a value that needs converting.
     if key not in PLAN_KEYS and to_json(value) != to_json(decoded):
         return Error(f"ERR {key}: give the value as JSON of the key's type, or use `settings set`")
     return None

@@ -25,7 +25,7 @@ class SetOptions(msgspec.Struct, frozen=True, gc=False):
     condition: bytes | None = None  # NX, XX or IFEQ
     expected: bytes | None = None  # IFEQ's argument
     get: bool = False
-    keep_expiry: bool = False
+    keep_expiry: bool = False  # KEEPTTL
     persist: bool = False
     time: tuple[bytes, bytes] | None = None  # EX, PX, EXAT or PXAT, and that option's argument
 
@@ -82,7 +82,7 @@ def getex_options(arguments: list[bytes]) -> SetOptions:
 
 
 def scan_options(arguments: list[bytes]) -> tuple[bytes, int, bytes]:
-    """Parse SCAN's options. Return the pattern, the number of keys to examine, and the type."""
+    """Parse SCAN's options. Return the values of MATCH, COUNT and TYPE, or their defaults."""
     pattern = b"*"
     count = 10
     key_type = b"string"

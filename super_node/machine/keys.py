@@ -12,7 +12,7 @@ from zlib import crc32
 
 from super_node.runtime.sockets import breathe
 
-_LOAD = 16  # the index grows above this many keys per bucket, and shrinks below a quarter of this number
+_LOAD = 16  # a bucket is added above an average of 16 keys per bucket, and removed below an average of 4
 _CROWDED = 256  # a bucket with this many keys becomes a dict, because removal from a list would be slow
 _HASH_BITS = 32
 
@@ -43,11 +43,13 @@ class KeyIndex:
 
     The table grows and shrinks by one bucket at a time (linear hashing, Litwin 1980), so no call takes long.
     Overwriting an existing key does not touch the index. A client can easily create CRC-32 collisions, so a
-    crowded bucket becomes a dict. Collisions then cause only long pages.
+    crowded bucket becomes a dict. Adding and removing a key then stay fast, and the only effect of the
+    collisions is that SCAN returns the whole bucket in one long page.
 
     `_half` is the power of two 2**b for which _half <= number of buckets < 2 * _half. A bucket that has been
     split, and the new bucket from that split, are selected by b + 1 bits of the hash. The other buckets are
-    selected by b bits.
+    selected by b bits. For example, with 5 buckets, `_half` is 4. Bucket 0 has been split into the buckets 0
+    and 4, which use 3 bits. The buckets 1 to 3 still use 2 bits.
     """
 
     __slots__ = ("_buckets", "_count", "_half")
@@ -122,15 +124,16 @@ class KeyIndex:
         """Return the cursor of the next page, and the keys of this page. The cursor is 0 after the last page.
 
         A page consists of whole buckets with at least `count` keys in total. It has fewer keys at the end of
-        the scan, or where many buckets are empty. The keys have the same order on every node, because a page
-        may be the reply to a logged command.
+        the scan, or where many buckets are empty. Each bucket's keys are sorted, because SCAN can be in a log
+        entry, and must then give the same reply on every node.
         """
         keys: list[bytes] = []
         for _ in range(count * 10):  # bounded as in Redis, so that empty buckets cannot make a call long
-            if cursor >> _HASH_BITS:
+            if cursor >> _HASH_BITS:  # the cursor is beyond the last hash, so the scan is complete
                 return 0, keys
             position, bits = self._locate(_reversed_bits(cursor))
             keys.extend(sorted(self._buckets[position]))
+            # The next cursor is the start of this bucket's range of reversed hashes plus the range's size.
             cursor = _reversed_bits(position) + (1 << (_HASH_BITS - bits))
             if len(keys) >= count:
                 break
@@ -234,9 +237,9 @@ class ExpiryTimes:
     def take_due(self, now_ms: int) -> list[bytes]:
         """Return the keys that expire at or before `now_ms`, earliest first, and forget their expiry times.
 
-        The keys are recorded in KeyVersions in this order, and that table is replicated state. They are
-        therefore sorted. The heap's own order differs between nodes, because it depends on calls of next_ms()
-        and on when the node last loaded a snapshot."""
+        The caller inserts the keys into KeyVersions, whose order is replicated state. So the keys must have
+        the same order on every node, and are sorted. The heap's own order would not do: it depends on when
+        the node called next_ms() and when it last loaded a snapshot."""
         due: list[tuple[int, bytes]] = []
         heap = self._heap
         while heap and heap[0][0] <= now_ms:
@@ -245,7 +248,7 @@ class ExpiryTimes:
             if actual_ms is not None and actual_ms <= now_ms:
                 del self.at_ms[key]
                 due.append((actual_ms, key))
-                actual_ms = None
+                actual_ms = None  # makes _correct_top() remove the item
                 if not len(due) & 1023:  # once every 1,024 keys, let other threads run
                     breathe()
             self._correct_top(key, actual_ms)
@@ -266,7 +269,8 @@ class ExpiryTimes:
 # A generation of KeyVersions is full when it reaches either of these limits.
 GENERATION_KEYS = 65_536
 GENERATION_BYTES = 16 * 1024 * 1024  # the total length of its keys
-_WEIGHED_AT_ONCE = 64  # the lengths of new keys are added up after this many keys, at the start of an entry
+# The limits are checked only at the start of a log entry, once `recent` has gained this many keys.
+_WEIGHED_AT_ONCE = 64
 
 
 class KeyVersions:
@@ -275,8 +279,9 @@ class KeyVersions:
     EXEC compares that index with the index at which the key was watched.
 
     Only the latest changes are stored, in two generations. When `recent` is full, it becomes `older`, and the
-    previous `older` is discarded. A key that is in neither generation has not changed after `floor`. So a
-    WATCH that outlives two generations may fail unnecessarily, but a WATCH never misses a change.
+    previous `older` is discarded. This is called a rotation. A key that is in neither generation is assumed
+    to have changed at the index `floor`, which is the latest index at which it can have changed. So a WATCH
+    from before `floor` can fail although its key is unchanged, but a WATCH never misses a change.
 
     Writers set `recent[key] = index` directly, which is fast because it reuses the key's cached hash. All
     attributes are replicated state, and their names are part of the snapshot format.
@@ -301,8 +306,8 @@ class KeyVersions:
     def rotate_if_full(self, applied: int) -> dict[bytes, int]:
         """Add the new keys of `recent` to `weight`, and start a new generation if `recent` is full.
 
-        Call this between two entries, with the index of the earlier entry. Return `recent`, which may now be
-        another dict.
+        Call this between two log entries. `applied` is the index of the earlier entry. Return `recent`, which
+        is a new dict after a rotation.
         """
         recent = self.recent
         new_keys = islice(reversed(recent), len(recent) - self.weighed)

@@ -1,6 +1,10 @@
 """Redis' generic commands on keys, such as DEL, EXPIRE, RENAME and SCAN. They are deterministic.
 
-Only the thread that applies log entries may call them.
+Each command works on `kv`, the KeyValue store of machine/strings.py. Its time, `kv.at_ms`, is the leader's
+timestamp in the latest log entry. `kv.entry` is the log index of that entry. `kv.expiries` is a dict with the
+expiry time of each key that has one.
+
+Only the thread that applies log entries may call the commands.
 """
 
 from __future__ import annotations
@@ -35,9 +39,9 @@ from super_node.machine.arguments import (
 from super_node.machine.strings import KeyValue
 from super_node.runtime.rules import Rules
 
-_MAX_CURSOR = 2**64 - 1
-# Up to this many keys, FLUSHALL marks only the existing keys as changed. With more keys it marks every
-# possible key as changed, so a WATCH on a key that did not exist fails too.
+_MAX_CURSOR = 2**64 - 1  # has 20 digits
+# Up to this many keys, FLUSHALL marks the existing keys as changed, one by one. With more keys, it marks
+# every possible key as changed in one step. EXEC then fails even if it watches only keys that did not exist.
 _FEW_KEYS = 1024
 
 _STRING = Simple("string")
@@ -123,7 +127,7 @@ def _expire(kv: KeyValue, arguments: Arguments, from_ms: int, unit_ms: int) -> R
     conditions = expire_conditions(arguments[3:])
     duration_ms = integer(arguments[2]) * unit_ms
     expires_at = from_ms + duration_ms
-    if duration_ms < LEAST or expires_at > MOST:  # outside the signed 64-bit range
+    if duration_ms < LEAST or expires_at > MOST:  # LEAST is -2**63, and MOST is 2**63 - 1
         raise invalid_expire_time(arguments[0].decode().lower())
 
     if key not in kv.values or not conditions.hold(expires_at, kv.expiries.get(key)):
@@ -194,8 +198,9 @@ def copy(kv: KeyValue, arguments: Arguments) -> Reply:
 
     value = kv.values[source]
     kv.copied.spend(kv.entry, len(value))  # raises RefusedError if this log entry has copied too much
-    # The bytes are really copied. A snapshot stores each key's value separately, so a node that shared the
-    # bytes would need more memory after a restart than it appears to need now.
+    # Make a real copy, instead of letting both keys refer to one bytes object. Loading a snapshot creates a
+    # separate object for each key. With shared objects, a node would need more memory after a restart than
+    # before it.
     kv.put_until(destination, memoryview(value).tobytes(), kv.expiries.get(source))
     return 1
 
@@ -219,14 +224,16 @@ def flushall(kv: KeyValue, arguments: Arguments) -> Reply:
     if len(arguments) > 2 or (len(arguments) == 2 and arguments[1].upper() not in (b"ASYNC", b"SYNC")):
         return SYNTAX_ERROR
 
+    # `kv.changed` tells WATCH which log entry last changed each key. It is an alias of a dict in
+    # `kv.versions`. change_all() replaces that dict, so the alias must then be assigned again.
     if len(kv.values) <= _FEW_KEYS:
         kv.changed.update(dict.fromkeys(kv.values, kv.entry))
     else:
         kv.changed = kv.versions.change_all(kv.entry)
 
     kv.values.clear()
-    kv.expiry.clear()
-    kv.index.clear()
+    kv.expiry.clear()  # empties the dict `kv.expiries` and the heap that orders its times
+    kv.index.clear()  # the hash table for SCAN
     return OK
 
 
@@ -299,7 +306,8 @@ def _seconds(ms: int) -> int:
 
 @_server("DBSIZE", READ, arity=1, help="Returns the number of keys")
 def dbsize(kv: KeyValue, _arguments: Arguments) -> Reply:
-    # Do not count the keys that have expired, but that no log entry has removed yet.
+    # Do not count the keys that have expired, but that no log entry has removed yet. `reader_ms` is the time
+    # of this read, which can be later than the latest entry's timestamp.
     hidden = sum(at_ms <= kv.reader_ms for at_ms in kv.expiries.values()) if kv.hides_any() else 0
     return len(kv.values) - hidden
 
@@ -311,7 +319,7 @@ def keys(kv: KeyValue, arguments: Arguments) -> Reply:
 
 
 def _has_large_count(arguments: Arguments) -> bool:
-    """Return whether SCAN seems to ask for 1,000 keys or more, judging by the digits of its options."""
+    """Return whether SCAN seems to have a COUNT of 1,000 or more, because an option has 4 or more digits."""
     return any(len(argument) > 3 and argument.isdigit() for argument in arguments[2:])
 
 
@@ -330,6 +338,7 @@ def scan(kv: KeyValue, arguments: Arguments) -> Reply:
 
     pattern, count, key_type = scan_options(arguments[2:])
     next_cursor, page = kv.index.page(int(cursor), count)
+    # Every value is a string, so no key matches another TYPE.
     return [b"%d" % next_cursor, _matching(kv, page, pattern) if key_type == b"string" else []]
 
 

@@ -4,7 +4,8 @@ OWNER UNSETTLED lists what is still open for the owner, such as enrolled service
 ERASE erases the owner's personal data, and requires that nothing is open.
 
 Both work on the ledger, the part of the replicated state with the services, their points and their pay. The
-ledger also calls a service a *follower*.
+ledger also calls a service a *follower*. Services are paid per *period*, such as a month. An owner's *share*
+is the part of a service's period that belongs to that owner. A *payout* has one payment for each owner.
 """
 
 from __future__ import annotations
@@ -39,19 +40,21 @@ KEPT = (
     "earlier backups, sheets, downloaded files, mails and the log of notifications: delete these yourself",
 )
 
-# These commands are not allowed in MULTI (`nested`), and need every member to support Rules.ERASURE.
+# These commands are not allowed in MULTI (`nested`). They need every node to support Rules.ERASURE, a version
+# of the state machine's behavior (runtime/rules.py).
 _owner = partial(handler, group="fleet", admin=True, nested=False, rules=Rules.ERASURE)
 
 
 def _unsettled(ledger: Ledger, context: Context, owner: str) -> Unsettled:
     """Return everything that is still open for the owner. Raise RefusedError if there is no such owner."""
-    booking.require_current(ledger)  # raises RefusedError while a payout is still being booked
+    # A payout is entered into the accounts in several steps. This raises RefusedError until the last step.
+    booking.require_current(ledger)
     if owner not in ledger.owners:
         raise RefusedError(f"ERR there is no owner {owner}: OWNER LIST has the ids")
 
     interval = ledger.intervals.open  # the current round of health checks, or None
     enrolled = []
-    checking = []  # the retired services that still have a slot in that round
+    checking = []  # the services that have been retired, but are still to be checked in that round
     for name in erasure.services_of(ledger, owner):
         if not ledger.timesheet_of(ledger.known(name)).retired:
             enrolled.append(name)
@@ -90,8 +93,10 @@ def _pending_payouts(ledger: Ledger, owner: str) -> Iterator[str]:
 
 
 def _ever_owned(ledger: Ledger, owner: str) -> Iterator[str]:
-    """Yield the services that the owner has or had, also through a correction. A name may repeat."""
-    for name, terms in ledger.terms.latest.items():  # a service's terms include its owner
+    """Yield the services that the owner has or had. A name may repeat.
+
+    This includes the services that a correction has assigned to the owner for some time in the past."""
+    for name, terms in ledger.terms.latest.items():  # `terms` are a service's conditions, not Raft terms
         if terms.owner == owner or owner in [former.owner for former in terms.former_owners]:
             yield name
     for name, corrections in ledger.corrections.by_follower.items():
@@ -107,15 +112,15 @@ def _unpaid_periods(ledger: Ledger, context: Context, owner: str) -> Iterator[st
     followers = [ledger.known(name) for name in dict.fromkeys(_ever_owned(ledger, owner))]
     payouts = payouts_by_period(ledger)
 
-    pays_money = False
+    pays_money = False  # this period or an earlier one has a pay plan or a payout
     for period in ledger.periods.begun(context.at_ms):
         payout = payouts.get(period.name)
-        change = ledger.plans.at(period.begins_at)
+        change = ledger.plans.at(period.begins_at)  # the change of the pay plan that applies to this period
         if payout or (change and change.plan):
             pays_money = True
         if not pays_money or period.expired_at:
             continue
-        if payout and payout.complete_at and payout.undone is None:
+        if payout and payout.complete_at and payout.undone is None:  # complete, and not undone since
             continue
 
         reader = PeriodReader(ledger, period)

@@ -1,7 +1,8 @@
 """Logins to the web pages: invitations, single-use links, sessions, and the forms that users have completed.
 
 A *user* is a name with ACL rules. A user's *login* is the record of that user's access to the pages: a role,
-an email address, and the tickets. A Ticket is a link, a browser session or a completed form.
+an email address, and the tickets. A Ticket is a link, a browser session or a completed form. It has a key,
+which is the hash of a secret, an expiry time and a value.
 
 The logins are stored in the ledger, the part of the replicated state that also has the scored services and
 their pay. So a session is valid on every node, and a logout ends it everywhere. The Raft log contains only
@@ -61,11 +62,12 @@ MAX_FORMS = 100
 # The most mails to one user within LINK_S, which is how long a mailed link is valid. A user who is denied
 # another mail has therefore been sent a link that has not expired.
 MAX_MAILS = 3
-MAX_USERS_OF_ADDRESS = 20
-MAX_PROPOSALS = 20
+MAX_USERS_OF_ADDRESS = 20  # the most users that ~USERSOF returns for one email address
+MAX_PROPOSALS = 20  # the most logins that can wait for a second user's confirmation (machine/staff.py)
 USERS_PER_PAGE = 1000
 _ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # an ACL key pattern for one owner or one service
-# The internal writes that a node may submit and forward to the leader. Not all of them come from web pages.
+# Internal writes that the leader accepts from other nodes (clients/loggable.py). Despite the name, not all of
+# them come from web pages.
 FROM_PAGES = (
     b"~LOGIN",
     b"~LOGOUT",
@@ -99,7 +101,8 @@ class Directory(NamedTuple):
     def owner(self, user: str) -> Owner | None:
         """Return the owner to whom this user belongs, or None.
 
-        The user's name is not enough: the user's ACL rules must also be limited to that owner."""
+        The user's name must be OWNER_PREFIX plus the owner's id. In addition, the only key pattern in the
+        user's ACL rules must be `owner:ID`, which limits the user to that owner's data."""
         owner = self.ledger.owners.get(user.removeprefix(OWNER_PREFIX))
         if owner is None or owner.id == user:  # if they are equal, the name lacks OWNER_PREFIX
             return None
@@ -156,9 +159,10 @@ class Directory(NamedTuple):
         tickets[:] = valid[-limit:]
 
     def issue_link(self, login: Login, key: bytes, seconds: int, kind: str = "") -> None:
-        """Add a login link, which can evict only links of the same kind.
+        """Add a login link. If the user then has more than MAX_LINKS links of this kind, drop the oldest.
 
-        Each retry of a mail adds a link, and those retries must not evict links of other kinds."""
+        `kind` is "mailed", "invitation", or "" for a link from LOGIN LINK. Each attempt to send a mail adds a
+        link. With one limit for all kinds, these attempts could evict a link that an operator has created."""
         if self.context.rules < Rules.MAILED_LINKS:
             kind = ""
         same_kind = [link for link in login.links if link.value == kind]
@@ -176,8 +180,9 @@ class Directory(NamedTuple):
     def note_change(self, user: str, before: str | None, *, notifies: bool = True) -> None:
         """If the user's ACL rules differ from `before`, record that in the audit trail and log the user out.
 
-        Also drop the proposed logins by and for the user. With `notifies`, notify the staff if the user is
-        one of them. `before` is None for a new user."""
+        Also drop the unconfirmed logins (machine/staff.py) that the user has proposed, or that are for this
+        user. With `notifies`, notify the staff if the user belongs to the staff. `before` is None for a new
+        user."""
         after = self.users.lines.get(user)
         if before == after:
             return
@@ -192,7 +197,8 @@ class Directory(NamedTuple):
             is_on = after is not None and not after.startswith("off")
             notify_staff(self.ledger, self.context, StaffNews.USER if is_on else StaffNews.REVOKED, user)
 
-        if before is None or after is None:  # the next user with this name may be another person
+        # A created or deleted user loses any stored login, because a name can pass to another person.
+        if before is None or after is None:
             logins.by_user.pop(user, None)
         if after is None and user.startswith(OWNER_PREFIX):
             logins.of(user).deleted = True  # no invitation may create this user again
@@ -206,7 +212,8 @@ class Directory(NamedTuple):
         """Ask `notify`, the separate program that sends mail, to mail a login link.
 
         Return whether a mail was requested. No mail is requested if the user has no address, or has recently
-        been sent too many mails."""
+        been sent too many mails. Within LINK_S, the limit is MAX_MAILS, and an invitation is sent only if
+        there has been no mail at all."""
         now = self.context.at_ms
         email = self.email(user)
         recent = [mailed_at for mailed_at in self.login(user).mailed_at if now < mailed_at + 1000 * LINK_S]
@@ -226,7 +233,8 @@ class Directory(NamedTuple):
         if self.ledger.lineage.successor is not None:  # a restored cluster has replaced this cluster
             return False
 
-        # The program holds a lease. If it can mail links, it stores the lease's generation under LINKS_MARK.
+        # Only the `notify` program that holds the lease sends mail. If it can mail links, it stores the
+        # lease's number (`generation`) under LINKS_MARK. Any other number is from an earlier holder.
         lease = self.ledger.notices.lease
         if lease is None or lease.until <= self.context.at_ms:
             return False
@@ -234,7 +242,7 @@ class Directory(NamedTuple):
 
 
 def _is_staff(rules: str) -> bool:
-    """Return whether these ACL rules reach more than one owner or one follower (a scored service)."""
+    """Return False if these ACL rules limit the user to a single owner or a single service, or else True."""
     keys = rights_of(rules).keys
     return len(keys) != 1 or not _ONE_SUBJECT.fullmatch(keys[0])
 
@@ -303,7 +311,7 @@ def _needs_second_user(directory: Directory, user: str, email: str, rules: Seque
 
 
 def _is_sole_staff_member(directory: Directory) -> bool:
-    """Return whether the acting user has enabled approval, and there has never been another user to ask.
+    """Return whether the acting user turned on the approval of payouts, and has never had a colleague.
 
     Nobody could then confirm a proposal, so this user may add the first colleague alone."""
     ledger = directory.ledger
@@ -316,7 +324,8 @@ def _is_sole_staff_member(directory: Directory) -> bool:
 
     if users != {directory.context.actor.user}:
         return False
-    # Revoking a user from the users file deletes that user's login, and leaves only this audit entry.
+    # A former colleague can be missing from `users`: revoking a user who is defined in a node's users file
+    # deletes that user's login. The only trace is a USER_LOGOUT entry in the audit trail.
     return not any(entry.action == AuditAction.USER_LOGOUT for entry in ledger.audit_trail.entries)
 
 
@@ -330,6 +339,7 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
         return
     if len(waiting) >= MAX_PROPOSALS:
         raise RefusedError(f"ERR {MAX_PROPOSALS} logins already wait for a second user: reject some first")
+    # A proposal stores its ACL rules as text, so they must be valid UTF-8.
     if context.rules >= Rules.PROPOSED_RULES and any(
         rule.decode(errors="replace").encode() != rule for rule in rules
     ):
@@ -361,6 +371,7 @@ def check_login(directory: Directory, user: str, role: str, email: str, rules: S
 
 
 def _check_role(directory: Directory, user: str, role: str) -> None:
+    """Raise RefusedError if a replicated user with this name exists, but does not have this role."""
     has_role = directory.owner(user) if role == LoginRole.OWNER else directory.login(user).role == role
     if user in directory.users.lines and not has_role:
         raise RefusedError(f"ERR the user {user} already exists with other permissions")
@@ -369,7 +380,9 @@ def _check_role(directory: Directory, user: str, role: str) -> None:
 def _is_invitation(directory: Directory, role: str, rules: Sequence[bytes]) -> bool:
     """Return whether a new user joins the staff without a password.
 
-    The staff then gets a single notice, instead of one for the user and one for the address."""
+    The staff then gets a single notice, instead of one about the new user and one about the new address. An
+    older `notify` program cannot send that notice, so the result is False unless sends_details() is true."""
+    # These ACL rules set a password, set a password's hash, or accept any password.
     has_password = any(rule.lower().startswith((b">", b"#", b"nopass")) for rule in rules)
     is_staff = role in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.AUDITOR)
     return is_staff and not has_password and directory.ledger.notices.sends_details(directory.context)
@@ -396,7 +409,7 @@ def set_login(directory: Directory, user: str, role: str, email: str, rules: Seq
         ledger.logins.proposals.pop(user, None)
         if not is_invitation:  # notify before the change, so that the former address gets the notice
             notify_staff(ledger, context, StaffNews.EMAIL, f"{user} {email}")
-        if login.email:
+        if login.email:  # end the links and sessions that may stem from mails to the former address
             login.log_out()
 
     login.role = role
@@ -599,8 +612,9 @@ def log_in(
     """Begin a session. Return False if the link is not valid.
 
     Without `link_key`, the sending node has verified a password. `mark` is the hash of the user's ACL rules
-    as that node has them."""
-    if directory.find(directory.login(user).sessions, session):
+    on that node. It is stored with the session, and web/sessions.py accepts the session only while the user's
+    rules have that hash."""
+    if directory.find(directory.login(user).sessions, session):  # a retry; the link has been used up already
         return True
 
     if link_key is not None:

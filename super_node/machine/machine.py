@@ -87,13 +87,15 @@ from super_node.security.rights import mark_of
 _Row = tuple[Callable[[Arguments], Reply], int, int, bool]
 _Table = dict[bytes, _Row]  # by the command's name, in upper case and in lower case
 
-# Up to these limits, computing a digest (a hash of the state) takes no longer than forking a child to compute
-# it. The weight counts rows, and the ledger's followers and claims count extra. See is_small().
+# A digest is a hash of the state. Up to these limits, computing it in this process takes no longer than
+# forking a child for it (is_small). The weight is the number of rows in all of the state's tables, plus
+# _LEDGER_ROW_WEIGHT for each follower and for each claim, which is a follower's request to redeem points.
 SMALL_WEIGHT = 10_000
 SMALL_BYTES = 1 << 20
 _LEDGER_ROW_WEIGHT = 10
 
-_SMALL_REPLIES_BYTES = 1 << 20  # the room for other nested replies besides one value of the maximum size
+# The replies inside one transaction may total MAX_VALUE_BYTES plus this much. See run_inside().
+_SMALL_REPLIES_BYTES = 1 << 20
 _LEFT_OUT = Error("ERR the command was carried out, but with its answer that of all would be too large")
 
 
@@ -128,7 +130,7 @@ class Machine(ReplicatedMachine):
     def _bind(self) -> None:
         """Build the tables of commands, binding each command's function to the state that it works on."""
         self._logged: _Table = {}  # the commands that a log entry may contain
-        self._nested: _Table = {}  # the commands that MULTI and ONCE may contain
+        self._nested: _Table = {}  # the commands allowed inside MULTI, and inside ONCE (see once() below)
         self._reads: _Table = {}  # the commands that read() accepts
         for name, description in (*COMMANDS.items(), *INTERNAL.items()):
             if description.kind is not READ and description.kind is not WRITE:
@@ -162,9 +164,11 @@ class Machine(ReplicatedMachine):
         """Execute a command of the ledger.
 
         An owner, who is paid for some followers, may name only those followers."""
-        self.ledger.events.worked_on += 1  # a measure of work, which server/application.py reads
-        if description.name in REFUSED_COMMANDS:  # these fail once a restored cluster has replaced this one
+        self.ledger.events.worked_on += 1  # server/application.py estimates the entry's work from this count
+        # These commands fail once another cluster, restored from this cluster's backup, has taken over.
+        if description.name in REFUSED_COMMANDS:
             self.ledger.lineage.require_not_superseded()
+        # Reach.FOLLOWER marks the commands about one follower, such as `FOLLOWER INFO name`.
         if self._actor is not UNNAMED and self._actor.owner and description.reach is Reach.FOLLOWER:
             follower_id = arguments[2]
             owner_commands.require_own(self.ledger, self._actor.owner, follower_id)
@@ -193,7 +197,10 @@ class Machine(ReplicatedMachine):
         return reply
 
     def run_as(self, arguments: Arguments, *, logged: bool) -> Reply:
-        """Execute the command inside ~BY or ~FOR as the user that the wrapper names."""
+        """Execute the command inside `~BY user role COMMAND …` or ~FOR as that user.
+
+        `logged` is True for ~BY, which is in the log. The role has the prefix IN_BROWSER if the command comes
+        from a web page."""
         user = arguments[1].decode("latin-1")
         role = arguments[2].decode("latin-1")
         self._actor = Actor(user, role.removeprefix(IN_BROWSER), role.startswith(IN_BROWSER))
@@ -222,7 +229,8 @@ class Machine(ReplicatedMachine):
         If `want_replies` is False, skip the reads and return []. Raise OutOfOrderError, UnknownCommandError
         or PrereleaseError if the entry cannot be applied. All three are fatal.
         """
-        # A log from before release 0.1.0 is recognized by its first reward policy (the settings for scoring).
+        # Refuse a log from before release 0.1.0. Such a log is recognized by the format of its reward policy
+        # (the settings for scoring), so the check is needed only until the first policy has been applied.
         if self.ledger.policy is None and has_prerelease_policy(commands):
             raise PrereleaseError(f"entry {index} of this cluster's log")
         if index != self.applied_index + 1:
@@ -305,8 +313,8 @@ class Machine(ReplicatedMachine):
         If `forwarded` is set, accept every command that a log entry may contain, not only nestable commands.
 
         The replies become one reply, which every node builds and may store in a session. A reply that would
-        make the total too large is replaced with an error. Otherwise, a transaction that reads a large value
-        many times would crash all nodes, and crash them again after every restart.
+        make the total too large is replaced with an error. Without that limit, a transaction that reads a
+        large value many times would exhaust the memory of all nodes, and again when they replay their logs.
         """
         table = self._logged if forwarded else self._nested
         replies: list[Reply] = []
@@ -322,7 +330,7 @@ class Machine(ReplicatedMachine):
         return replies
 
     def run_forwarded(self, commands: list[Arguments]) -> list[Reply]:
-        """Execute the commands inside ~ONCE, which another node has forwarded."""
+        """Execute the commands that another node has forwarded to the leader, inside the wrapper ~ONCE."""
         return self.run_inside(commands, forwarded=True)
 
     def next_expiry_ms(self) -> int | None:
@@ -372,7 +380,7 @@ class Machine(ReplicatedMachine):
     def become(self, other: ReplicatedMachine) -> None:
         """Take over the state of a freshly loaded machine, which must not be used afterwards.
 
-        The ledger's events that have not been collected yet are lost with the old state."""
+        The old ledger is dropped together with any events in it that have not been published yet."""
         assert isinstance(other, Machine)
         self.kv = other.kv
         self.ledger = other.ledger
@@ -382,7 +390,8 @@ class Machine(ReplicatedMachine):
         self.applied_term = other.applied_term
         self.rules = other.rules
 
-        # The other machine's tables form reference cycles, which would keep this state alive.
+        # The functions in `other`'s command tables refer back to `other`. These cycles would keep `other`
+        # alive, and with it the state above, even after a later snapshot has replaced that state.
         other._logged = {}
         other._nested = {}
         other._reads = {}
@@ -428,12 +437,13 @@ def _check_once(arguments: Arguments) -> Error | None:
     help="Runs a command at most once per session and sequence number",
 )
 def once(machine: Machine, arguments: Arguments) -> Reply:
+    """Execute the inner command and store its reply. For a retry, return the stored reply instead."""
     session, number = session_and_number(arguments)
     inner = arguments[3:]
-    inner_fingerprint = fingerprint(inner)
+    inner_fingerprint = fingerprint(inner)  # a hash, to detect a number that is reused for another command
     now_ms = machine.at_ms
     names = [session]
-    if machine.rules >= Rules.SHARED_SESSIONS:
+    if machine.rules >= Rules.SHARED_SESSIONS:  # a session of the user `default` can have two names
         spelling = arguments[0]
         session, names = session_names(machine.sessions, spelling, session)
 
@@ -547,16 +557,19 @@ def raise_rules(machine: Machine, arguments: Arguments) -> Reply:
 def activate_rules(machine: Machine, version: int) -> None:
     """Activate a rules version unless a newer version is active, and migrate the state to that version.
 
-    runtime/rules.py describes the feature behind each name in Rules."""
+    `before < Rules.X <= version` means that this call turns on the feature X. runtime/rules.py describes each
+    feature. Version n belongs to release 0.n.0, and an upgrade can skip versions."""
     before = machine.rules
     machine.rules = max(before, version)
 
     if before < Rules.BOOKS <= version:
-        booking.catch_up(machine.ledger, machine.context())
-    # The upgrade is from release 0.9.0, and skips 0.10.0.
+        booking.catch_up(machine.ledger, machine.context())  # enters the earlier payouts into the accounts
+    # From version 9 directly to 11 or later. Remember which followers were enrolled under release 0.9.0,
+    # because that release ignored some columns of the file that lists the followers.
     if before == Rules.OWNERS and version >= Rules.OWN_COLUMNS:
         machine.ledger.followers_of_0_9 = len(machine.ledger.followers.in_order)
-    # A new cluster starts with the first version, so that step does not count as an upgrade.
+    # Record the time of the upgrade to version 11 or later. `before` must be above FIRST, because a new
+    # cluster also starts at FIRST and then activates the newest version.
     if Rules.FIRST < before < Rules.UPGRADE_TIME <= version:
         machine.ledger.upgraded_at = machine.context().at_ms
         machine.ledger.pushes.ingress = Ingress(may_be_unreachable=True)
@@ -566,7 +579,8 @@ def activate_rules(machine: Machine, version: int) -> None:
         complete_revocations(machine.directory())
     if before < Rules.FORMER_DOMAINS <= version:
         catch_up_with_url(machine.ledger, machine.context().at_ms)
-    # The upgrade skips release 0.12.0.
+    # From version 11 or earlier directly to 13 or later. Webhooks then keep the titles of release 0.11.0,
+    # because their receivers may depend on those titles.
     if Rules.FIRST < before < Rules.NOTICE_DETAILS and version >= Rules.WEBHOOK_TITLES:
         machine.ledger.keeps_titles_of_0_11 = True
 

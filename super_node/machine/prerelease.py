@@ -1,8 +1,9 @@
 """Loads the state of commit 74e8c6b, the program before release 0.1.0, for the command `restore`.
 
 That program scored followers (the monitored services) differently. Applying its Raft log with the current
-code would change their balances of points, so a node refuses to run on that log. Instead, `restore` imports
-the state after the log's last entry.
+code would change their balances of points, so a node refuses to run on that log. Instead, the operator takes
+a backup with the old program. That backup is a snapshot of the state machine, so `restore` can import it
+without applying any old log entry.
 
 The followers are stored in the ledger, a part of the replicated state. An *interval* is one round of scoring,
 in which each follower has a slot, its *turn*. A *claim* is a follower's request to redeem points.
@@ -14,10 +15,16 @@ content's length (u32, little endian), a section number (u8), and the content in
     2  values    [keys, values]
     3  expiries  [keys, times in ms]
     4  versions  the recent changes for WATCH; ignored, because they mean nothing to a new cluster
-    5  sessions  a list of ONCE's sessions (raft/sessions.py), [name, last used, [[number, reply], ...]],
-                 and of tombstones, [hour, 8 bytes for each tombstone]
+    5  sessions  a list of rows; see below
     6  ledger    [kind, content]; see _import_ledger
     7  end       always the last frame
+
+A *session* stores the replies to a client's numbered commands, so that a retry is not executed twice
+(raft/sessions.py). An expired session leaves a *tombstone*, an 8-byte hash of its name. Section 5 has two
+kinds of rows:
+
+    [name, time of last use in ms, [[command's number, stored reply], ...]]    one session
+    [hour since the epoch, concatenated tombstones]                            the sessions that expired then
 """
 
 from __future__ import annotations
@@ -73,30 +80,30 @@ class _Head(msgspec.Struct, array_like=True):
     at_ms: int
     keys: int
     expiries: int
-    buckets: int
+    buckets: int  # the size of the hash table for SCAN
 
 
 class _LedgerHead(msgspec.Struct, array_like=True):
     version: int
     policy: Policy | None
     members: list[str]
-    last: int
+    last: int  # the number of the latest interval
     cursor: int
-    open: OpenInterval | None
+    open: OpenInterval | None  # the interval in progress
     chain: bytes
     max_bytes: int
-    projected_index: int
+    projected_index: int  # the changes of all log entries up to this index had been written to MongoDB
 
 
 class _Follower(msgspec.Struct, array_like=True):
     id: str
-    ordinal: int
-    kind: str  # "member" or "worker"
+    ordinal: int  # the follower's position in the list of all followers
+    kind: str  # "member" for a node of the cluster, or "worker" for any other service (today OUTSIDE)
     address: str
     state: Literal["active", "banned", "left"]
     joined_at: int
     updated_at: int
-    applied_index: int
+    applied_index: int  # the index of the log entry that last changed the follower
     balance: int
     earned: int
     penalties: int
@@ -114,13 +121,13 @@ class _Follower(msgspec.Struct, array_like=True):
 
 class _Claim(msgspec.Struct, array_like=True):
     id: str
-    node: str
+    node: str  # the id of the follower that made the claim, not of a Raft node
     amount: int
     at: int
     accepted: bool
     balance: int
     penalty: int
-    index: int
+    index: int  # the index of the log entry with the claim
 
 
 # --- Importing the state ---
@@ -129,8 +136,10 @@ class _Claim(msgspec.Struct, array_like=True):
 def load(cluster: str, chunks: Iterable[bytes]) -> Machine:
     """Return a machine with the state of 74e8c6b that these chunks contain.
 
-    Closed intervals are not imported, nor are outcomes that had not been written to MongoDB. The old state
-    has only the latest 32 turns of each follower, so only those turns are counted.
+    Closed intervals are not imported, nor is the queue of turn outcomes that waited to be written to MongoDB.
+
+    Today a follower has totals of its answered, missed and excused turns. The old state lacks those totals,
+    so they are computed from the follower's history, which has only its latest 32 turns.
 
     Raise SnapshotFormatError for invalid data. Exceptions from iterating over `chunks` propagate.
     """
@@ -185,9 +194,11 @@ def _import_sessions(sessions: SessionTable, rows: list[msgspec.Raw]) -> None:
             hour, marks = _decode(row, tuple[int, bytes])
             tombstones = [mark for (mark,) in struct.iter_unpack("<Q", marks)]
             sessions.tombstones.extend(tombstones)
-            sessions.hours.append([hour, len(tombstones)])
+            sessions.hours.append([hour, len(tombstones)])  # the hour decides when they are removed
         else:
             name, last_ms, replies = _decode(row, tuple[bytes, int, list[tuple[int, bytes]]])
+            # Estimate the session's memory as SessionTable.keep does. A stored reply begins with a hash of
+            # its command, the fingerprint, which that estimate does not count.
             size = SESSION_COST + len(name)
             size += sum(REPLY_COST + len(reply) - FINGERPRINT_BYTES for _, reply in replies)
             sessions.by_name[name] = Session(last_ms, size, dict(replies))
@@ -199,7 +210,8 @@ def _import_ledger(ledger: Ledger, kind: int, content: msgspec.Raw) -> None:
 
     Kind 0 is the ledger's head, kind 1 has followers, and kind 3 has claims. The other kinds are ignored.
     Kind 2 has closed intervals. Kinds 4, 5 and 6 have the outcomes, claims and changed followers that had not
-    been written to MongoDB. Those claims and followers can be recognized by their `applied_index` instead."""
+    been written to MongoDB. Kinds 5 and 6 are redundant: a claim or a follower still has to be written if its
+    `applied_index` is above the head's `projected_index`."""
     if kind == 0:
         head = _decode(content, _LedgerHead)
         ledger.policy = head.policy
@@ -230,7 +242,7 @@ def _import_claim(ledger: Ledger, old: _Claim) -> None:
     if claim.accepted:
         ledger.claims[key(claim.node, claim.id)] = claim
     else:
-        ledger.refused_claims[claim.node] = claim
+        ledger.refused_claims[claim.node] = claim  # a follower has at most one stored rejected claim
     if claim.applied_index > ledger.outbox.projected_index:  # the claim is not in MongoDB yet
         ledger.outbox.rows.append(claim)
 
@@ -270,16 +282,20 @@ def _import_follower(ledger: Ledger, old: _Follower) -> None:
             follower.excused += 1
     follower.balance = old.balance
     if old.earned and not follower.answered:
-        # The follower has earned points, so it has reported before its latest turns. With a count of 0, it
-        # could be evicted to make room for another follower.
+        # The follower answered none of the turns in its history, but its points show that it answered an
+        # older turn. Count that turn. With `answered` at 0, the follower would pass for one that never earned
+        # anything, and a full ledger may delete such a follower (see `idle` below).
         follower.answered = 1
 
-    if old.state == ACTIVE:  # schedule the follower in the first interval that still has room
+    if old.state == ACTIVE:  # the first MAX_TURNS active followers get the next interval, and so on
         follower.next_turn = ledger.intervals.last + 1 + followers.counts[ACTIVE] // MAX_TURNS
     elif old.state == BANNED and policy is not None:
+        # The old state has neither the ban's reason nor its start, so both are inferred from the policy.
         follower.ban_reason = "spam" if old.spam >= policy.max_spam else "misses"
         follower.banned_at = max(old.joined_at, (old.banned_until or 0) - policy.ban_cooldown_s * 1000)
 
+    # `idle` is an ordered set, stored as a dict's keys. It has the banned or departed outside services that
+    # never earned anything. When the ledger is full, a new follower replaces the first of them.
     if old.state != ACTIVE and follower.kind == OUTSIDE and not (follower.answered or old.claimed):
         followers.idle[old.ordinal] = None
     followers.counts[old.state] += 1

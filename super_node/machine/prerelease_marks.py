@@ -10,7 +10,9 @@ from super_node.runtime.program import PROGRAM, VERSION
 from super_node.runtime.rules import OtherReleaseError
 
 NAME = "74e8c6b"
-_BEGINNING = b"\x01\x9a\xb2" + MAGIC.encode()  # the bytes after the first frame's length in such a state
+# A state (a snapshot) of 74e8c6b begins with a 4-byte length and then these bytes: the section number 1, and
+# the msgpack headers of an array of 10 items and of a string of 18 bytes, which is MAGIC.
+_BEGINNING = b"\x01\x9a\xb2" + MAGIC.encode()
 _POLICY_KEY = b'"followers_per_interval"'  # occurs in every reward policy of 74e8c6b, and in no later policy
 
 
@@ -18,7 +20,10 @@ class PrereleaseError(OtherReleaseError):
     """A node refuses to run on data of 74e8c6b. The message says how to migrate the data."""
 
     def __init__(self, where: object, *, lacks_entries: bool = False) -> None:
-        """Create the error. With `lacks_entries`, the message advises taking the backup on another node."""
+        """Create the error. `where` names the place of the data.
+
+        `lacks_entries` means that this node's log is incomplete. The message then advises taking the backup
+        on another node."""
         source = " --connect HOST:PORT` (of another node: this one lacks entries)" if lacks_entries else "`"
         super().__init__(
             f"{where}: written by {NAME}, which had other rules than release {VERSION}. Type "

@@ -3,8 +3,9 @@
 A user is revoked by being disabled or deleted. A user's *login* is the record of its access to the web pages
 (machine/logins.py). An *owner* is a person who is paid for services.
 
-Reapplying is needed after a restore from a backup. It is also needed on activating certain rules versions,
-which are versions of the state machine's behavior (runtime/rules.py).
+A restore from a backup would bring back the users who were revoked after the backup, so it reapplies those
+revocations. Two rules versions, which are versions of the state machine's behavior (runtime/rules.py), give
+a revocation further effects. Activating such a version applies its effects to the earlier revocations.
 """
 
 from __future__ import annotations
@@ -26,15 +27,15 @@ class _User(msgspec.Struct, frozen=True):
 
     name: str
     rules: str = ""  # the ACL rules, without passwords
-    passwords: int = 0
-    new_passwords: int = 0
+    passwords: int = 0  # the number of the user's passwords
+    new_passwords: int = 0  # how many of them the change has added
 
 
 class _Change(NamedTuple):
     """An entry of the audit trail about a user."""
 
-    serial: int
-    action: str
+    serial: int  # the entry's number in the audit trail
+    action: str  # "user" if the ACL rules changed; "user.email" or "user.logout" if the login changed
     user: str
     old: _User | None  # None if the user was created
     new: _User | None  # None if the user was deleted
@@ -56,7 +57,9 @@ def _changes(directory: Directory, *actions: str) -> Iterator[_Change]:
 
 
 def remember_deleted_owners(directory: Directory) -> None:
-    """Mark the logins of owners whose users were deleted. This runs when Rules.LOGINS is activated."""
+    """Mark each owner's login whose user was deleted, so that no invitation creates that user again.
+
+    This runs when Rules.LOGINS is activated."""
     for change in _changes(directory, "user"):
         is_deleted = change.new is None and change.user not in directory.users.lines
         if is_deleted and change.user.startswith(OWNER_PREFIX):
@@ -66,8 +69,9 @@ def remember_deleted_owners(directory: Directory) -> None:
 def complete_revocations(directory: Directory) -> None:
     """Complete the revocations that still apply. This runs when Rules.LASTING_REVOCATIONS is activated.
 
-    Older rules versions did not reject a revoked user's open proposals of a new payment account or URL. An
-    older release's `restore` marked a login as revoked, but left its user enabled."""
+    It repairs two cases. An older release's `restore` marked a login as revoked but left its user enabled,
+    so that user is now disabled. Older rules versions left a revoked user's proposals of a new payment
+    account or URL open, so those proposals are now rejected."""
     latest = {change.user: change for change in _changes(directory, "user")}
     proposers = {request.user for request in directory.ledger.requests.open.values()}
     for user, change in latest.items():
@@ -81,8 +85,9 @@ def complete_revocations(directory: Directory) -> None:
 def after_restore(directory: Directory, serial: int) -> None:
     """Log out all users, and reapply the changes to users that happened after the backup.
 
-    `restore` has added these changes to the audit trail, as the entries after the number `serial`. Every user
-    that they name also loses the stored email address."""
+    `serial` is the number of the last audit entry in the backup. `restore` has already appended the later
+    entries to the audit trail. Every user who is named in a later change also loses the stored email
+    address."""
     logins = directory.ledger.logins
     logins.proposals.clear()
     for login in logins.by_user.values():
@@ -114,6 +119,7 @@ def _reapply(change: _Change, lines: dict[str, str]) -> None:
         lines.pop(change.user, None)
     elif change.user in lines:
         rights = rights_of(new.rules)
+        # Keep the passwords from the backup if the change removed none. `open` is the ACL rule nopass.
         if new.passwords == old.passwords + new.new_passwords and not rights.open:
             rights.hashes = rights_of(lines[change.user]).hashes
         lines[change.user] = rights.line()

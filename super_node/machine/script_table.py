@@ -2,9 +2,10 @@
 
 machine/scripts.py implements each script in Python.
 
-To add a script, run `make libraries NEWEST=1`, which names the unknown scripts and prints their text. Add a
-row under a new rules version, which is a version of the state machine's behavior (runtime/rules.py). All
-nodes then support the script from the same log entry on. A row that has been released must never change.
+To add a script, run `make libraries NEWEST=1`. It tests the newest releases of the client libraries, and
+prints the scripts that they send and that are missing here. Add a row to TABLE under a new rules version,
+which is a version of the state machine's behavior (runtime/rules.py). All nodes then support the script from
+the log entry that activates this version. A row that has been released must never change.
 """
 
 from __future__ import annotations
@@ -76,8 +77,8 @@ TABLE: dict[Rules, list[tuple[str, Script, str]]] = {
 
 KNOWN = {sha.encode(): (script, rules) for rules, rows in TABLE.items() for sha, script, _ in rows}
 
-# ONCE stores a command's reply in the replicated state, for retries. The text of these replies must therefore
-# never change, or nodes of different releases would have different states.
+# A client can wrap EVAL in the command ONCE, which stores the reply in the replicated state for retries. The
+# texts below must therefore never change, or nodes of different releases would store different replies.
 UNKNOWN = "ERR unknown script"
 _INSTEAD = (
     "a super node runs no Lua, only the scripts of the libraries in docs/redis.md. Use a release named "
@@ -96,12 +97,12 @@ def unknown(sha: bytes) -> Error:
 
 
 def run(kv: KeyValue, rules: int, arguments: Arguments) -> Reply:
-    """Execute EVAL or EVALSHA. `rules` is the active rules version."""
+    """Execute `EVAL script numkeys [key ...] [arg ...]`, or EVALSHA. `rules` is the active rules version."""
     keys_end = _keys_end(arguments)
     sha = _sha(arguments)
     row = KNOWN.get(sha)  # the script, and the rules version that introduced it
     if row is None or row[1] > rules:
-        # After NOSCRIPT, a library sends the script's text.
+        # EVALSHA gets NOSCRIPT, as in Redis. A library then retries with EVAL, which gets the final error.
         return unknown(sha) if _has_text(arguments) else Error(f"NOSCRIPT No matching script: {_INSTEAD}")
 
     script = row[0]

@@ -5,8 +5,9 @@ for the script. One difference is that an invalid argument is rejected before an
 Lua script would stop halfway. Nodes of different releases must apply a log entry alike, so a released
 function must never change. A script that behaves differently gets a new function.
 
-The docstrings refer to a script's arguments by the names in `takes`. Only the thread that applies log entries
-may call these functions.
+Each function's decorator lists the Redis commands that the Lua script calls. Its option `takes` names the
+script's arguments (ARGV) in order, and the docstrings use those names. Only the thread that applies log
+entries may call these functions.
 """
 
 from __future__ import annotations
@@ -21,8 +22,9 @@ from super_node.machine.arguments import expiry_ms, invalid_expire_time
 from super_node.machine.keyspace import rename
 from super_node.machine.strings import KeyValue, set_value
 
-_MAX_SHARED_TOKEN_BYTES = 256  # limited because each key of a lock on several keys stores the token
-_MAX_BACKOFF_MS = 2**53 - 1
+# A lock on several keys stores its token in each key. Without a limit, a small command could fill the memory.
+_MAX_SHARED_TOKEN_BYTES = 256
+_MAX_BACKOFF_MS = 2**53 - 1  # JavaScript's Number.MAX_SAFE_INTEGER
 _FRACTION = re.compile(rb"\d{1,30}(\.\d{1,30})?(e[+-]?\d{1,3})?|inf|Infinity")
 
 _Function = Callable[[KeyValue, Arguments, Arguments], Reply]
@@ -44,13 +46,14 @@ def _script(calls: bytes, *, keys: int = 1, takes: str = "") -> Callable[[_Funct
 
 def _expiry_after(kv: KeyValue, ms: int) -> int:
     """Return the expiry time that `PEXPIRE key ms` would set. Raise RefusedError if it is out of range."""
+    # `kv.at_ms` is the current log entry's timestamp. LEAST and MOST are the limits of a 64-bit integer.
     if ms < LEAST or kv.at_ms + ms > MOST:
         raise invalid_expire_time("pexpire")
     return kv.at_ms + ms
 
 
 def _limit(argument: bytes) -> int:
-    """Parse a rate limit, rounding down. Programs also pass fractions, and Infinity for no limit."""
+    """Parse a rate limit. A fraction is rounded down, and Infinity becomes the largest 64-bit integer."""
     if _FRACTION.fullmatch(argument) is None:
         return integer(argument)
     return math.floor(min(float(argument), MOST))
@@ -125,7 +128,8 @@ def delete_all_locks(kv: KeyValue, _keys: Arguments, _arguments: Arguments) -> R
 
 
 def _delete_prefix(kv: KeyValue, prefix: bytes) -> int:
-    kv.searched.spend(kv.entry, len(kv.values))  # raises RefusedError if this log entry searches too much
+    # This raises RefusedError if the current log entry would examine more than MAX_KEYS_TO_SEARCH keys.
+    kv.searched.spend(kv.entry, len(kv.values))
     matching = [key for key in kv.values if key.startswith(prefix)]
     for key in matching:
         kv.remove(key)
@@ -397,8 +401,8 @@ def hit_in_window(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
 def hit_with_backoff(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """Count a hit. The first hit sets the time to live to `ms`.
 
-    If `renew` is true, each hit beyond the limit sets it to `ms` again. Otherwise, if `doubling` is true, the
-    hits beyond the limit set it to `ms`, 2 * `ms`, 4 * `ms` and so on."""
+    If `renew` is true, each hit beyond `limit` sets the time to live to `ms` again. Otherwise, if `doubling`
+    is true, the hits beyond `limit` set it to `ms`, 2 * `ms`, 4 * `ms` and so on."""
     key = keys[0]
     ms = integer(arguments[0])
     total = _counter(kv, key) + 1
@@ -410,7 +414,7 @@ def hit_with_backoff(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Rep
     if total == 1 or (excess > 0 and renews):
         return _hit(kv, key, ms, True)
     if excess > 0 and doubles:
-        backoff_ms = min(ms << min(excess - 1, 53), _MAX_BACKOFF_MS)
+        backoff_ms = min(ms << min(excess - 1, 53), _MAX_BACKOFF_MS)  # 53 doublings already reach the maximum
         return _hit(kv, key, backoff_ms, True)
     return _hit(kv, key, 0, False)
 
@@ -469,7 +473,8 @@ def show_value(kv: KeyValue, keys: Arguments, _arguments: Arguments) -> Reply:
 def count_in_sliding_window(kv: KeyValue, keys: Arguments, arguments: Arguments) -> Reply:
     """Add `amount` to the current window and return 1, or return null if that would exceed the limit.
 
-    The previous window's count is weighted by the fraction of it that the sliding window still covers."""
+    The sliding window is the last `seconds`. The previous window counts only with the part that lies inside
+    it: if a quarter of the current window has passed, three quarters of the previous count are used."""
     previous = keys[0]
     current = keys[1]
     limit = _limit(arguments[0])
@@ -510,6 +515,7 @@ def _window_ms(kv: KeyValue, seconds: bytes) -> int:
 def _slide(kv: KeyValue, previous: bytes, current: bytes, window_ms: int) -> None:
     """If the current window has ended, make it the previous window and start a new current window."""
     ttl_ms = kv.ttl_ms(current)
-    if 0 < ttl_ms < window_ms:  # a key lives for two windows, so its first window has ended
+    # A key starts with two windows to live. If less than one is left, the window that it counts is over.
+    if 0 < ttl_ms < window_ms:
         rename(kv, [b"RENAME", current, previous])
         kv.put_until(current, b"0", kv.at_ms + ttl_ms + window_ms)

@@ -1,8 +1,11 @@
 """The sessions of `ONCE session seq COMMAND …`, which are stored in the table of raft/sessions.py.
 
-ONCE executes a command if its session and sequence number are new. Otherwise it returns the first reply
-again, even if that reply was an error. A client's newest number may be up to KEPT_REPLIES - 1 ahead of the
-oldest number whose reply is still outstanding. A reply larger than MAX_STORED_REPLY_BYTES is returned only
+ONCE makes a command safe to retry. The client chooses a session name, and numbers its commands. ONCE executes
+the command if that session has not used the number yet. Otherwise it returns the first reply again, even if
+that reply was an error.
+
+A session stores the replies for its KEPT_REPLIES (64) highest numbers. So a client that may still retry
+number n must not send a number above n + 63. A reply larger than MAX_STORED_REPLY_BYTES is returned only
 once, and a retry gets an error. raft/sessions.py defines both limits.
 
 A node with a users file (which defines its ACL users) writes `ONCE user:session …` to the Raft log. A node
@@ -10,8 +13,9 @@ without that file writes `Once session …`. Every release executes both spellin
 spelling distinguishes the session "a:b" on a node without users from the session "b" of the user "a".
 
 The rules version is the version of the state machine's behavior that all members apply (runtime/rules.py).
-From version 4 on, the table stores the session of `Once a:b` as "default:a:b". The sessions "s" and
-"default:s" then also share their replies, so the user `default` has the same sessions on both kinds of node.
+From version 4 on, the table stores the session of `Once a:b` as "default:a:b", which keeps it apart from the
+sessions of the user "a". Also, `Once s` and `ONCE default:s` find each other's replies. So a client of the
+user `default` can send a command to a node without a users file, and retry it on a node with one.
 """
 
 from __future__ import annotations
@@ -62,15 +66,15 @@ def session_names(table: SessionTable, spelling: bytes, logged: bytes) -> tuple[
 
     `spelling` is "ONCE" or "Once", and `logged` is the session's name in the log entry. This function is used
     from rules version 4 on."""
-    if spelling == ONCE_WITHOUT_USER:
+    if spelling == ONCE_WITHOUT_USER:  # the session belongs to the user `default`
         stored_name = _DEFAULT + logged if b":" in logged else logged
         return stored_name, [logged, _DEFAULT + logged]
 
     bare = logged.removeprefix(_DEFAULT)
-    if b":" in bare:  # the name without the prefix may be another user's session
+    if b":" in bare:  # "a:b" is a session of the user "a", so it must not be looked up for "default:a:b"
         return logged, [logged]
     if logged in table.by_name and bare not in table.by_name:
-        # An expired session leaves a tombstone, which rejects its name from then on. If `bare` has expired,
-        # looking it up would therefore reject the command, although the session `logged` is live.
+        # The table remembers the names of expired sessions, and rejects a command that looks one up. `bare`
+        # may be such a name, so it is not looked up while only the session `logged` is live.
         return logged, [logged]
     return logged, [logged, bare]

@@ -8,7 +8,7 @@ content's length (u32, little endian) and the content, which is a msgpack array:
 
     [MAGIC, format, cluster, total rows]      the first frame
     [path, value]                             for each item of REPLICATED, in that order; a large dict or list
-                                              takes several frames, so that it is never in memory twice
+                                              takes several frames, so that it is never encoded as a whole
     ["digest", SHA-256]                       the last frame, with the hash of all earlier frames' contents
 
 The digest is the hash in the last frame. Equal states give the same frames, and therefore the same digest.
@@ -16,9 +16,9 @@ load() verifies the hash, so it rejects a modified or incomplete snapshot. A loa
 like the machine that was dumped, including the pages that SCAN returns.
 
 The format depends on the rules version, the version of the machine's behavior that all members apply
-(runtime/rules.py). Rules version 1 uses format 3, version 2 uses format 4, and so on. The format does not
-depend on a node's release. So members with different releases write the same bytes, have the same digest, and
-can load each other's snapshots.
+(runtime/rules.py). The format's number is the rules version plus 2. The format does not depend on a node's
+release. So members with different releases write the same bytes, have the same digest, and can load each
+other's snapshots.
 
 Only the thread that applies log entries may call this module, or a forked child with its copy of the state.
 """
@@ -61,9 +61,10 @@ class State(Protocol):
 
 
 # The type of every replicated value, by its attribute path from the machine. ledger/replicated.py lists the
-# ledger's values. A value that is annotated with a rules version is omitted under older versions. A table (a
-# dict or a list) needs no annotation, because an empty table is always omitted. ledger/versioned.py explains
-# how the fields of structs are versioned.
+# ledger's values. A type such as `Annotated[int, Rules.LOGINS]` names the rules version that added the value,
+# and snapshots under older versions omit that value. A *table* (a dict or a list) needs no annotation: it
+# stays empty under the older versions, and an empty table is always omitted. ledger/versioned.py explains how
+# the fields of structs are versioned.
 REPLICATED: dict[str, Any] = {
     "applied_index": int,
     "applied_term": int,
@@ -101,12 +102,14 @@ _encode_into = msgspec.msgpack.Encoder().encode_into
 _any_head = msgspec.msgpack.Decoder(list[Any])
 _head = msgspec.msgpack.Decoder(tuple[str, int, str, int])
 _frame = msgspec.msgpack.Decoder(tuple[str, msgspec.Raw])
+# A few paths in the snapshot differ from the attribute that holds the value. This maps them to the attribute.
 _attributes = {f"ledger.{path}": f"ledger.{name}" for path, name in replicated.ATTRIBUTE_OF_PATH.items()}
 GETTERS = {path: attrgetter(_attributes.get(path, path)) for path in REPLICATED}
 _tables = {path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)}
+# For each path, the rules version that added the value.
 _first_version = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
-# Hashers are copied from this one, because OpenSSL takes locks to create a hasher. In a forked child, such a
-# lock may be held forever by a thread that exists only in the parent.
+# Hashers are copied from this one, because OpenSSL takes locks to create a hasher. If another thread holds
+# such a lock during a fork, the child would wait for that lock forever.
 _sha256 = hashlib.sha256()
 
 
@@ -144,7 +147,9 @@ def row_count(machine: State) -> int:
 
 
 def rules_needed(machine: State) -> int:
-    """Return the oldest rules version whose format can hold the ledger, but at least the active version."""
+    """Return the oldest rules version whose snapshot format can hold all of the ledger's current values.
+
+    The result is never below the active version, `machine.rules`."""
     needed = [machine.rules]
     empty_state = SimpleNamespace(ledger=Ledger())
     for name in replicated.REPLICATED:
@@ -207,7 +212,9 @@ def _contents(machine: State) -> Iterator[tuple[int, bytes]]:
 
 @cache
 def _needs_downgrade(path: str, rules: int) -> bool:
-    """Return whether the structs at this path have fields that this rules version lacks."""
+    """Return whether the structs at this path have fields that were added after this rules version.
+
+    Writing a snapshot then drops those fields (downgrade), and loading gives them defaults (upgrade)."""
     return bool(versioned.type_at(REPLICATED[path], rules) != REPLICATED[path])
 
 
@@ -224,7 +231,7 @@ def _table_frames(path: str, table: Any, rules: int) -> Iterator[tuple[int, byte
     if _needs_downgrade(path, rules):
         source = (versioned.downgrade(row, rules) for row in source)
 
-    for row in source:
+    for row in source:  # the offset -1 makes _encode_into append to `rows`
         if is_map:
             _encode_into(row[0], rows, -1)
             _encode_into(row[1], rows, -1)

@@ -3,9 +3,10 @@
 The *staff* are the users who operate the cluster. A *login* is a user's account for the web pages, with a
 role and the email address to which sign-in links are mailed.
 
-While payouts require a second user's approval, a second user must also confirm a new staff login, or a
-colleague's new address, that is entered on a web page. Otherwise one operator could approve payouts alone, by
-creating a second login or by redirecting a colleague's links.
+A cluster can be set to require a second user's approval for each payout of money. A second user must then
+also confirm two changes that are made on a web page: a new staff login, and a colleague's new email address.
+Otherwise one operator could approve payouts alone, by creating a second login or by having a colleague's
+sign-in links mailed to the operator.
 
 `LOGIN ADD` in machine/logins.py stores the proposal. Nothing else changes until a user confirms the proposal
 with `LOGIN DECIDE`.
@@ -89,7 +90,8 @@ def _confirm(directory: Directory, context: Context, proposal: Proposal) -> None
     acl_rules = [rule.encode() for rule in proposal.rules]
     check_login(directory, proposal.user, proposal.role, proposal.email, acl_rules)
 
-    # The proposal may invite a user again whose access was revoked. set_login would reject a revoked user.
+    # The proposed user may exist already, but be disabled or deleted. set_login rejects such a user, so the
+    # revocation is undone first.
     restore_user(directory, proposal.user)
     set_login(directory, proposal.user, proposal.role, proposal.email, acl_rules)
     directory.mail(NoticeKind.INVITED, proposal.user)

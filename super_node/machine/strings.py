@@ -5,7 +5,8 @@ The commands are deterministic: they use no clock, no configuration and no rando
 that time and removes every key that has expired. So while an entry is applied, no key in `values` has
 expired. The order of `values` is the order in which the keys were created, and is also replicated state.
 
-A read outside the log may use a later time. It hides the keys that have expired by then, but removes none.
+A read that is not in the log has its own time, `reader_ms`, which can be later than the log time. Such a read
+treats the keys that have expired by `reader_ms` as missing, but does not remove them.
 
 Only the thread that applies log entries may call this module.
 """
@@ -38,12 +39,14 @@ from super_node.machine.arguments import SetOptions, expiry_ms, getex_options, s
 from super_node.machine.keys import ExpiryTimes, KeyIndex, KeyVersions
 from super_node.runtime.rules import Rules
 
-MAX_VALUE_BYTES = 64 * 1024 * 1024  # the limit for APPEND; SET is bounded by limits.max_request_bytes
+# The limit for a value that APPEND builds, for the reply of MGET, and for the bytes that one log entry
+# copies. The value of SET is bounded by the setting limits.max_request_bytes instead.
+MAX_VALUE_BYTES = 64 * 1024 * 1024
 _REPLY_TOO_LARGE = Error(
     f"ERR the answer would have more than {MAX_VALUE_BYTES} bytes: ask for less at a time"
 )
 
-MAX_KEYS_TO_SEARCH = 100_000
+MAX_KEYS_TO_SEARCH = 100_000  # per log entry, for the scripts that delete keys by prefix (machine/scripts.py)
 _TOO_MANY_TO_SEARCH = (
     f"ERR this script searches all keys, and scripts may search {MAX_KEYS_TO_SEARCH} at a time: "
     "delete with SCAN and UNLINK"
@@ -57,9 +60,9 @@ _OVERFLOW = Error("ERR increment or decrement would overflow")
 class WorkBudget:
     """Limits how much of one kind of work a log entry may cause.
 
-    A short command such as COPY can cause much work. Every node does that work, and does it again after a
-    restart. A snapshot need not store the budget, because the budget starts afresh with each entry, and no
-    snapshot is taken in the middle of an entry."""
+    A short command such as COPY can cause much work. Every node does that work, and does it again when it
+    replays its log after a restart. A snapshot need not store the budget, because the budget starts afresh
+    with each entry, and no snapshot is taken in the middle of an entry."""
 
     __slots__ = ("_entry", "_error", "_limit", "_spent")
 
@@ -102,15 +105,19 @@ class KeyValue:
 
     def __init__(self) -> None:
         self.values: dict[bytes, bytes] = {}
-        self.expiry = ExpiryTimes()
+        self.expiry = ExpiryTimes()  # the dict of expiry times, together with a heap that finds the earliest
         self.at_ms = 0  # the log time, in ms since the epoch
         self.reader_ms = 0  # the time by which the current read decides whether a key has expired
-        # The index of the entry that is being applied. If its type were int, compiled code would allocate a
-        # copy for each key in `changed`.
+        # The log index of the entry that is being applied. If it were annotated as int, the code that mypyc
+        # compiles would allocate a new int object each time that it stores the index in `changed`.
         self.entry: Any = 0
-        self.versions = KeyVersions()
-        self.changed = self.versions.recent  # for each recently changed key, the index of its last change
-        self.expiries = self.expiry.at_ms  # each key's expiry in ms since the epoch; set it with expire_at()
+        self.versions = KeyVersions()  # the recent changes, for WATCH
+        # For each recently changed key, the log index of its last change. This is an alias of
+        # `versions.recent`, and must be assigned again whenever `versions` replaces that dict.
+        self.changed = self.versions.recent
+        # Each key's expiry in ms since the epoch. This is an alias of the dict inside `expiry`. Set a time
+        # only with expire_at(), which also updates the heap.
+        self.expiries = self.expiry.at_ms
         self.expired = 0  # the number of keys that have expired
         self.index = KeyIndex()  # for SCAN
         self.copied = WorkBudget(MAX_VALUE_BYTES, _TOO_MUCH_TO_COPY)  # counts bytes
@@ -201,7 +208,7 @@ class KeyValue:
             after = amount
         else:
             after = integer(before) + amount
-            if not LEAST <= after <= MOST:
+            if not LEAST <= after <= MOST:  # -2**63 and 2**63 - 1
                 raise RefusedError(_OVERFLOW)
 
         self.values[key] = b"%d" % after
@@ -227,7 +234,7 @@ class KeyValue:
         return -2 if self.visible(key) is None else self.expiries.get(key, -1)
 
     def ttl_ms(self, key: bytes) -> int:
-        """Return the key's time to live, which is at least 1. Return -1 or -2 as expires_at() does."""
+        """Return the key's time to live in ms, which is at least 1. Return -1 or -2 as expires_at() does."""
         at_ms = self.expires_at(key)
         return at_ms if at_ms < 0 else at_ms - max(self.at_ms, self.reader_ms)
 
@@ -455,7 +462,8 @@ def append(kv: KeyValue, arguments: Arguments) -> Reply:
         return Error("ERR string exceeds maximum allowed size")
 
     # A BytesIO takes over the value and extends it in place. It copies the value only if something else still
-    # refers to it, such as a reply that has not been sent. So the table's reference is dropped first.
+    # refers to it, such as a reply that has not been sent. `kv.values` refers to it too, so b"" is stored
+    # there before the write.
     buffer = BytesIO(kv.values.get(key, b""))
     kv.put(key, b"")
     buffer.seek(old_length)
@@ -501,7 +509,7 @@ def getrange(kv: KeyValue, arguments: Arguments) -> Reply:
     start = integer(arguments[2])
     end = integer(arguments[3])
     value = kv.visible(key) or b""
-    if end < start < 0:
+    if end < start < 0:  # otherwise both offsets could be clamped to 0, which would select the first byte
         return b""
 
     first = start if start >= 0 else max(0, len(value) + start)

@@ -12,7 +12,7 @@ from super_node.raft.batch import BatchFormatError, require_names
 class MultiTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):
     """The commands between MULTI and EXEC."""
 
-    watched: list[tuple[bytes, int]]  # each key with the applied index at which it was watched
+    watched: list[tuple[bytes, int]]  # each watched key, and the applied log index at the time of WATCH
     commands: list[list[bytes]]
 
 

@@ -1,8 +1,8 @@
-"""The replicated users, which ACL SETUSER and ACL DELUSER change.
+"""The replicated users, which ACL SETUSER and ACL DELUSER change through the Raft log.
 
-The node that receives such a command runs the checks that depend on that node or on its release. It also
-replaces passwords with their hashes (clients/acl_commands.py). In this module, the outcome depends only on
-the command's arguments and on the table of users.
+Every node must get the same outcome, so this module uses only the command's arguments and the table of users.
+The node that receives the command runs the other checks beforehand, such as whether its own users file has
+the name. That node also replaces passwords with their hashes (clients/acl_commands.py).
 
 Only the thread that applies log entries may change the table. Other threads may look up a name in `lines`, or
 copy `lines` in one step.
@@ -37,7 +37,8 @@ class UserTable:
     __slots__ = ("changed", "lines")
 
     def __init__(self) -> None:
-        self.lines: dict[str, str] = {}  # each user's rules in the format of Rights.line(), by user name
+        # Each user's ACL rules by user name, as one line in the format of ACL LIST, such as "on ~* +@read".
+        self.lines: dict[str, str] = {}
         # The changed and deleted users, whose connections must be closed. server/application.py empties it.
         self.changed: set[str] = set()
 
@@ -45,12 +46,13 @@ class UserTable:
 def wrong_rule(position: int, problem: object) -> Error:
     """Return the error for the rule in `arguments[position]`.
 
-    The error does not quote the rule, because the rule may be a password."""
+    The error does not quote the rule, because the rule may be a password. It gives the rule's number instead,
+    which is 1 for `arguments[3]`, the first rule after `ACL SETUSER name`."""
     return Error(f"ERR Error in ACL SETUSER modifier {position - 2}: {problem}")
 
 
 def audited_change(name: str, before: str | None, after: str | None) -> tuple[Any, Any]:
-    """Return a user's old and new rules for the audit trail, with only the number of passwords.
+    """Return a user's old and new rules for the audit trail. Password hashes are replaced by their count.
 
     The old value is None for a new user, and the new value is None for a deleted user."""
     old = rights_of(before or "")
@@ -67,6 +69,7 @@ def audited_change(name: str, before: str | None, after: str | None) -> tuple[An
 
 
 def _check_set(arguments: Arguments) -> Error | None:
+    """Return the error if `ACL SETUSER name [rule ...]` is malformed or names `default`, or else None."""
     if len(arguments) > 3 + MAX_ACL_ARGUMENTS:
         return TOO_LONG
     name = arguments[2]
@@ -76,6 +79,7 @@ def _check_set(arguments: Arguments) -> Error | None:
     for position, rule in enumerate(arguments[3:], 3):
         if len(rule) > MAX_USER_BYTES:
             return TOO_LARGE
+        # The second test fails for bytes that are not valid UTF-8.
         if _RULE.fullmatch(rule) is None or rule.decode("utf-8", "replace").encode() != rule:
             return wrong_rule(position, "wants one word of UTF-8 text, without spaces")
     return _DEFAULT if name == b"default" else None

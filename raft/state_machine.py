@@ -19,8 +19,10 @@ class StateMachine(ABC):
         """Change the state, and return the result for RaftNode.propose.
 
         Every node calls it with the same commands in the same order. After a restart, a node calls it again
-        with the commands since its last snapshot. It must depend only on the state and the command. If it
-        raises, the changes that it has made remain."""
+        with the commands since its last snapshot. It must depend only on the state and the command.
+
+        If it raises, the node keeps running, and RaftNode.propose raises CommandError. No node rolls back the
+        changes that it has made, so validate the command before you change the state."""
 
     @abstractmethod
     def query(self, question: Any) -> Any:
@@ -36,7 +38,7 @@ class StateMachine(ABC):
 
 
 class NotAppliedError(Exception):
-    """The call has changed nothing and never will, so it is safe to repeat."""
+    """A call such as RaftNode.propose has changed nothing and never will, so it is safe to repeat."""
 
 
 class IndeterminateError(Exception):
@@ -47,7 +49,7 @@ class CommandError(Exception):
     """The machine's `apply` or `query` has raised an exception, or returned something that is not plain data.
 
     The message is the exception's class and text, such as "KeyError: 'job-7'". The attribute `type_name` is
-    the name of that class.
+    the name of that class. For a result that is not plain data, they describe the error from encoding it.
     """
 
     def __init__(self, message: str, type_name: str = "") -> None:

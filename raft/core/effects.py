@@ -3,7 +3,7 @@
 1. hard_state      Write and fsync the term and the vote, before anything else is sent or stored.
 2. early_messages  Send the leader's AppendEntries. They need not wait for its disk (thesis 10.2.1).
 3. log             Truncate and append in the given order. Each operation is durable before the next begins.
-4. disk_done()     Notify the core, which may commit entries. The next take_effects() returns the new effects.
+4. disk_done()     Call this method of the core, which may commit entries and produce further effects.
 5. messages        Send the votes and acknowledgements. They promise that steps 1 and 3 are durable.
 6. reads           Serve `reads_ready`, and fail `reads_failed`.
 

@@ -35,10 +35,10 @@ class IncomingLink:
 
     def __init__(self, connection: IncomingConnection, statistics: PeerStatistics) -> None:
         self.peer_id = connection.peer_id
-        self.run_id = connection.run_id
-        self.identity = connection.identity
+        self.run_id = connection.run_id  # identifies the peer's process
+        self.identity = connection.identity  # the random id of the peer's data directory
         self.cluster_id = connection.cluster_id
-        self.newest_rules = connection.newest_rules
+        self.newest_rules = connection.newest_rules  # the newest version of the state machine that it has
         self.sock = connection.sock
         self._statistics = statistics
         self._decoder = FrameDecoder()

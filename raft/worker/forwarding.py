@@ -184,6 +184,7 @@ class Forwarding:
             for command in requests[-1].commands:
                 for argument in command:
                     size += len(argument)
+            # `size` covers the requests already taken. `weight` counts their commands and the next one's.
             weight += queue[0].weight()
             if size >= MAX_JOINED_BYTES or weight > MAX_ENTRY_COMMANDS:
                 break
@@ -294,10 +295,11 @@ class Forwarding:
             self._rename(session)
             self.queue.extendleft(reversed(requests))
         elif error.startswith("CLUSTERDOWN") and error != NO_SPACE:
-            # A new leader may still come in time. A full disk is reported to the client without that wait.
+            # Wait for a new leader. NO_SPACE has the same code, but a full disk is reported at once.
             self._hold_all(requests)
         elif len(requests) > 1 and not error.startswith("BUSY"):
-            # Any one of the requests may have caused the refusal, so each is retried alone.
+            # Any one of the requests may have caused the refusal, so each is retried alone. BUSY is the
+            # exception, because it applies to all of them alike.
             self.alone.extend(requests)
         elif error == UNKNOWN_COMMAND and requests:
             # The cluster may soon switch to a version of the state machine that has this command.
@@ -344,6 +346,7 @@ class Forwarding:
                 self._release(session)
 
     def _give_up(self, session: _Session) -> None:
+        """Fail the session's requests: with INDETERMINATE if they may have run, otherwise with NOT_TAKEN."""
         for request in self._release(session):
             request.give_up(NOT_TAKEN)
 

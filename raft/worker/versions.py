@@ -1,10 +1,10 @@
 """Finds the newest *rules version* that the members support.
 
 The rules version is the version of the state machine's behavior that all members apply. In its handshakes,
-each node announces the newest version that it supports. Once all members support a version, the leader's
-application proposes a command that increases ReplicatedMachine.rules. From then on, a node that does not
-support that version is rejected (raft/peers/members.py). The application, which is the program whose state is
-replicated, defines what each version means.
+each node announces the newest version that it supports. The *application*, which is the program whose state
+is replicated, defines what each version means. Once all members support a version, the application on the
+leader proposes a command that increases ReplicatedMachine.rules. From then on, a node that does not support
+that version is rejected (raft/peers/members.py).
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ class Versions:
     def of_all_members(self) -> int:
         """Return the newest version that all members support.
 
-        If this node's newest version is in force already, return it without asking the peers. Otherwise
-        return 0 if any member has no connection to this node, because that member's version is unknown."""
+        That is the lowest of the members' newest versions. A member that has not connected to this node
+        counts as 0, unless this node's newest version is in force already."""
         newest = self._machine.newest_rules
         if self._machine.rules == newest:  # the usual case: all members support the version in force
             return newest

@@ -3,11 +3,13 @@
 To catch up, the node makes a linearizable read of the internal command ~VERSION. The read returns once the
 node has applied every entry that was committed before the read began.
 
-Connection.caught_up holds the outcome. After a success, one command runs, and the next command that needs it
-catches up again. The exception is RAFT BACKUP, with which a client downloads a backup in many pieces:
-consecutive RAFT BACKUP commands that were read from the socket together share one success. A failure applies
-to all commands that were read together, so that a pipeline does not wait for an unreachable quorum once per
-command.
+Connection.caught_up holds the outcome:
+
+- A successful catch-up is valid for one command. The next command that needs one catches up again.
+- A failed catch-up is valid for all commands that were read from the socket together. A pipeline thus does
+  not wait for an unreachable quorum once per command.
+- A client downloads a backup in many pieces, with RAFT BACKUP. One successful catch-up is valid for all
+  consecutive RAFT BACKUP commands that were read together.
 
 Only the worker, the thread that runs the Raft loop, may call this module.
 """
@@ -49,6 +51,8 @@ def need_of(connection: Connection, command: Command, arguments: Arguments) -> N
         # stale reply would keep them on the former leader.
         return None if queued else Need.TRY
 
+    # Two decisions need the latest state. One is whether a command such as FOLLOWER LEAVE is logged together
+    # with its user's name. The other is whether a command such as KEYS with a complex pattern is too costly.
     if attribution.may_be_behind(connection, command, arguments) or costs.depends_on_data(
         connection, command, arguments
     ):
@@ -56,16 +60,15 @@ def need_of(connection: Connection, command: Command, arguments: Arguments) -> N
     if not logins.depends_on_users(connection, command, arguments):
         return None
     if command.name in logins.ABOUT_ALL_USERS and not connection.user.rules_hash:
-        return Need.TRY  # a user from the users file may list the users even without a quorum
+        return Need.TRY  # a user from this node's own users file may list the users without a quorum
     return Need.MUST
 
 
 def request(connection: Connection, briefly: bool) -> Request:
     """Return a request that catches up, and stores the outcome in `connection.caught_up`.
 
-    With `briefly` (Need.BRIEFLY), even a failure is stored as OK. The waiting command runs in either case. A
-    stored failure would also reject the later commands of the pipeline, whereas after OK they make an attempt
-    of their own, with the full deadline."""
+    With `briefly` (Need.BRIEFLY), a failure is stored as OK, so that the pipeline's later commands do not
+    inherit the failure. They make their own attempt, with the full deadline."""
 
     def store_outcome(failure: Error | None) -> None:
         connection.caught_up = OK if failure is None or briefly else failure

@@ -21,9 +21,8 @@ from super_node.runtime.sockets import Stream
 from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
 
 DEADLINE_S = 10.0
-# Normally, as many handshakes can be in progress as the port has room for further clients. If it has room for
-# fewer than MIN_HANDSHAKES, or is full, MIN_HANDSHAKES is the limit. If the process has few file descriptors,
-# the lower number ports.share() replaces MIN_HANDSHAKES.
+# The limit on concurrent handshakes is the number of clients that the port can still take, but at least this
+# many. If the process has few file descriptors, this floor is lowered to ports.share().
 MIN_HANDSHAKES = 100
 _NEW_PER_ROUND = 32  # the most handshakes that one call of advance() starts
 _SPEAK_TLS = b"-ERR this port speaks TLS: use redis-cli --tls\r\n"
@@ -52,7 +51,7 @@ class Handshakes:
         self._certificates = certificates  # None without TLS; a client is then ready as soon as it connects
         self._on_client = on_client  # is called with the socket and the address of each client that is ready
         self._room = room  # returns how many more clients the port can take
-        self._warn = warn  # logs a rate-limited warning; takes its cause, the client's address and the text
+        self._warn = warn  # logs a rate-limited warning; takes the rate limit's key, the address and the text
         self._clients: dict[int, _Client] = {}  # by file descriptor, in the order of their deadlines
 
     def begin(self, sock: socket.socket, address: object) -> None:

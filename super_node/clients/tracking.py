@@ -3,14 +3,14 @@
 A node tracks no keys. However, node-redis and redis-py fail to connect if CLIENT TRACKING is rejected. So the
 node accepts the command, and from then on precedes the reply to each read with an invalidation of the keys in
 that read. Both libraries put a placeholder into their cache before they send a read. They do not cache the
-reply if an invalidation has removed the placeholder. Other libraries might cache the reply and serve it after
-the key has changed, as node-redis 5 does after a connection failure. So the node accepts CLIENT TRACKING only
-from the libraries in _LIBRARIES.
+reply if an invalidation has removed the placeholder. Other libraries and older releases might cache the
+reply, and serve it after the key has changed. The older node-redis 5 does that after a connection failure. So
+the node accepts CLIENT TRACKING only from the libraries and releases in _LIBRARIES.
 
 A program may also build its own cache on these libraries, for example with emitInvalidate in node-redis. Such
 a cache has no placeholders, so an invalidation before the reply has no effect on it. A node cannot tell which
-clients have such a cache, so it repeats every invalidation after the reply. It does so three times, because
-the client may process an early repeat together with the reply, before the program has stored the value.
+clients have such a cache, so it repeats every invalidation after the reply. It does so after each of
+REPEAT_DELAYS_S, because an early repeat may arrive before the program has stored the value.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from super_node.machine.arguments import SYNTAX_ERROR
 REPEAT_DELAYS_S = (0.001, 0.02, 1.0)  # the delay of each repeat, after the reply or the previous repeat
 MAX_WAITING_BYTES = 64 * 1024 * 1024  # the limit for the pending repeats of all connections together
 _ENTRY_BYTES = 160  # the memory that a repeat needs in addition to its message
-# The oldest supported release of each library. tests/proof/libraries/test_client_caches.py tests the newest.
+# The minimum release of each library. tests/proof/libraries/test_client_caches.py tests each library.
 _LIBRARIES = {b"node-redis": [6, 4], b"redis-py": [8, 2]}
 
 _connection = partial(command, kind=CONNECTION, group="connection", nested=False)  # not allowed in MULTI

@@ -1,4 +1,4 @@
-"""Parses the options of the commands on keys as Redis does, such as those of SET, SCAN and EXPIRE.
+"""Parses the options of SET, SCAN, EXPIRE and the other commands on keys, as Redis does.
 
 All functions are pure. For invalid arguments they raise RefusedError, whose text is the client's error reply.
 """
@@ -85,7 +85,7 @@ def scan_options(arguments: list[bytes]) -> tuple[bytes, int, bytes]:
     """Parse SCAN's options. Return the values of MATCH, COUNT and TYPE, or their defaults."""
     pattern = b"*"
     count = 10
-    key_type = b"string"
+    key_type = b"string"  # every key is a string, so this default filters nothing
 
     for position in range(0, len(arguments), 2):
         option = arguments[position].upper()
@@ -151,7 +151,7 @@ class ExpireIf(Flag):
     ALWAYS = 0
     NX = auto()  # the key has no expiry
     XX = auto()  # the key has an expiry
-    GT = auto()  # the new expiry is later than the current expiry; no expiry counts as infinitely late
+    GT = auto()  # the new expiry is later than the current expiry, which is infinite if the key has none
     LT = auto()  # the new expiry is earlier than the current expiry
 
     def hold(self, expires_at: int, before: int | None) -> bool:

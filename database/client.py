@@ -60,15 +60,15 @@ _DEFAULTS: dict[str, Any] = {
     "serverSelectionTimeoutMS": 2_000,
     "connectTimeoutMS": 2_000,
     "socketTimeoutMS": 20_000,  # long enough to write one chunk of documents to a slow disk
-    "wTimeoutMS": 10_000,  # shorter than the socket's timeout, so a missing majority is reported as such
+    "wTimeoutMS": 10_000,  # below socketTimeoutMS, so a missing majority is not mistaken for a network error
     "w": "majority",
     "journal": True,
 }
-# These options override _DEFAULTS for a MongoDB on another machine, which may be on another continent.
+# These options override _DEFAULTS unless the URI names this computer. MongoDB may be on another continent.
 _REMOTE_DEFAULTS: dict[str, Any] = {
     "serverSelectionTimeoutMS": 5_000,  # allows for three round trips of 400 ms, and for lost packets
     "connectTimeoutMS": 5_000,
-    "compressors": "zlib",  # TCP has little throughput on a long route that loses packets
+    "compressors": "zlib",  # sends fewer bytes, because TCP is slow on a long route that loses packets
 }
 
 _MAY_HOLD_A_SECRET = re.compile(r"(?i)@|password|authMechanismProperties")
@@ -129,6 +129,7 @@ def _options(uri: str) -> dict[str, str]:
 
     query = uri.partition("?")[2]
     try:
+        # Parsing a mongodb+srv URI would query DNS.
         if not uri.startswith("mongodb+srv://"):
             driver.uri_parser.parse_uri(uri)
         if query:  # on its own, pymongo would only warn about an invalid option, and ignore it
@@ -203,7 +204,7 @@ def _secrets(uri: str, uri_options: Mapping[str, str]) -> list[str]:
 
 
 def _explain(uri: str, error: Exception, secrets: list[str] | None = None) -> str:
-    """Return one line about an invalid URI. pymongo's message is dropped if it could quote a secret.
+    """Return one line about an invalid URI. A generic text replaces pymongo's if that could quote a secret.
 
     `secrets` is None if the URI cannot be parsed. Any part of the URI may then be secret."""
     reason = " ".join(str(error).split())

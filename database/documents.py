@@ -1,12 +1,13 @@
 """Converts the ledger's rows to MongoDB documents, and defines the collections' indexes.
 
 The ledger is the part of the replicated state that has the scored services, their points and their pay. A
-service is called a *follower*, and its name is in the field `node`.
+service is called a *follower*, and its name is in the field `node`. A *row* is a record of the ledger, a
+msgspec.Struct, that becomes one document.
 
 The type of a row's field decides the field's BSON type:
 
 - Amounts, log indexes and Raft terms are always int64, so a field never changes its BSON type as it grows.
-- Small counts are plain ints. So is the interval number, which is part of an `_id`.
+- Small counts are plain ints, which become int32. So is the number of a scoring interval.
 - Times are BSON dates, which are aware UTC datetimes with millisecond precision.
 
 The functions that create documents are pure. database/turn_documents.py creates the most frequent documents,
@@ -107,10 +108,10 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     Long: Int64,
     Unsigned: Int64,
     Signed: Int64,
-    Huge: lambda number: Int64(min(number, MAX_LONG)),
+    Huge: lambda number: Int64(min(number, MAX_LONG)),  # can exceed 64 bits, and is then capped
     Moment: to_date,
     bytes | None: to_data,
-    bytes: msgspec.json.decode,  # the values of an audit entry
+    bytes: msgspec.json.decode,  # an audit entry's old and new values, which the ledger keeps as JSON
     Spans: lambda spans: [{"from": to_date(begin), "until": to_date(end)} for begin, end in spans],
     tuple[int, ...]: list,
     tuple[FormerOwner, ...]: lambda owners: [_convert_fields(FormerOwner, owner) for owner in owners],
@@ -125,7 +126,7 @@ def _conversion(field_type: Any) -> Callable[[Any], Any] | None:
 
 @cache
 def fields_of(row: type[msgspec.Struct]) -> tuple[tuple[str, str, Callable[[Any], Any] | None], ...]:
-    """Return the attribute, the name in MongoDB and the conversion of each field of a type of row."""
+    """Return (name in Python, name in MongoDB, conversion or None) for each field of a class of rows."""
     return tuple((field.name, field.stored_name, _conversion(field.kind)) for field in versioned.fields(row))
 
 
@@ -143,6 +144,7 @@ def _convert_fields(kind: type[msgspec.Struct], row: msgspec.Struct) -> Document
 
 
 def _time_fields(time: Totals) -> Document:
+    """Return the uptime fields. `untimed` counts the turns from before release 0.9.0, which have no time."""
     return {**time.shown(), "untimed": time.untimed and msgspec.structs.asdict(time.untimed)}
 
 
@@ -157,7 +159,7 @@ def totals_of(document: Document) -> Totals | None:
 
 
 def spans_of(document: Document, field: str = "spans") -> Spans:
-    """Return the spans in a document of `windows` or `corrections`."""
+    """Return the (from, until) pairs, in ms since the epoch, in a document of `windows` or `corrections`."""
     return tuple((plain(span["from"]), plain(span["until"])) for span in document.get(field, ()))
 
 
@@ -173,14 +175,15 @@ def summary_document(closed: ClosedInterval) -> Document:
 
 
 def pause_document(pause: Pause) -> Document:
-    """Return a document of `pauses`."""
+    """Return a document of `pauses`: a time during which MongoDB was disabled."""
     return _document(to_date(pause.begins_at), Pause, pause)
 
 
 def paused_day_document(node: str, start: int, day: Day, applied_index: int) -> Document:
     """Return a document of `paused_days`, for a day that ended while MongoDB was disabled.
 
-    Such a day gets no document in `days`, because the ledger does not keep each day's points."""
+    It has only that day's uptime. A document of `days` would also need the points at the end of that day,
+    which the ledger does not keep. `start` is the day's first millisecond."""
     key = {"node": node, "day": to_date(start)}
     times = sum_of([day]).seconds()
     return {"_id": key, **key, **times, "mean_ms": day.mean_ms, "applied_index": Int64(applied_index)}
@@ -227,7 +230,9 @@ def _claim_document(row: Claim) -> Document:
 
 
 def _terms_document(row: Terms) -> Document:
-    """Return a service's terms of enrollment, such as its health check and its maintenance windows."""
+    """Return a document of `terms`: a service's settings, such as its health check. These are not Raft terms.
+
+    The field `away` has the service's maintenance windows."""
     check = row.check and _check_document(row.check)
     windows = []
     for window in row.away:
@@ -245,7 +250,8 @@ def _day_document(row: DayRow) -> Document:
 
 
 def _excuse_document(row: ExcuseRow) -> Document:
-    key: Document = {"node": row.node, "from": to_date(row.changed[0][0])}
+    """Return a document of `corrections`: downtime that an operator has excused, or no longer excuses."""
+    key: Document = {"node": row.node, "from": to_date(row.changed[0][0])}  # the start of the first span
     # After an excuse is withdrawn, the same downtime can be excused again. `revision` keeps `_id` unique.
     if row.revision:
         key["revision"] = Int64(row.revision)
@@ -254,6 +260,9 @@ def _excuse_document(row: ExcuseRow) -> Document:
 
 def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[str, Document]:
     """Return the collection and the document of a row about pay.
+
+    A Period is a month, week or day for which owners are paid. A FiguresRow has one follower's uptime and
+    points in a period. A PayoutRecord describes one payout, and a PageRow has a part of its list of amounts.
 
     Money is stored as decimal strings, because an amount can exceed both 64 bits and Decimal128."""
     if isinstance(row, PayoutRecord):
@@ -267,6 +276,7 @@ def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[st
         key: Document = {"payout": row.payout, "page": row.page}
         tables = msgspec.structs.asdict(ResultPage.unpack(row.content))
         page = {name: [_convert_fields(type(item), item) for item in rows] for name, rows in tables.items()}
+        # `weight_ms` is capped at the largest int64. If it is larger, this string has the exact value.
         for line, document in zip(tables["lines"], page["lines"], strict=True):
             document["large_weight_ms"] = str(line.weight_ms) if line.weight_ms > MAX_LONG else ""
         return "payments", {"_id": key, **key, "sha256": row.sha256, **page, **index}
@@ -293,13 +303,14 @@ def _transaction_document(row: Transaction) -> Document:
 def _check_document(check: Check) -> Document:
     """Return a health check without its secrets.
 
-    The fields depend on the oldest version of the state machine's rules (runtime/rules.py) that supports the
-    check's options. A check without newer options thus keeps the fields that older releases wrote."""
+    Later releases have added options to checks. The document has the fields of the oldest rules version
+    (runtime/rules.py) that can express this check. So a check that uses no new option keeps its old form."""
     rules = versioned.rules_needed(check)
     document = check.shown(rules)
     if rules >= Rules.CHECK_OPTIONS:
         del document["secrets_lost"]  # this describes the cluster's state, and a restore derives it again
         document["secrets_index"] = Int64(check.secrets_index)
+        # `also` has the check's further URLs. `fresh` compares a response with other services' responses.
         for probe in (document, *document.get("also", ())):
             if probe["fresh"]:
                 probe["fresh"]["lag"] = Int64(probe["fresh"]["lag"])
@@ -318,7 +329,7 @@ def checkpoint_document(
 ) -> Document:
     """Return the *checkpoint*, which records that MongoDB has every change up to log index `applied_index`.
 
-    It is the document of the collection `projection`. Checkpoint in database/writer.py has the fields."""
+    It is the document in `projection`. The class Checkpoint in database/writer.py explains the fields."""
     document = {
         "_id": cluster_name,
         "applied_index": Int64(applied_index),

@@ -1,6 +1,7 @@
 """Imports pymongo on its first use, because it is large and a cluster without MongoDB never needs it.
 
-Write `driver.NAME` inside functions. Importing one of pymongo's names from here would import pymongo.
+Write `driver.MongoClient`, and only inside functions. `from driver import MongoClient` at the top of a module
+would import pymongo at once.
 """
 
 from __future__ import annotations
@@ -42,7 +43,8 @@ _SUBMODULES = ("errors", "read_concern", "uri_parser")
 def load() -> ModuleType:
     """Import pymongo. Thread-safe. Raises ImportError or OSError, after which the call can be retried."""
     pymongo = import_module("pymongo")
-    # If a failed attempt has already imported a submodule, Python does not bind it to the package again.
+    # If an earlier import of pymongo failed halfway, its submodules are still in sys.modules. Python then
+    # does not make them attributes of the new package object, so do that here.
     for name in _SUBMODULES:
         setattr(pymongo, name, import_module(f"pymongo.{name}"))
     return pymongo

@@ -1,7 +1,8 @@
 """Turns pymongo's errors into a log message and a fix.
 
-MongoDB lists its error codes in src/mongo/base/error_codes.yml. An error is transient if it has one of
-_TRANSIENT_LABELS, or if its code is in TRANSIENT_CODES. Every other error needs an operator.
+MongoDB lists its error codes in src/mongo/base/error_codes.yml. An error from the server is transient if it
+has one of _TRANSIENT_LABELS, or if its code is _NO_MAJORITY or in TRANSIENT_CODES. Every other error from the
+server needs an operator.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ TRANSIENT_CODES = frozenset(
     }
 )
 _LOGIN = "correct user, password and authSource in database.uri"
-# Atlas has one code for all its own errors.
+# MongoDB Atlas uses the code 8000 for all its own errors, so this fix names two possible causes.
 _ATLAS = f"if the storage quota is used up, raise the quota; if the login has failed, {_LOGIN}"
 _TLS = (
     "correct the tls options in database.uri, or the files that they name; with Atlas, add this machine's "
@@ -68,7 +69,9 @@ class DatabaseFault(NamedTuple):
 
 
 def fault_of(error: Exception, client: driver.MongoClient[dict[str, Any]] | None = None) -> DatabaseFault:
-    """Explain an error of pymongo, or a RefusedDocumentError. `client` is the client that raised it."""
+    """Explain an error of pymongo, or a RefusedDocumentError (database/writer.py).
+
+    `client` is the client that raised the error."""
     if isinstance(error, driver.errors.ServerSelectionTimeoutError) and client is not None:
         # After a failed login, pymongo reports only that it found no server. Look up the real error.
         servers = client.topology_description.server_descriptions().values()

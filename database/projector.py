@@ -1,25 +1,31 @@
 """The projector is the thread that copies the ledger's changes to MongoDB, and retries after any failure.
 
-The ledger is the part of the replicated state that has the scored services, their points and their pay. The
-code calls a scored service a *follower*. Only the leader's projector writes. For each batch, it does this:
+The *ledger* is the part of the replicated state that has the scored services, their points and their pay. In
+names, a *follower* is such a service, and an *outcome* is its result in one scoring interval. A *row* is a
+record of the ledger that becomes one document. Only the leader's projector writes. For each batch, it does
+this:
 
-1. Pull the batch from the outbox, which is the ledger's queue of changed rows (ledger/outbox.py).
-2. Write the services' outcomes in each interval, and then their balances.
-3. Write the checkpoint: the document that records up to which Raft log index MongoDB is complete.
-4. Have the leader propose the internal command ~PROJECTED, which removes the batch from the outbox. The index
-   in the last such command is the ledger's *projected index*.
+1. Pull the batch from the *outbox*, which is the ledger's queue of changed rows (ledger/outbox.py).
+2. Write the outcomes and the other rows, and then the services' balances (the collection `rewards`).
+3. Write the *checkpoint*: the document that records up to which Raft log index MongoDB is complete.
+4. Have the leader propose the internal command ~PROJECTED with that index, which removes the batch from the
+   outbox. The index in the last applied ~PROJECTED is the *projected index*.
 
 After a failure between these steps, the same rows are written again. LedgerWriter makes that harmless.
 
-The projector compares the checkpoint with the ledger when the node becomes leader, and after every failure.
-Before every batch, and while it is idle, it checks that nobody else has changed the checkpoint.
+So normally: projected index <= the checkpoint's index <= the leader's applied index. The projector verifies
+this when the node becomes leader, and after every failure. Before every batch, and while it is idle, it also
+checks that the checkpoint is still the one that it has last read or written. Three things can be wrong:
 
-- If the checkpoint is behind the projected index, MongoDB was wiped, restored from a backup, or disabled for
-  a while. The projector then does a *rewrite*: it writes everything that the ledger still has.
-- If the checkpoint is ahead of the Raft log, the nodes have lost entries, for example by returning to a VM
+- The checkpoint is behind the projected index. MongoDB was wiped, restored from a backup, or disabled for a
+  while. The projector then does a *rewrite*: it writes all rows that the ledger still has, queued or not.
+- The checkpoint is ahead of the Raft log. The nodes have lost entries, for example by returning to a VM
   snapshot. MongoDB then has a *later history* of this cluster, and the projector writes nothing.
-- If the checkpoint belongs to another cluster, the projector writes nothing. The exception is a cluster that
-  was restored from that other cluster's backup. It takes over the database (database/successors.py).
+- The checkpoint has another cluster's id, and the projector writes nothing. But if this cluster was restored
+  from that cluster's backup, this cluster is the *successor* and the other is its *predecessor*. A successor
+  takes over the database (database/successors.py).
+
+*Foreign data* means a later history or another cluster's data.
 """
 
 from __future__ import annotations
@@ -55,8 +61,9 @@ THREAD_NAME = "projector"
 FIRST_RETRY_S = 0.1
 MAX_RETRY_S = 5.0
 REMINDER_S = 60.0  # how often to log a failure that needs an operator, so that it is not overlooked
-# After a rewrite, the projector *rechecks*: it repeats the rewrite after each of these delays. The operator
-# may still be restoring or deleting data in MongoDB, which would undo a part of the rewrite.
+# After a rewrite, the projector *rechecks*: it repeats the rewrite after each of these delays, because the
+# operator may still be restoring or deleting data in MongoDB. If a recheck finds documents missing, the
+# delays start over.
 RECHECK_DELAYS_S = (1.0, 5.0, 60.0)
 IDLE_SLEEP_S = 0.02  # keeps the thread from spinning if the source returns None at once
 
@@ -70,9 +77,10 @@ class ProjectionSource(Protocol):
         Return None if there is nothing to write, or if the node is stopping or is not the leader. The same
         rows are returned again until `written` has taken effect.
 
-        If `begin` is set, return a part of a rewrite instead, whether MongoDB has its rows or not. The part
-        has the rows of the ledger's large tables from row number `begin` on, and its `next_ordinal` is the
-        `begin` of the next part. The first part also has all rows of the small tables.
+        During a rewrite, `begin` is a row number instead of None. The batch then comes from the ledger's
+        tables instead of the outbox. It has a slice of each large table, such as the services, that starts at
+        row `begin`. The batch for row 0 also has the small tables in full. The batch's `next_ordinal` is the
+        `begin` for the next call, or None after the last slice.
         """
 
     def written(self, upto_index: int) -> None:
@@ -83,8 +91,8 @@ class ProjectionSource(Protocol):
     def applied_index(self) -> int | None:
         """Return the last applied log index, or None if this node may not write to MongoDB.
 
-        A node may write if it is the leader, reaches a quorum, and has applied an entry of its own term. It
-        then has everything that an earlier leader could have written."""
+        A node may write if it is the leader, reaches a quorum, and has applied an entry of its own term. Its
+        ledger then has every change that an earlier leader could have written to MongoDB."""
 
     def projected_index(self) -> int:
         """Return the index in the last applied ~PROJECTED, or 0. MongoDB should be complete up to it."""
@@ -127,8 +135,10 @@ class Projector:
         `is_enabled` returns the setting database.enabled.
         `on_disabled` closes the node's other connections to MongoDB.
         `pauses` returns the *pauses*, which are the spans of time during which database.enabled was false.
-        `foreign_confirm_s` is how long another writer's data must persist before it is reported. The delay
-        avoids a false alarm on a deposed leader that has seen the next leader's checkpoint.
+        `chunk_rows` is the maximum number of documents in one request to MongoDB.
+        `poll_s` is how long one pull() waits, and how often an idle leader reads the checkpoint.
+        `foreign_confirm_s` is how long foreign data must persist before it is reported. A deposed leader may
+        see the next leader's checkpoint, which is ahead of its own log. The delay gives it time to step down.
         """
         self._source = source
         self._connection = Connection(uri, client_factory)
@@ -150,8 +160,8 @@ class Projector:
 
         # The id of the cluster that was restored from this one and has taken over the database, or "".
         self.successor_id = ""
-        # The checkpoint of a later history, if one was found. server/successor_watch.py reports it in the
-        # Raft log, which stops all payouts.
+        # The checkpoint of a later history, if one was found. server/successor_watch.py records it in the
+        # Raft log. The cluster then stops paying, because the lost entries may have paid the same money.
         self.later_history: StoredHistory | None = None
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
@@ -159,13 +169,13 @@ class Projector:
         # Only the projector thread uses the following attributes.
         self._client: driver.MongoClient[Document] | None = None
         self._writer: LedgerWriter | None = None
-        self._is_verified = False  # whether MongoDB was compared with the ledger since the last failure
-        self._known_pauses: tuple[Pause, ...] = ()  # the pauses at that comparison
+        self._is_verified = False  # whether _verify() has passed since the last failure or change of leader
+        self._known_pauses: tuple[Pause, ...] = ()  # the result of `pauses` at the last _verify()
         self._checkpoint: Checkpoint | None = None  # as last read or written during this leadership
-        self._rewrite_position: int | None = None  # where the rewrite continues; None if there is no rewrite
+        self._rewrite_position: int | None = None  # the `begin` for the next pull(); None outside a rewrite
         self._recheck_delays_s: list[float] = []  # the RECHECK_DELAYS_S that are left
-        self._recheck_at_s: float | None = None  # when the rewrite is repeated
-        self._outage_since_s: float | None = None
+        self._recheck_at_s: float | None = None  # when the next recheck is due; None if none is pending
+        self._outage_since_s: float | None = None  # when writes began to fail; None while they succeed
         self._watch_at_s = 0.0  # when an idle leader next reads the checkpoint
         self._reminded_s = 0.0  # when the current failure was last logged
         self._retry_s = FIRST_RETRY_S
@@ -252,9 +262,10 @@ class Projector:
         try:
             if self._source.applied_index() is None:
                 self._reset()
-                self._source.pull(None, self._poll_s)  # only waits, until this node may have become leader
+                # This call is only a sleep. It ends early if the node becomes leader and has rows to write.
+                self._source.pull(None, self._poll_s)
                 return IDLE_SLEEP_S
-            if self.state == "disabled":
+            if self.state == "disabled":  # MongoDB has just been enabled again
                 self._end_outage()
 
             writer = self._current_writer()
@@ -270,7 +281,7 @@ class Projector:
                 self._watch_checkpoint(writer)
             elif not self._write(writer, batch):
                 return IDLE_SLEEP_S
-        except InterruptedWriteError:
+        except InterruptedWriteError:  # _may_write() has become false in the middle of a batch
             return 0.0
         except ForeignDataError as error:
             return self._found_foreign_data(error)
@@ -293,10 +304,12 @@ class Projector:
 
         Return False if the comparison must be retried soon. Raises ForeignDataError if this cluster must not
         write to the database."""
+        # A new pause has left new gaps in MongoDB, so a rewrite that was under way must start over.
         if (pauses := self._pauses()) != self._known_pauses:
             self._known_pauses = pauses
             self._rewrite_position = None
-        if pauses and pauses[-1].until is None:  # the source does not know yet that MongoDB is enabled again
+        # The last pause has no end until the ledger has recorded that MongoDB is enabled again.
+        if pauses and pauses[-1].until is None:
             return False
 
         # Read `projected` before the checkpoint. Otherwise `projected` could advance between the two reads,
@@ -310,16 +323,18 @@ class Projector:
 
         self._reject_foreign_data(writer, checkpoint, cluster_id, applied, projected)
 
-        # A new leader takes over the rechecks that the former leader has left unfinished.
+        # `_checkpoint` is None on a new leader. `look_again` means that the former leader had rechecks left.
         if self._checkpoint is None and checkpoint is not None and checkpoint.look_again:
             self._recheck_delays_s = list(RECHECK_DELAYS_S)
             self._schedule_recheck()
 
+        # succeeds(a, b) is true if cluster a was restored from cluster b.
         is_inherited = checkpoint is not None and succeeds(cluster_id, checkpoint.cluster_id)
         writer.ensure_indexes(self._ttl_days, is_inherited=is_inherited)
         self._start_rewrite_if_behind(checkpoint, projected)
 
         self._checkpoint = checkpoint
+        # A checkpoint from before release 0.3.0 has the id "", and counts as this cluster's.
         if checkpoint is None or checkpoint.cluster_id in ("", cluster_id):
             self._is_verified = True
         else:  # take over the predecessor's database, by writing this cluster's id into the checkpoint
@@ -334,15 +349,17 @@ class Projector:
         applied: int,
         projected: int,
     ) -> None:
-        """Raise ForeignDataError if the database belongs to another cluster, or has a later history."""
+        """Raise ForeignDataError if the database belongs to another cluster, or has a later history.
+
+        `cluster_id`, `applied` and `projected` are this cluster's id, applied index and projected index."""
         if checkpoint is not None:
             stored = checkpoint.applied_index
             if succeeds(checkpoint.cluster_id, cluster_id):
                 self.successor_id = checkpoint.cluster_id
 
             is_ours = checkpoint.cluster_id in ("", cluster_id)
-            # A restored cluster may take over its predecessor's database, unless the predecessor has written
-            # to the database since the restore.
+            # A restored cluster may take over its predecessor's database. But if the checkpoint is ahead of
+            # `projected`, the predecessor has written changes since the restore, which this cluster lacks.
             may_take_over = succeeds(cluster_id, checkpoint.cluster_id) and stored <= projected
             if not is_ours and not may_take_over:
                 raise ForeignDataError(
@@ -357,18 +374,22 @@ class Projector:
                     f"written only up to {projected}, and its log ends at {applied}"
                 )
 
+        # Balances are written before the checkpoint, so they can reveal lost entries that it does not cover.
         if writer.has_reward_beyond(applied):
             raise ForeignDataError(f"it has followers changed after this cluster's last log index {applied}")
 
     def _start_rewrite_if_behind(self, checkpoint: Checkpoint | None, projected: int) -> None:
-        """Start a rewrite if the checkpoint is behind the ledger, or behind its own last known value."""
+        """Start a rewrite if the checkpoint is behind `projected`, or has moved back since it was last seen.
+
+        `checkpoint` was just read from MongoDB, and `self._checkpoint` is its previous value."""
         expected_index = max(projected, _index(self._checkpoint))
         if _index(checkpoint) >= expected_index:
             return
 
         if self._rewrite_position is None:
             self._log_rewrite(checkpoint, expected_index)
-        # If the checkpoint is unchanged, a rewrite that a failure has interrupted continues where it was.
+        # Begin at row 0. Only a rewrite that a failure has interrupted continues where it was, provided that
+        # nobody has changed the checkpoint meanwhile.
         if self._rewrite_position is None or _position(checkpoint) != _position(self._checkpoint):
             self._rewrite_position = 0
         self._recheck_delays_s = list(RECHECK_DELAYS_S)
@@ -376,7 +397,8 @@ class Projector:
     def _watch_checkpoint(self, writer: LedgerWriter) -> None:
         """Read the checkpoint while there is nothing to write, to notice another writer soon.
 
-        That writer could be a restored copy of this cluster, and the two could then make the same payout."""
+        The other writer could be a restored copy of this cluster. Until it is noticed, both clusters could
+        pay the owners of the services for the same period."""
         if self._monotonic_s() < self._watch_at_s or not self._may_write():
             return
         self._watch_at_s = self._monotonic_s() + self._poll_s
@@ -384,6 +406,9 @@ class Projector:
             self._is_verified = False
 
     def _note_later_history(self, checkpoint: Checkpoint | None, *, differs: bool = False) -> None:
+        """Set `later_history` if the checkpoint has this cluster's id.
+
+        `differs` means that a stored document contradicts the ledger, whatever the checkpoint's index is."""
         if checkpoint is not None and checkpoint.cluster_id == self._source.cluster_id():
             self.later_history = checkpoint.history(differs=differs)
 
@@ -392,8 +417,8 @@ class Projector:
         return any(_index(checkpoint) < pause.applied_index for pause in self._known_pauses)
 
     def _log_rewrite(self, checkpoint: Checkpoint | None, expected_index: int) -> None:
-        # A pause explains why MongoDB is behind only if this leader has never seen a checkpoint from after
-        # that pause. If it has, MongoDB has lost data since.
+        # MongoDB is expected to be behind after a pause. But if this leader has already seen a checkpoint
+        # from after the pause (`self._checkpoint`), MongoDB had caught up, and has really lost data since.
         if self._predates_pause(checkpoint) and self._predates_pause(self._checkpoint):
             logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
             return
@@ -415,7 +440,7 @@ class Projector:
     def _write(self, writer: LedgerWriter, batch: ProjectionBatch) -> bool:
         """Write a batch, and then the checkpoint, so that a crash in between loses nothing.
 
-        Return False if MongoDB must be compared with the ledger again."""
+        Return False if _verify() must run again before the next write."""
         has_new_pause = self._pauses() != self._known_pauses
         checkpoint = writer.read_checkpoint()
         if has_new_pause or _position(checkpoint) != _position(self._checkpoint):
@@ -429,7 +454,7 @@ class Projector:
         else:
             self._write_rewrite_part(writer, batch)
             self._rewrite_position = batch.next_ordinal
-            if self._rewrite_position is not None:
+            if self._rewrite_position is not None:  # the checkpoint advances only after the last part
                 return True
             self._schedule_recheck()
 
@@ -442,14 +467,14 @@ class Projector:
         return True
 
     def _write_rewrite_part(self, writer: LedgerWriter, batch: ProjectionBatch) -> None:
-        """Write one part of a rewrite."""
+        """Write one part of a rewrite. Its `upto_index` is the ledger's projected index."""
         upto = batch.upto_index
         if self._rewrite_position == 0:
             writer.announce_rewrite(upto)
         if self._predates_pause(self._checkpoint):
             writer.write_pauses(self._known_pauses, batch.rewards)
 
-        # Newer rows are still in the outbox, and are written from there.
+        # Skip the rows that have changed after `upto`. They are still in the outbox, and are written later.
         missing_count = writer.rewrite(
             [follower for follower in batch.rewards if follower.applied_index <= upto],
             [row for row in batch.rows if row.applied_index <= upto],
@@ -461,11 +486,12 @@ class Projector:
         self, writer: LedgerWriter, batch: ProjectionBatch, checkpoint: Checkpoint | None
     ) -> None:
         """Write the rows from the outbox. Raises ForeignDataError if MongoDB contradicts them."""
-        summaries = [record.interval for record in batch.records]
+        summaries = [record.interval for record in batch.records]  # the totals of each closed interval
         projected = self._source.projected_index()
         try:
-            # MongoDB already has rows that the outbox still queues. Either a batch is being repeated, or the
-            # rows are from a later history, which must not be mixed with these rows.
+            # A checkpoint ahead of `projected` claims that MongoDB already has rows that are still queued.
+            # Usually a failure came between steps 3 and 4, and the stored rows equal the queued rows. If they
+            # differ, they are from a later history, and compare_replay raises ForeignDataError.
             if checkpoint is not None and checkpoint.applied_index > projected:
                 writer.compare_replay(summaries, batch.rows, projected)
             writer.insert_outcomes(batch.intervals, summaries)
@@ -482,7 +508,7 @@ class Projector:
             self._recheck_at_s = None
 
     def _write_checkpoint(self, writer: LedgerWriter, upto: int, expected: Checkpoint | None) -> bool:
-        """Advance the checkpoint. Return False if the stored checkpoint is not the expected one."""
+        """Advance the checkpoint to `upto`. Return False if the stored checkpoint is not `expected`."""
         cluster_id = self._source.cluster_id()
         is_recheck_pending = self._recheck_at_s is not None
         if not writer.write_checkpoint(
@@ -558,7 +584,9 @@ class Projector:
         return self._back_off()
 
     def _report(self, state: str, line: str) -> None:
-        """Log the line if the state changes. Repeat it every REMINDER_S while an operator must act."""
+        """Set the state, and log the line if the state is new.
+
+        Every state but "away" needs an operator, so its line is logged again every REMINDER_S."""
         now_s = self._monotonic_s()
         if self.state != state or (state != "away" and now_s - self._reminded_s >= REMINDER_S):
             level = logging.WARNING if state == "away" else logging.ERROR
@@ -582,7 +610,7 @@ def _index(checkpoint: Checkpoint | None) -> int:
 
 
 def _position(checkpoint: Checkpoint | None) -> tuple[int, str] | None:
-    """Return the checkpoint's fields that change when somebody writes to the database."""
+    """Return the checkpoint's index and cluster id, which are compared to detect a change by others."""
     return None if checkpoint is None else (checkpoint.applied_index, checkpoint.cluster_id)
 
 

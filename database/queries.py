@@ -1,6 +1,7 @@
 """Sends several queries to MongoDB in one round trip, as one aggregation with `$unionWith`.
 
-A connection runs one command at a time, and each further connection would cost its own handshakes.
+Sending the queries in parallel would not save the round trips. A connection runs one command at a time, and
+opening more connections takes round trips for their handshakes.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ if TYPE_CHECKING:
 
 # Ask for all documents in the first batch, instead of the default of 101. The limit of 16 MiB still applies.
 _WHOLE_BATCH = 2**31 - 1
-# A pipeline may have 1,000 stages, but only 200 in a debug build and 50 on Atlas's free clusters. The first
-# query takes a few stages, and each further query takes one.
+# Keeps a pipeline below the lowest limit on its stages, which is 50 on Atlas's free clusters (MongoDB's usual
+# limit is 1,000). The first query takes a few stages, and each further query takes one.
 _MAX_QUERIES = 40
 
 

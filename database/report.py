@@ -1,13 +1,28 @@
-"""Reads reports and the followers' history from MongoDB.
+"""Reads reports and the history of the scored services from MongoDB.
 
-A *follower* is a service that the cluster scores. It has one *turn* in each interval in which it is scored.
+In this file, a *follower* is always a service that the cluster scores, and has nothing to do with the Raft
+role. A document has the service's name in its field `node`. The cluster also scores its own members, under
+names such as "node-1". Time is divided into numbered *intervals*, of one minute by default. A follower's
+*turn* is its slot in an interval, and ends as answered (which earns points), missed or excused.
 
-The collection `days` has each follower's running totals at the end of each day (UTC). The result of a period
-is therefore the difference between two documents. An operator can excuse past downtime with a *correction*.
-That does not change the documents of earlier days, so it is applied when those documents are read.
+These are the main collections. docs/reference/mongodb.md has all collections and their fields.
 
-If MongoDB was disabled at a midnight, the totals at that midnight are unknown, so no report can begin or
-end there.
+    rewards       each follower's current state; `amount` is its balance in points
+    days          each follower's running totals at the end of each day (UTC) on which the follower changed
+    intervals     one document for each turn
+    summary       one document for each interval
+    claims        withdrawals of points from a balance, so that the points can be paid as money
+    adjustments   manual changes to a balance
+    bans          the times during which a follower was not scored, for example after too many missed turns
+    corrections   spans of past downtime that an operator has excused, or whose excuse was withdrawn
+    pauses        the times during which the cluster did not write to MongoDB (database.enabled was false)
+    projection    the *checkpoint*, whose `applied_index` is the Raft log index up to which MongoDB is complete
+
+A report subtracts two documents of `days`. For March, it subtracts the last document before 1 March from the
+last document before 1 April. So a report cannot begin or end at a midnight that lies in a pause.
+
+A correction made on 10 March for an outage on 3 March is included in the documents of `days` from 10 March
+on. The earlier documents are never updated, so _corrected() adjusts their values after they are read.
 """
 
 from __future__ import annotations
@@ -52,8 +67,8 @@ MIXED = "mixed"
 UNTIMED_NOTE = (
     "for the days before the upgrade to 0.9.0, the uptime is computed from answered and missed turns"
 )
-# Matches the followers whose uptime is still being counted. Once the cluster has its maximum number of
-# followers, it stops counting for those that are not active and have never earned points.
+# Matches the followers whose time is certain to be counted: those that are not retired, and that are active
+# or have earned points. A full cluster stops counting for the others, so has_all_until must not wait for them.
 _COUNTED = {"retired": False, "$or": [{"state": "active"}, {"earned": {"$gt": 0}}]}
 _PAUSES = Query("pauses", {}, "from")
 _NO_TOTALS: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)  # the totals before the first day
@@ -113,7 +128,7 @@ class FollowerReport(NamedTuple):
         return self.earned - self.penalties + self.adjusted
 
     def checked(self) -> FollowerReport:
-        """Return this line. Raises ReportError if its sums do not add up."""
+        """Return this line. Raises ReportError if it violates the equation in the class's docstring."""
         expected = self.opening + self.points - self.claimed
         if expected != self.closing:
             raise ReportError(f"{self.follower}: the balance is {self.closing}, but its sums give {expected}")
@@ -125,22 +140,23 @@ class Report(NamedTuple):
 
     until: datetime | None  # when the last interval in MongoDB ended
     lines: Iterator[FollowerReport]
-    warnings: list[str]  # each names data that the lines do not include
+    warnings: list[str]  # one for each pause within the period; it names the data that the lines lack
 
 
 class FollowerRecord(NamedTuple):
     """One follower's history."""
 
-    periods: list[FollowerReport]  # empty if MongoDB does not have the follower
-    # The newest documents of each of RECORD_KINDS, with times in ms since the epoch. A claim also has the
-    # state of its payment.
+    # One result for each length given to Records.record. Empty if MongoDB does not have the follower.
+    periods: list[FollowerReport]
+    # The newest documents of each collection in RECORD_KINDS, with times in ms since the epoch. A claim also
+    # has the state of its payment.
     newest: dict[str, list[Document]]
 
 
 def lines_as_csv(lines: Iterable[FollowerReport], *, all_columns: bool) -> Iterator[str]:
     """Return the lines of a CSV report.
 
-    By default the last column is `closing`, because programs written for release 0.1.0 expect that."""
+    Unless `all_columns` is true, the columns end with `closing`, as programs for release 0.1.0 expect."""
     width = len(FollowerReport._fields) if all_columns else FollowerReport._fields.index("closing") + 1
     return to_csv(FollowerReport._fields[:width], (line[:width] for line in lines))
 
@@ -177,8 +193,9 @@ def midnight(at: datetime) -> datetime:
 class Records:
     """Reads the history in one database. Any thread may use it.
 
-    Every method may wait for MongoDB, and may raise ReportError. It also raises ReportError if the database
-    belongs to a cluster with another name or id. An empty `cluster_name` or `cluster_id` is not compared.
+    Every method that reads may block on MongoDB. It raises ReportError if MongoDB fails, or if the database
+    belongs to another cluster than the one that `cluster_name` and `cluster_id()` identify. If the name is
+    empty, neither is checked. If the id is empty, only the name is checked.
 
     MongoDB may be far away, so queries that do not depend on each other are sent together."""
 
@@ -205,9 +222,12 @@ class Records:
     def has_all_until(self, end: datetime) -> bool:
         """Return whether MongoDB has every change from before `end`.
 
-        The checkpoint in `projection` is the log index up to which MongoDB is complete. It must cover a
-        change from after `end`, and every follower's time must be counted up to `end`. The checkpoint is
-        written after the changes, so this method waits briefly for it."""
+        Changes reach MongoDB in the order of the Raft log. So MongoDB has all changes from before `end` if
+        its checkpoint covers any change made at or after `end`. Without a later change, there is no proof,
+        and the result is False. The checkpoint is written after the changes, so this method waits up to
+        CHECKPOINT_WAIT_S for it.
+
+        The result is also False while a follower's uptime has not been counted up to `end`."""
         deadline = time.monotonic() + CHECKPOINT_WAIT_S
         of_cluster = {"_id": self._cluster_name} if self._cluster_name else {}
         (later_changes,) = self._query(Query("rewards", {"updated_at": {"$gte": end}}, limit=1))
@@ -224,7 +244,9 @@ class Records:
         return False
 
     def report(self, begin: datetime, end: datetime, *, members: bool = True) -> Report:
-        """Return the report from one midnight to another. `lines` describes the arguments."""
+        """Return the report from the midnight `begin` to the midnight `end`.
+
+        If `members` is false, the cluster's own nodes are left out."""
         newest, followers, pauses, checkpoints = self._query(
             Query("summary", {}, "-closed_at", 1),
             _followers_after("", members),
@@ -233,6 +255,7 @@ class Records:
         )
 
         checkpoint_index = max((checkpoint["applied_index"] for checkpoint in checkpoints), default=0)
+        # After a pause, the leader writes its whole state again. The checkpoint passes the pause only then.
         if any(checkpoint_index < pause["applied_index"] for pause in pauses):
             raise ReportError("MongoDB is still being filled after database.enabled was set: try again later")
 
@@ -244,13 +267,13 @@ class Records:
     def lines(self, begin: datetime, end: datetime, *, members: bool = True) -> Iterator[FollowerReport]:
         """Yield a line for each follower that had time, turns or points in a period, in order of name.
 
-        `begin` and `end` must be midnights. `members` includes the cluster's own nodes."""
+        The arguments are the same as for report()."""
         return self.report(begin, end, members=members).lines
 
     def _lines(
         self, followers: list[Document], begin: datetime, end: datetime, members: bool
     ) -> Iterator[FollowerReport]:
-        """Yield the lines, a chunk at a time. `followers` is the first chunk."""
+        """Yield the report's lines, reading _CHUNK followers at a time. `followers` is the first chunk."""
         now = min(end, datetime.now(UTC))
         while names := [follower["_id"] for follower in followers]:
             id_range = _between(names)
@@ -280,6 +303,7 @@ class Records:
                     line.claimed,
                     line.closing,
                 )
+                # Skip a follower without turns, counted time or points. A percentage of None means no time.
                 if line.turns or line.unmeasured_percent is not None or any(amounts):
                     yield line
 
@@ -288,15 +312,21 @@ class Records:
     ) -> FollowerRecord:
         """Return one follower's results over its most recent days, and its newest documents.
 
-        `lengths` are numbers of days in ascending order, and include today. `count` is the number of
-        documents of each kind. `tenure` limits the result to the time in which one owner had the follower, so
-        a length that reaches further back is left out."""
+        `lengths` has the periods' lengths in days, in ascending order. (1, 7, 30) asks for three results:
+        today, the last 7 days and the last 30 days, each including today. `count` is the number of documents
+        to return from each collection in RECORD_KINDS.
+
+        A service can pass from one owner, the person who is paid for it, to another. `tenure` has the spans
+        of time in which one owner had the service, and only documents from those spans are returned.
+
+        A period is left out if it begins before the owner's latest span, or during a pause. All longer
+        periods are then left out too, so the n-th result always belongs to the n-th length."""
         begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
         of_follower = {"node": name}
         projection = [{"$project": {"node": 0, "applied_index": 0}}]
         pauses, days, corrections, *documents_by_kind = self._query(
             _PAUSES,
-            # A follower has at most one document a day, so these include one from before each period.
+            # A follower has at most one document a day. So the newest 31 reach back beyond a 30-day period.
             Query("days", of_follower, "-day", max(lengths) + 1),
             _corrections(name, min(begins)),
             Query("adjustments", of_follower | _within(tenure, "at"), "-at", count, projection),
@@ -322,7 +352,9 @@ class Records:
     def daily_uptime(
         self, names: Sequence[str], begin: datetime, count: int
     ) -> dict[str, list[tuple[int, int]]]:
-        """Return each follower's milliseconds up and down on each of `count` days. `begin` is a midnight."""
+        """Return each follower's milliseconds up and down on each of `count` days from the midnight `begin`.
+
+        A day that begins or ends during a pause has (0, 0)."""
         dates = [begin + n * DAY for n in range(count)]
         day_before = begin - DAY
         ids = {"$in": names}
@@ -334,7 +366,8 @@ class Records:
             _corrections(ids, begin),
         )
 
-        # A follower's last earlier document stands for the day before `begin`, however old it is.
+        # A follower's last document before `begin` may be weeks old. Its totals have not changed since, so it
+        # is filed under the day before `begin`.
         days_of: dict[str, dict[datetime, Document]] = {name: {} for name in names}
         for day in (*days_within, *days_before):
             days_of[day["node"]][max(day["day"], day_before)] = day
@@ -350,8 +383,13 @@ class Records:
     def _add_payments(self, name: str, claims: Sequence[Document]) -> None:
         """Add `paid_at`, `undone_at` and `state` to a follower's claims.
 
-        A claim withdraws points from a balance. Its payment is tracked only if a payout made the claim, or if
-        the claim has the field `owner`, which marks an OwnClaim (ledger/points/claims.py)."""
+        A claim withdraws points from a balance, and the money is paid later. There are three kinds of claims:
+
+        - A *payout* claims the points of many followers at once. Each of its claims has the payout's name in
+          `payout`, and the document in `payouts` records when the payout was paid or undone.
+        - A single claim, made with REWARD CLAIM, has the field `owner`, even if that is "". Once it is paid,
+          it has a document in `paid_claims`. The code calls it an *own claim* (ledger/points/claims.py).
+        - A rejected claim, or a claim from an old release, has neither. Its `state` is None."""
         payout_names = [claim["payout"] for claim in claims if claim.get("payout")]
         own_claim_ids = [claim["_id"]["claim"] for claim in claims if "owner" in claim]
         payout_documents, paid_claims = self._query(
@@ -372,10 +410,12 @@ class Records:
     def turns(self, name: str, before: int, count: int, tenure: Tenure = ALWAYS) -> list[Document]:
         """Return a follower's last `count` turns before the interval with the number `before`, newest first.
 
-        The turns have the same fields as the recent turns that a node returns from its own state."""
+        The turns have the same fields as the recent turns that a node keeps in memory. `tenure` limits them
+        to the time in which one owner had the follower."""
         earlier = {"node": name, "interval": {"$lt": before}} | _within(tenure, "opened_at", "closed_at")
         (documents,) = self._query(Query("intervals", earlier, "-interval", count))
 
+        # If a turn's document has no reason for its excuse, use the reason for the whole interval.
         excused = [turn["interval"] for turn in documents if turn["outcome"] == TurnOutcome.EXCUSED]
         summaries = self._query(Query("summary", {"_id": {"$in": excused}}))[0] if excused else []
         excuses = {summary["_id"]: summary["excuse"] for summary in summaries}
@@ -397,7 +437,8 @@ class Records:
     def probes(self, name: str, begin_ms: int, end_ms: int, count: int) -> list[Document]:
         """Return the nodes' probe results (`seen`) and the time (`opened_at`) of some turns in a time span.
 
-        Only the span's first `count` and last `count` turns are read. Turns without probes are left out."""
+        A probe is one node's run of the follower's health check. Only the span's first `count` and last
+        `count` turns are read. Turns without probes are left out."""
         within = {"node": name, "opened_at": {"$gte": to_date(begin_ms), "$lt": to_date(end_ms)}}
         first, last = self._query(
             Query("intervals", within, "interval", count), Query("intervals", within, "-interval", count)
@@ -422,9 +463,10 @@ class Records:
     def excused(
         self, names: Sequence[str], since_ms: int, last_ms: int | None
     ) -> dict[str, list[tuple[int, int]]]:
-        """Return each follower's excused spans, from the corrections made between two moments.
+        """Return each follower's spans of excused downtime, as (from, until) in ms since the epoch.
 
-        If `last_ms` is None, the latest corrections count too."""
+        Only the corrections made from `since_ms` up to and including `last_ms` are read. If `last_ms` is
+        None, there is no upper limit."""
         spans_by_follower: dict[str, list[tuple[int, int]]] = {}
         dates = {"$gte": to_date(since_ms)}
         if last_ms is not None:
@@ -454,7 +496,7 @@ class Records:
         return [plain(entry) for entry in entries]
 
     def _query(self, *queries: Query) -> list[list[Document]]:
-        """Return the documents of each query. The same round trip checks which cluster owns the database."""
+        """Return the documents of each query. Raises ReportError if the database is another cluster's."""
         if not self.is_enabled():
             raise DisabledError(DISABLED)
         if time.monotonic() < self._retry_at_s:
@@ -510,17 +552,20 @@ def _check_pause(pause: Document, begin: datetime, end: datetime) -> str:
     cause = f"MongoDB has no history {span}, because database.enabled was false"
     if _is_paused([pause], begin) or _is_paused([pause], end):
         raise ReportError(f"{cause}: report all of those days or none, or use `{PROGRAM} rewards --period`")
+    # The running totals after the pause include it, but the bans and corrections from the pause are missing.
     return f"{cause}: the totals include that time, but not its bans or its corrections of earlier days"
 
 
 def _followers_after(name: str, members: bool) -> Query:
-    """Return the query for the next chunk of followers' ids. `members` includes the cluster's own nodes."""
+    """Return the query for the next _CHUNK followers' ids after `name`.
+
+    If `members` is false, only the followers of kind "outside" match, which excludes the cluster's nodes."""
     kinds = {} if members else {"kind": "outside"}
     return Query("rewards", {"_id": {"$gt": name}, **kinds}, "_id", _CHUNK, [{"$project": {"_id": 1}}])
 
 
 def _within(tenure: Tenure, *fields: str) -> Document:
-    """Return the condition that the dates in these fields lie in one span of an owner's tenure."""
+    """Return a filter for the documents whose dates in `fields` all lie in the same span of `tenure`."""
     if tenure == ALWAYS:
         return {}
     spans = ({"$gt": to_date(begin), "$lt": to_date(end)} for begin, end in tenure.spans)
@@ -528,9 +573,11 @@ def _within(tenure: Tenure, *fields: str) -> Document:
 
 
 def _claims_within(tenure: Tenure) -> Document:
-    """Return the condition that matches one owner's claims.
+    """Return a filter for the claims of the owner in `tenure`.
 
-    The time alone is not enough: a former owner's points can be claimed during this owner's tenure."""
+    The claim's time is not enough, because a former owner's points can be claimed after the service has
+    changed hands. So the filter also excludes the claims that name another owner, and the claims of payouts
+    for pay periods that were not wholly this owner's (`other_payouts`)."""
     if tenure == ALWAYS:
         return {}
     of_owner = {"owner": {"$in": [tenure.owner, "", None]}, "payout": {"$nin": tenure.other_payouts}}
@@ -565,22 +612,27 @@ def _banned_s(bans: Iterable[Document], begin: datetime, end: datetime) -> int:
 
 
 def _with_id(document: Document) -> Document:
-    """Convert a claim, adjustment or ban to the ledger's types, and replace its `_id` with its own `id`."""
+    """Convert a claim, adjustment or ban to plain Python values, and replace its `_id` with `id`.
+
+    The `_id` is {node, claim} for a claim, and {node, adjust} for an adjustment. `id` is the second value. A
+    ban's `_id` is {node, from}, so a ban gets the `id` None."""
     key = document.pop("_id")
     fields = {field: plain(value) for field, value in document.items()}
     return fields | {"id": key.get("claim") or key.get("adjust")}
 
 
 def _between(names: Sequence[str]) -> Document:
-    """Return a condition for the range that contains the names. An index finds that faster than a list."""
+    """Return a filter for the range from the first name to the last. MongoDB finds it faster than `$in`."""
     return {"$gte": min(names, default=""), "$lte": max(names, default="")}
 
 
 def _corrected(day: Document, corrections: Iterable[Document], until: datetime) -> Document:
-    """Return a document of `days` with the corrections applied that were made at or after `until`.
+    """Return a document of `days`, adjusted for the corrections that were made after it was written.
 
-    `day` is the follower's last document before the midnight `until`. Excused time counts as maintenance."""
-    if "down_s" not in day:
+    `day` is the follower's last document before the midnight `until`. It already includes the corrections
+    made before `until`. Of each later correction, only the time before `until` affects this document.
+    Excused time moves from `down_s` to `maintenance_s`, and withdrawing an excuse moves it back."""
+    if "down_s" not in day:  # the document is from before release 0.9.0, or is _NO_TOTALS
         return day
 
     excused_ms = 0
@@ -589,6 +641,7 @@ def _corrected(day: Document, corrections: Iterable[Document], until: datetime) 
             excused_ms += overlap_ms(spans_of(correction), plain(until))
             excused_ms -= overlap_ms(spans_of(correction, "withdrawn"), plain(until))
 
+    # `excused_ms` is negative if more was withdrawn than excused. Neither total may drop below zero.
     excused_s = max(-day["maintenance_s"], min(excused_ms / 1000, day["down_s"]))
     return day | {"down_s": day["down_s"] - excused_s, "maintenance_s": day["maintenance_s"] + excused_s}
 
@@ -626,16 +679,19 @@ def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Followe
 def _daily_uptime(
     days: dict[datetime, Document], dates: Sequence[datetime], corrections: Sequence[Document]
 ) -> list[tuple[int, int]]:
-    """Return the ms up and down on each date except the first. Untimed turns count as they do in _line."""
+    """Return one follower's ms up and down on each date except the first, which only serves as the baseline.
+
+    `days` has the follower's documents by date. A date without a document has the previous date's totals. A
+    turn from before release 0.9.0 counts as `turn_ms` of uptime or downtime."""
     untimed = days[max(days)].get("untimed") if days else None
-    turn_ms = untimed["turn_ms"] if untimed else 1
+    turn_ms = untimed["turn_ms"] if untimed else 1  # if the length is unknown, only up ÷ down is meaningful
 
     totals = []
     stored = _NO_TOTALS
     for date in dates:
         stored = days.get(date, stored)
         day = stored
-        if corrections and "day" in stored:
+        if corrections and "day" in stored:  # _NO_TOTALS has no `day`
             day = _corrected(stored, corrections, stored["day"] + DAY)
         hits, misses = _untimed(day)
         up_ms = round(1000 * day.get("up_s", 0)) + hits * turn_ms

@@ -15,13 +15,15 @@ from super_node.settings import DatabaseSettings
 class StoredLedger(NamedTuple):
     """A description of the ledger in a database."""
 
-    cluster_id: str = ""
-    retention_days: int = 0  # for how long the database keeps outcomes
-    history: StoredHistory | None = None  # how far the stored history reaches
+    cluster_id: str = ""  # the id of the cluster that has written the ledger; "" if unknown
+    retention_days: int = 0  # for how long the database keeps the services' results in each interval
+    history: StoredHistory | None = None  # up to which Raft log index the database is complete
 
 
 def stored_ledger(settings: DatabaseSettings, cluster_name: str) -> StoredLedger:
-    """Describe the stored ledger. Return the defaults if it has another name, or MongoDB is unreachable."""
+    """Describe the ledger that the cluster with this name has stored.
+
+    Return an empty StoredLedger if the database has no such ledger, or cannot be read."""
     try:
         with new_client(settings.uri) as client:
             database = client.get_database(settings.name, read_preference=driver.ReadPreference.PRIMARY)

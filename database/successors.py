@@ -1,8 +1,9 @@
 """Derives the id of a restored cluster, so that only that cluster may take over its predecessor's database.
 
-A cluster's id is a random number of 128 bits. `restore` gives the new cluster, the *successor*, a slightly
-higher id. A cluster thus recognizes the data of all its predecessors without a list of them, and no
-predecessor can take the database back.
+A cluster's id is a random number of 128 bits. The command `restore` creates a new cluster, the *successor*,
+from a backup of its *predecessor*. The successor's id is the predecessor's id plus a random step of at most
+2**48. So an id that is slightly lower than a cluster's own belongs to one of its predecessors, and no list of
+them is needed. A cluster takes over only a predecessor's database, so no predecessor can take it back.
 """
 
 from __future__ import annotations
@@ -11,8 +12,8 @@ import secrets
 
 _ID_COUNT = 2**128
 _MAX_STEP = 2**48  # the largest difference between a cluster's id and its successor's id
-# The largest difference between related ids. It allows 65,536 restores. The chance that two unrelated ids are
-# this close is 1 in 2**64.
+# The largest difference between related ids. It allows 2**64 / 2**48 = 65,536 restores in a row. The chance
+# that an unrelated id lies within this distance below a cluster's id is 1 in 2**64.
 _MAX_DISTANCE = 2**64
 
 

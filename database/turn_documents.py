@@ -3,8 +3,8 @@
 A *follower* is a service that the cluster scores, and its *turn* is its slot in an interval.
 
 These are by far the most frequent documents, so this module is written for speed, and mypyc compiles it. The
-followers of an interval have most values in common. So the first row is converted whole, and of every other
-row only the values that differ from the first row's.
+followers of an interval have most values in common, such as the time and the reward. So all values of the
+first follower are converted to BSON types. For the others, only the values that differ are converted.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def _seconds(ms: int) -> float:
 
 _INTERVAL: Final = _layout(IntervalRow)
 _REWARD: Final = _layout(FollowerRow)
-# A document of `days` has the fields of _TIME in place of DayRow.time.
+# The fields of DayRow that precede `time`. In place of `time`, a document of `days` has the fields of _TIME.
 _DAY: Final = dict(takewhile(lambda field: field[0] != "time", _layout(DayRow).items()))
 _TIME: Final[_Layout] = {
     **dict.fromkeys(("up_s", "down_s", "maintenance_s", "unmeasured_s"), _seconds),
@@ -62,7 +62,9 @@ class _Converter:
         self.first: Document = {}  # all fields of the first row
 
     def add_differences(self, document: Document, values: tuple[Any, ...]) -> Document:
-        """Add each field that differs from the first row's field to the document. Return the document."""
+        """Add each of a row's values that differs from the first row's to the document. Return the document.
+
+        The first call defines the first row: it sets `first`, and adds nothing to the document."""
         if not self._first_values:
             self._first_values = values
             self.first = {
@@ -96,7 +98,7 @@ class SimilarDocuments:
 
 
 def follower_documents(followers: Sequence[Follower]) -> tuple[SimilarDocuments, SimilarDocuments]:
-    """Return the followers' documents of `rewards`, and their documents of `days` for their last change.
+    """Return the followers' documents of `rewards`, and of `days` for the day of each follower's last change.
 
     A follower's timesheet counts its uptime, and adds fields to both documents. All documents must have the
     same fields, so either every follower must have a timesheet, or none."""
@@ -112,6 +114,7 @@ def follower_documents(followers: Sequence[Follower]) -> tuple[SimilarDocuments,
     for follower in followers:
         reward = reward_fields.add_differences({}, astuple(follower))
         day = day_fields.add_differences({}, _day_values(follower))
+        # `day` lacks the field "day" if the date is the same as the first follower's.
         day_ids.append({"node": follower.id, "day": day.get("day") or day_fields.first["day"]})
         if follower.timesheet:
             timesheet = Timesheet.decode(follower.timesheet)
@@ -167,7 +170,7 @@ def interval_documents(rows: Sequence[IntervalRow]) -> list[Document]:
         document = converter.add_differences(first.copy(), astuple(row))
         # MongoDB treats an _id with these two fields in the other order as a different _id.
         document["_id"] = {"interval": row.interval, "node": row.node}
-        if isinstance(row, ExplainedRow):
+        if isinstance(row, ExplainedRow):  # the turn was decided by health checks or a maintenance window
             why = row.why
             probes = why.seen()
             document["excuse"] = why.excuse

@@ -1,20 +1,21 @@
 """Writes the ledger's rows to MongoDB idempotently: a batch may be written any number of times.
 
 The ledger is the part of the replicated state that has the scored services, which are called *followers*. A
-document's `applied_index` is the Raft log entry that produced this version of the document.
+*row* is a record of the ledger that becomes one document. A document's `applied_index` is the Raft log entry
+that produced this version of the document. docs/reference/mongodb.md describes the collections.
 
 Three rules make it harmless if a batch is repeated, arrives out of order, or comes from a deposed leader:
 
-- The outcome of an interval (`intervals`, `summary`) is inserted and never changed. An outcome that already
-  exists counts as written.
+- An *outcome* is a follower's result in one scoring interval. Outcomes (`intervals`) and each interval's
+  totals (`summary`) are inserted and never changed. A document that already exists counts as written.
 - Every other document is replaced only by a document with a higher `applied_index`. This condition is called
   the *fence*.
 - The checkpoint records up to which log index MongoDB is complete. It only moves forward, by
   compare-and-set, after MongoDB has acknowledged everything up to that index.
 
 One database holds one ledger, and the checkpoint has the id of the ledger's cluster. Releases before 0.3.0
-stored no id. So a sample of the outcomes that already exist is compared with the ledger's outcomes. A
-difference shows that an earlier cluster with the same name has used the database (ForeignDataError).
+stored no id, so the checkpoint cannot always reveal an earlier cluster that had the same name. Therefore, if
+outcomes already exist, a sample of them is compared with the ledger's. A difference raises ForeignDataError.
 
 Only the projector thread (database/projector.py) uses a LedgerWriter.
 """
@@ -65,11 +66,14 @@ if TYPE_CHECKING:
 
 _Row = TypeVar("_Row")
 _IGNORED_TTL = "ignored_ttl_days"  # a field of the checkpoint
-# The maximum number of documents in one update statement. MongoDB scans the statement's list for each.
+# The maximum number of documents in one statement of _update_many. For each document, MongoDB scans a list of
+# that many followers, so a statement's cost grows with the square of this number.
 STATEMENT_ROWS = 125
-# These collections are written after all others, in this order, so that a document's parts precede it. If the
-# writer crashes, `restore` still finds all shares of a closed pay period, all pages of a payout, and the
-# payout of each transaction in the journal.
+# write_rows writes these collections after all others, in this order. The command `restore` reads them back,
+# and must not find a document without those that it depends on, even if the writer has crashed in between:
+# - a closed pay period (`periods`) needs each follower's figures for that period (`shares`);
+# - a payout, which pays for a period (`payouts`), needs the pages that list its amounts (`payments`);
+# - an accounting transaction (`journal`) needs its payout.
 _WRITTEN_LAST = {"shares": 1, "periods": 2, "payments": 3, "payouts": 4, "journal": 5}
 
 
@@ -100,8 +104,12 @@ class Checkpoint(msgspec.Struct, frozen=True):
     written_by: int | None  # the id of the node that wrote the checkpoint
     at: datetime | None
     cluster_id: str = ""  # the cluster's random id; empty if a release before 0.3.0 wrote the checkpoint
-    look_again: bool = False  # whether a recheck is pending; see RECHECK_DELAYS_S in database/projector.py
-    projected_index: int = 0  # the writing node's Outbox.projected_index; 0 before release 0.13.0
+    # Whether the leader still has to compare all rows with MongoDB again, after it found data missing. See
+    # RECHECK_DELAYS_S in database/projector.py.
+    look_again: bool = False
+    # The index up to which the Raft log had recorded MongoDB as complete when this checkpoint was written. It
+    # is usually the previous checkpoint's `applied_index`. Releases before 0.13.0 wrote none, which gives 0.
+    projected_index: int = 0
 
     @classmethod
     def of(cls, document: Document) -> Checkpoint:
@@ -124,7 +132,9 @@ class Checkpoint(msgspec.Struct, frozen=True):
         )
 
     def history(self, *, differs: bool = False) -> StoredHistory:
-        """Return the checkpoint in the form that the ledger compares with its own state."""
+        """Return the checkpoint in the form that the ledger compares with its own state.
+
+        `differs` means that a stored document is known to contradict the ledger."""
         written_at = plain(self.at) if isinstance(self.at, datetime) else 0
         return StoredHistory(int(self.applied_index), int(self.projected_index), written_at, differs)
 
@@ -166,8 +176,9 @@ class LedgerWriter:
     def ensure_indexes(self, intervals_ttl_days: int, *, is_inherited: bool = False) -> None:
         """Create the missing indexes, and set how long outcomes are kept.
 
-        `is_inherited` means that a restored cluster is taking over the database. A shorter retention in that
-        cluster's config.yaml is then recorded in the checkpoint, and is ignored until the setting changes."""
+        `is_inherited` means that a cluster restored from a backup is taking over the database. Its setting
+        must not delete history by accident. If the database keeps outcomes for 365 days, and the setting is
+        30, the 365 days stay. The checkpoint records the 30 as ignored, until the setting is changed."""
         existing_days = retention_days(self._database)
         checkpoint = {"_id": self._cluster_name}
         if is_inherited and intervals_ttl_days < existing_days:
@@ -209,9 +220,12 @@ class LedgerWriter:
     ) -> None:
         """Raise ForeignDataError if MongoDB has a different interval or transaction with the same number.
 
-        Only a sample is compared. `since` is the log index up to which the ledger knows MongoDB to be
-        complete. Stored transactions up to that index are ignored, because they may be from before a restore
-        of this cluster, which has abandoned them."""
+        Call this before writing a batch that MongoDB should already have. Only a sample of the intervals'
+        totals and of the accounting transactions is compared.
+
+        `since` is the log index up to which the ledger has recorded MongoDB as complete. A stored transaction
+        from that index or earlier is ignored. If this cluster was restored from a backup, it may have
+        abandoned that transaction, and may now be using the same number again."""
         for document in map(summary_document, _sample(summaries)):
             self._compare(self._summary, {"_id": document["_id"]}, document, ("closed_at",))
 
@@ -249,8 +263,8 @@ class LedgerWriter:
         A claim is a request to pay out a follower's points. Raises ForeignDataError if an accepted claim is
         already stored with different content, because the ledger never changes an accepted claim.
         """
-        # One log entry can produce several versions of a document. The fence cannot tell them apart, so only
-        # the last version is written.
+        # One log entry can produce several versions of a document, all with the same applied_index. The fence
+        # would keep the first of them, so only the last is written.
         newest = {(name, repr(document["_id"])): document for name, document in map(row_document, rows)}
         named_documents = [(name, document) for (name, _), document in newest.items()]
         named_documents.sort(key=_write_order)
@@ -271,8 +285,10 @@ class LedgerWriter:
     def _erase_audit(self, rows: Sequence[Row | Terms]) -> None:
         """Remove the personal data of the erased owners among the rows from `audit`.
 
-        This includes audit entries that the ledger no longer has. An entry keeps its applied_index, so the
-        fence prevents a repeated batch from restoring the data."""
+        An *owner* is the person who is paid for a follower, and can have their personal data erased. `audit`
+        has the old and the new value of each administrative change, including changes that the ledger has
+        dropped. An entry keeps its applied_index, so the fence prevents a repeated batch from restoring the
+        data."""
         erased_indexes = {}  # the log index at which each owner was erased
         for row in rows:
             if isinstance(row, Owner) and row.erased_index:
@@ -282,6 +298,7 @@ class LedgerWriter:
 
         audit = self._database["audit"]
         of_owners = {"owner": {"$in": [*erased_indexes]}}
+        # An entry without an owner belongs to its follower's owner. `terms` has each follower's settings.
         service_owners = {terms["_id"]: terms["owner"] for terms in self._database["terms"].find(of_owners)}
         of_services = {"owner": None, "follower": {"$in": [*service_owners]}}
 
@@ -293,7 +310,7 @@ class LedgerWriter:
             }
             owner = entry["owner"] or service_owners[entry["follower"]]
             is_before_erasure = entry["applied_index"] <= erased_indexes[owner]
-            if is_before_erasure and entry | values != entry:
+            if is_before_erasure and entry | values != entry:  # skip an entry that would not change
                 updates.append(driver.UpdateOne({"_id": entry["_id"]}, {"$set": values}))
 
         for chunk in self._chunks(updates):
@@ -323,7 +340,8 @@ class LedgerWriter:
     def write_pauses(self, pauses: Sequence[Pause], followers: Sequence[Follower]) -> None:
         """Write the times during which MongoDB was disabled, and the followers' history from those times.
 
-        That history was never queued in the outbox."""
+        The ledger queues no rows during a pause. So that history is derived from the outages, pay figures and
+        daily uptime that each follower's record still has."""
         self._write_missing(self._database["pauses"], [pause_document(pause) for pause in pauses])
         self._write_missing_rows(followers, ())
 
@@ -334,7 +352,10 @@ class LedgerWriter:
             self._write_missing(self._database["paused_days"], documents)
 
     def _write_missing_rows(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
-        """Write what MongoDB lacks of the rows and of the followers' outages and shares. Return how many."""
+        """Write those documents that MongoDB lacks or has in an older version. Return how many.
+
+        Besides `rows`, this covers the lists inside each follower's record: its past outages (`outages`), and
+        its figures for each pay period (`shares`)."""
         outages = [row for follower in followers for row in OutageRow.kept(follower)]
         shares = [row for follower in followers for row in FiguresRow.kept(follower)]
 
@@ -364,7 +385,8 @@ class LedgerWriter:
         be none. Return False if another checkpoint is stored. The database was then wiped or restored, or has
         another writer, and overwriting the checkpoint would hide that.
         """
-        if expected is not None:  # a new leader may repeat a batch that MongoDB already has
+        # Never move the checkpoint back. A new leader may repeat a batch that MongoDB already has.
+        if expected is not None:
             applied_index = max(applied_index, expected.applied_index)
         document = checkpoint_document(
             self._cluster_name,
@@ -396,15 +418,18 @@ class LedgerWriter:
         return bool(result.matched_count) or result.upserted_id is not None
 
     def announce_rewrite(self, applied_index: int) -> None:
-        """Mark the database as incomplete until the checkpoint reaches this index. `restore` checks this."""
+        """Mark the database as incomplete until the checkpoint reaches this index.
+
+        The command `restore`, which rebuilds a cluster from a backup and MongoDB, checks this mark."""
         behind = {"_id": self._cluster_name, "applied_index": {"$lt": applied_index}}
         self._journaled_projection().update_one(behind, {"$set": {"rewrite_index": Int64(applied_index)}})
 
     def _journaled_projection(self) -> Collection[Document]:
         """Return the collection `projection`, with a write concern that waits for the journal.
 
-        A standalone mongod acknowledges w=majority before the write is in its journal, but w=1 only after
-        that. The journal is sequential, so a journaled checkpoint makes all earlier writes durable too."""
+        Even with j=true, a standalone mongod acknowledges a w=majority write before it is in the journal.
+        With w=1 and j=true, it does wait, so w=1 is used on a standalone server. The journal is sequential,
+        so a journaled checkpoint makes all earlier writes durable too."""
         concern = self._projection.write_concern.document if self._has_server("Standalone") else {}
         if concern.get("w") == "majority":
             return self._projection.with_options(write_concern=driver.WriteConcern(**{**concern, "w": 1}))
@@ -414,8 +439,8 @@ class LedgerWriter:
     def _is_mongod(self) -> bool:
         """Whether the server is a real, unsharded mongod, on which one statement may update many documents.
 
-        A sharded cluster may skip some of the documents (SERVER-20361). A compatible server, such as the
-        demo's, may take quadratic time."""
+        A sharded cluster may skip some of the documents (SERVER-20361). A server that only imitates MongoDB,
+        such as the one that the demo starts, may take quadratic time."""
         engines = self._client.server_info().get("storageEngines", ())
         return "wiredTiger" in engines and not self._has_server("Mongos")
 
@@ -432,7 +457,9 @@ class LedgerWriter:
             yield rows[start : start + self._chunk_rows]
 
     def _similar_chunks(self, followers: Sequence[Follower]) -> Iterator[Sequence[Follower]]:
-        """Yield chunks whose documents have the same fields. Only some followers have uptime fields."""
+        """Yield chunks whose documents have the same fields.
+
+        A follower's documents have uptime fields only if it has a `timesheet`, which counts its uptime."""
         yield from self._chunks([follower for follower in followers if follower.timesheet])
         yield from self._chunks([follower for follower in followers if not follower.timesheet])
 
@@ -441,8 +468,11 @@ class LedgerWriter:
     ) -> int:
         """Write the documents like _replace, but with few statements. Return how many documents changed.
 
-        This is faster if all documents exist, because MongoDB takes longer to plan a statement than to change
-        a document. `oldest_index` is the lowest applied_index of the documents."""
+        _replace sends one statement for each document. If all documents exist, this method is faster, because
+        MongoDB takes longer to plan a statement than to change a document.
+
+        `oldest_index` is the lowest applied_index of the documents, and serves as the fence for all of them.
+        The documents that it blocks, and those that do not exist yet, are then written one by one."""
         if not self._is_mongod:
             return self._replace(collection, documents.whole())[0]
 
@@ -456,8 +486,8 @@ class LedgerWriter:
         except driver.errors.PyMongoError as error:
             if error.timeout:
                 raise
-            # Fall back to one update for each document. pymongo retries only those updates, and only their
-            # errors name the document.
+            # Fall back to one UpdateOne for each document. Unlike UpdateMany, pymongo retries an UpdateOne,
+            # and its error names the document.
             return self._replace(collection, documents.whole())[0]
 
         if changed != len(documents.ids):
@@ -467,7 +497,8 @@ class LedgerWriter:
     def _write_missing(self, collection: Collection[Document], documents: list[Document]) -> int:
         """Write the documents that are missing or are stored in an older version. Return how many.
 
-        Reading first is much faster than _replace, because usually either most documents exist or none do."""
+        This method reads the stored versions first. Usually most documents are up to date and need no write,
+        or all are missing and can be inserted. Both are much faster than the upserts of _replace."""
         by_key = {_key(document): document for document in documents}
         ids = [document["_id"] for document in documents]
         cursor = collection.find({"_id": {"$in": ids}}, {"applied_index": 1})
@@ -545,7 +576,9 @@ class LedgerWriter:
 
 
 def _paused_days(follower: Follower, pauses: Sequence[Pause]) -> Iterator[Document]:
-    """Yield a document for each of the follower's past days that overlaps a pause."""
+    """Yield a document of `paused_days` for each past day of the follower that overlaps a pause.
+
+    A pause is a time during which MongoDB was disabled. Its `until` is None while it lasts."""
     for start, day in DailyTotals.decode(follower.daily).closed_by_day().items():
         if any(pause.begins_at < start + DAY_MS and start <= (pause.until or start) for pause in pauses):
             yield paused_day_document(follower.id, start, day, follower.applied_index)

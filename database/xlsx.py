@@ -23,7 +23,8 @@ Cell = str | int | float | Decimal | None  # a Decimal is money, and is shown wi
 
 XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 MAX_ROWS = 1_048_575  # Excel's limit, without the header row
-# The ZIP file's comment is this prefix and the title. A spreadsheet drops the comment when it saves the file.
+# The ZIP file's comment is this prefix and the title. A spreadsheet drops the comment when it saves the file,
+# so own_title() can tell whether the file is still as to_xlsx wrote it.
 _COMMENT_PREFIX = b"super node: "
 _SAMPLE_ROWS = 1000  # the number of rows from which the columns' widths are computed
 _MAX_DIGITS = 15  # a spreadsheet keeps this many significant digits of a number
@@ -59,8 +60,8 @@ def to_xlsx(
 ) -> None:
     """Write the header row `head` and the rows into a sheet named `title`.
 
-    The notes, which are pairs of a label and a value, go into a second sheet. People can then sort the table,
-    and programs can read it to its end.
+    The notes, which are pairs of a label and a value, go into a second sheet. Below the table, they would get
+    mixed into the rows when somebody sorts the sheet, or when a program reads it.
 
     Raises TooManyRowsError for more than MAX_ROWS rows, and OSError if the file cannot be written.
     """
@@ -143,6 +144,7 @@ def _styles() -> str:
     styles = [
         f'<xf numFmtId="{number}" fontId="{int(position == _BOLD)}" fillId="0" borderId="0" xfId="0" '
         'applyNumberFormat="1" applyFont="1"/>'
+        # The number formats of the default style, _BOLD, _TEXT, _WHOLE, _FRACTION and the _MONEY styles.
         for position, number in enumerate((0, 49, 49, 3, 2, *money))
     ]
 
@@ -206,7 +208,8 @@ def _money(value: Decimal) -> str:
 def _text(value: str, style: int) -> str:
     """Return a text cell.
 
-    Excel reads _x0041_ as an escape for the letter A. Splitting the text into runs prevents that."""
+    Excel reads _x0041_ as an escape for the letter A. To prevent that, the text is split between each "_" and
+    "x", and the pieces are written as separate runs (<r>), which Excel shows joined."""
     pieces = escape(_NOT_IN_XML.sub("\ufffd", value), quote=False).replace("_x", "_\0x").split("\0")
     if len(pieces) == 1:
         text = f'<t xml:space="preserve">{pieces[0]}</t>'

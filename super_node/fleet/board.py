@@ -36,7 +36,7 @@ class BoardScan:
         self._cpu_s = 0.0  # the CPU time that this scan has used
 
     def take(self, request: Request, _now: float) -> None:
-        """Queue a request. All requests that arrive during a scan share it."""
+        """Queue a request. It gets the reply OK once the current scan has ended and `latest` is updated."""
         self._requests.append(request)
 
     def advance(self) -> bool:
@@ -48,7 +48,7 @@ class BoardScan:
         ledger = self._machine.ledger
         at_ms = self._machine.at_ms
         followers = ledger.followers.in_order
-        period = ledger.periods.running(at_ms)
+        period = ledger.periods.running(at_ms)  # the current pay period, such as this month
 
         batch = followers[self._next : self._next + FOLLOWERS_PER_ITERATION]
         rows = list(rows_of(ledger, batch, period, at_ms))
@@ -63,7 +63,7 @@ class BoardScan:
         if self._next < len(followers):
             return True
 
-        change = ledger.plans.at(at_ms)
+        change = ledger.plans.at(at_ms)  # the latest change of the pay plan, which says what services earn
         plan = read_plan(change.plan) if change else None
         self.latest = Board(
             at_ms,

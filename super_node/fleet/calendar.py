@@ -25,8 +25,9 @@ def due_plan(
 ) -> Arguments | None:
     """Return the internal command ~PERIODS that updates the stored periods, or None if they are up to date.
 
-    The command has the running period and the future periods. With `afresh`, the running period is replaced
-    instead of continued."""
+    The command has the running period and the future periods. Normally the running period keeps its name if
+    the settings change. With `afresh`, it is computed anew like the future periods. That is only safe while
+    nothing refers to its name."""
     number = periods.number_at(now_ms)
     unit = settings.period
     zone = zone_named(settings.timezone)
@@ -50,9 +51,9 @@ def _continued(running: PlannedPeriod, now_ms: int, unit: str, zone: ZoneInfo) -
     If the unit has changed, for example from months to weeks, the period ends at its stored end or at the
     next boundary of the new unit, whichever comes first.
 
-    If the unit is unchanged, the period keeps its name, such as 2026-03, and ends when that month ends in the
-    current time zone. A change of the zone can move the end either way. So the periods just after and just
-    before `end` are both checked for the name."""
+    If the unit is unchanged, the period 2026-03 ends when March ends in `zone`. After a move to a zone
+    further west, it is still March at `end`, so period_at(end) has the period's name and its new, later end.
+    Otherwise March is over at `end`, and period_at(end - 1) is the one to have the name."""
     end = min(running.until, period_at(now_ms, unit, zone).until)
     for period in (period_at(end, unit, zone), period_at(end - 1, unit, zone)):
         if period.name == running.name.partition(".")[0]:  # without the suffix of _unique_name
@@ -61,7 +62,9 @@ def _continued(running: PlannedPeriod, now_ms: int, unit: str, zone: ZoneInfo) -
 
 
 def _unique_name(name: str, used_names: Collection[str]) -> str:
-    """Return the name, or else NAME.2, NAME.3 and so on. A change of the settings can make a name recur."""
+    """Return the name if it is unused, and otherwise NAME.2, NAME.3 and so on.
+
+    A name can recur if the unit changes, for example from months to days and back within one month."""
     unique_name = name
     suffix = 1
     while unique_name in used_names:

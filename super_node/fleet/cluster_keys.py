@@ -1,8 +1,9 @@
 """Records each member's cluster keys in the replicated state, and reports a problem if the members differ.
 
 The *cluster keys* are the keys of config.yaml that should be equal on all nodes, but that each node reads
-from its own file (CLUSTER_KEYS in settings/scopes.py). A node never takes a value from the replicated copy.
-Otherwise another machine could widen checks.networks, which limits the addresses that this node probes.
+from its own file (CLUSTER_KEYS in settings/scopes.py). A node never takes a value from the replicated copy,
+which is in the *ledger*. One of the keys, checks.networks, limits the addresses that this node probes, and
+another machine must not be able to widen that limit.
 """
 
 from __future__ import annotations
@@ -31,8 +32,9 @@ from super_node.settings.shared import to_json
 from super_node.status.problems import Code, Problem
 
 MAX_CA_BYTES = 256 << 10  # more than an operating system's bundle of CAs
-DIGEST = "sha256:"  # the prefix of the hash that is recorded in place of a larger checks.ca
-NOT_SHOWN = (CA, "checks.reference")  # checks.ca is long, and checks.reference may hold a secret
+DIGEST = "sha256:"  # the prefix of the hash that is recorded if the certificates exceed MAX_CA_BYTES
+# Messages omit the values of these keys. checks.ca is long, and checks.reference may hold a secret.
+NOT_SHOWN = (CA, "checks.reference")
 _SHOWN_CHARACTERS = 200
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n")
 
@@ -53,7 +55,9 @@ def cluster_values(settings: Settings) -> Values:
 def with_cluster_keys(file: SettingsFile, settings: Settings) -> SettingsFile:
     """Add the cluster keys to the settings that a member sends to the leader.
 
-    Of the TUNED_KEYS, which may differ between machines, only the names of those with a value are added.
+    The TUNED_KEYS, such as timeouts, may differ between machines. The names of those that the file sets are
+    added without their values, so that a restore can tell the operator which keys a lost machine had set.
+
     Raises UnfitFileError if the file in checks.ca is unusable."""
     tuned = tuple(key for key in TUNED_KEYS if not is_default(settings, key))
     return msgspec.structs.replace(file, cluster_values=cluster_values(settings), tuned_keys=tuned)
@@ -79,7 +83,7 @@ def disagreements(ledger: Ledger, keys: Iterable[str]) -> dict[str, list[list[st
     recorded = recorded_values(ledger)
     differing = {}
     for key in keys:
-        if len({values.get(key) for values in recorded.values()}) < 2:
+        if len({values.get(key) for values in recorded.values()}) < 2:  # equal even without normalizing
             continue
 
         groups: dict[str, list[str]] = {}
@@ -94,7 +98,7 @@ def disagreements(ledger: Ledger, keys: Iterable[str]) -> dict[str, list[list[st
 def config_problems(ledger: Ledger, settings: Settings) -> list[Problem]:
     """Return a problem if the members differ on a key that must be equal."""
     in_use = cluster_keys_in_use(has_database=settings.database.enabled)
-    keys = [key for key in in_use if key not in SITE_KEYS]
+    keys = [key for key in in_use if key not in SITE_KEYS]  # those depend on the machine, and may differ
     details = []
     for key, groups in disagreements(ledger, keys).items():
         details.append(f"{key} ({' / '.join(_describe(ledger, key, group) for group in groups)})")

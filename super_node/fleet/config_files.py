@@ -5,7 +5,11 @@ fleet/shared_settings.py decides which of them the files change.
 
 The *rules version* is the version of the state machine's behavior that all members apply (runtime/rules.py).
 While any member still runs release 0.10.0, that version is 10, which has no shared settings. The members then
-send only their pay plans, and the leader's file decides the *calendar*: the pay periods' length and zone.
+send only their *pay plans*, which say how much the services earn. The leader's file then decides the
+*calendar*: the pay periods' length and time zone.
+
+The names in Rules stand for versions: PERIODS is 9, BOOKS is 10, SHARED_SETTINGS is 11, and CLUSTER_KEYS and
+SUCCESSORS are 12.
 """
 
 from __future__ import annotations
@@ -56,25 +60,28 @@ class ConfigFiles:
         self._name = member_name(self._state.node_id)
         self._payouts = settings.payouts
         self._is_restored = bool(parts.storage.identity.cluster_id)  # only a restore sets this id
-        # Rules version 11 does not know the cluster keys, so it needs the file without them.
+        # From rules version 12 on, a file also has the keys of fleet/cluster_keys.py. Version 11 lacks those.
         self._file_of_rules_11 = settings_file(settings, parts.storage.identity.identity)
         self._file = with_cluster_keys(self._file_of_rules_11, settings)
         self._rng = parts.rng
 
+        # The pay plan that this node sends under rules version 10. A restored node sends none, because its
+        # config.yaml may be new, and would then remove the plan that the backup had.
         self._own_plan: PlanFile | None = None
-        if not self._is_restored:  # under rules version 10, a new file would remove the restored plan
+        if not self._is_restored:
             with suppress(ConfigError):  # cli/node.py logs the error
                 self._own_plan = file_of(settings.payouts)
 
         self._compare_at_ms = 0.0
-        # By member, the keys in which its file differs from the shared settings.
+        # By member, the keys in which its file differs from the majority of the files.
         self._differing: dict[str, list[str]] = {}  # at the last comparison
         self._logged: dict[str, list[str]] = {}  # at the last warning
 
         # These are used only while this node is the leader.
         self._files: dict[str, SettingsFile] = {}  # by member: received, but not yet proposed
         self._plans: dict[str, PlanFile] = {}  # used instead of `_files` under rules version 10
-        self._idle_state: object = None  # the last state in which there was nothing to propose
+        # The inputs of take_commands() when it last had nothing to propose. It waits for them to change.
+        self._idle_state: object = None
 
     @property
     def _own_file(self) -> SettingsFile:
@@ -90,7 +97,7 @@ class ConfigFiles:
         missing = self._missing_file()
         if missing is None:
             self._warn(confirmed_differences(self._machine.ledger, self._machine.rules))
-        elif leader != self._state.node_id:
+        elif leader != self._state.node_id:  # the leader adds its own file in take_commands()
             self._network.send(leader, Configured(msgspec.json.encode(missing)))
 
     def _missing_file(self) -> SettingsFile | PlanFile | None:
@@ -103,12 +110,13 @@ class ConfigFiles:
 
         stored = ledger.settings.files.get(self._name)
 
+        # The ledger's copy also has marks for the keys that the file once had. present() drops those marks.
         if stored and replace(stored, values=present(stored.values)) == self._own_file:
             return None
         return self._own_file
 
     def _warn(self, differing: dict[str, list[str]]) -> None:
-        """Log each new difference between a member's file and the shared settings.
+        """Log each new difference between a member's file and the majority of the files.
 
         A difference must last for two comparisons, because the files of a new cluster arrive one by one."""
         if differing == self._differing and differing != self._logged:
@@ -123,7 +131,7 @@ class ConfigFiles:
         Raises ProtocolViolation if the file cannot be decoded."""
         try:
             file = msgspec.json.decode(message.file, type=dict)
-            if "identity" in file:
+            if "identity" in file:  # a SettingsFile has this field, and a PlanFile does not
                 received = msgspec.convert(file, SettingsFile)
                 for value in (*received.values.values(), *received.cluster_values.values()):
                     msgspec.json.decode(value)  # only to validate it
@@ -143,7 +151,7 @@ class ConfigFiles:
     def take_commands(self, at_ms: int) -> list[Arguments]:
         """Return the commands that the leader must propose.
 
-        The ledger may reject a command, so a later call checks again whether the command is still needed."""
+        The ledger may reject a command. So the next call does not assume success, but compares again."""
         ledger = self._machine.ledger
         rules = self._machine.rules
         state = rules, version_of(ledger), ledger.periods.number_at(at_ms), self._state.configuration
@@ -181,16 +189,17 @@ class ConfigFiles:
     def _new_secret(self) -> bytes:
         """Return the secret by which this cluster recognizes a restored copy of itself (ledger/lineage.py).
 
-        Other outputs of `_rng` are public, and could reveal its state. So the data directory's random id is
-        hashed in too."""
+        `_rng` alone would not be safe: some of its other outputs are public, and could let somebody predict
+        this one. So the data directory's random id is hashed in too."""
         random = self._rng.randbytes(32) + self._file.identity.encode()
         return hashlib.sha256(random).hexdigest().encode()
 
     def _awaits_founders(self) -> bool:
         """Return whether a new cluster must wait for more members' files before it plans its first period.
 
-        The first period can never be renamed. So the leader waits until a majority agrees on the calendar, or
-        until it has the files of all connected members."""
+        A period's name, such as 2026-03 or 2026-W10, depends on the calendar, and is permanent once it is in
+        use. So the leader waits until a majority agrees on the calendar, or until it has the files of all
+        connected members."""
         if self._machine.ledger.periods.in_order:
             return False
 
@@ -200,6 +209,7 @@ class ConfigFiles:
         if 2 * max(map(calendars.count, calendars)) > len(peers) + 1:
             return False
 
+        # newest_rules() is 0 for a peer that has no connection to this node.
         return any(
             self._network.newest_rules(peer) and member_name(peer) not in self._files for peer in peers
         )
@@ -207,6 +217,7 @@ class ConfigFiles:
     def _commands_of_rules_10(self, at_ms: int) -> list[Arguments]:
         """Return the commands to propose while the ledger has no shared settings."""
         ledger = self._machine.ledger
+        # A restored cluster keeps the calendar of its backup, whatever its config.yaml says.
         keeps_calendar = self._is_restored and ledger.periods.in_order
         calendar = calendar_of(ledger, {}) if keeps_calendar else self._payouts
         periods = due_plan(ledger.periods, calendar, at_ms)

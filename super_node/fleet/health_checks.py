@@ -31,8 +31,12 @@ from super_node.raft.worker.clock import TOLERANCE_MS
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 
-MAX_FINDINGS = 3 * MAX_CHECKS  # the limit for one node in one interval, which allows for resent findings
-MANY_CHECKS = 2000  # with more checks, the probes start in the next advance(), to keep each call short
+# The most findings that the leader accepts from one node in one interval. It is a multiple of the maximum
+# number of checks, because on_findings() counts a resent finding in addition to the stored one.
+MAX_FINDINGS = 3 * MAX_CHECKS
+# With more checks than this, listing them and starting their probes are split over two calls of advance(), so
+# that neither call blocks the Raft loop for long.
+MANY_CHECKS = 2000
 PING_TIMEOUT = 0.25  # the share of an interval after which a member that has sent no pong is reported as down
 
 
@@ -68,7 +72,7 @@ class HealthChecks:
         self._ping = ping
 
         self._own = _Interval()
-        self._seen_interval = 0  # the number of the latest interval whose turns were all assigned
+        self._seen_interval = 0  # the number of the latest interval that _new_interval() has noticed
         self._awaited_index = 0  # the commit index when this node first saw that interval
         self._sent_to: tuple[int | None, int] = (None, 0)  # the leader that got the findings, and its term
 
@@ -111,7 +115,9 @@ class HealthChecks:
         return self._own.ping_deadline_ms
 
     def _new_interval(self) -> OpenInterval | None:
-        """Return the open interval if it is new and all its turns are assigned, and otherwise None.
+        """Return the open interval if this node should now start to work on it, and otherwise None.
+
+        A large interval takes several log entries to assign its turns, and is `unfinished` until then.
 
         A node that is still applying old entries must not probe for past intervals. So the node first applies
         the entries that were committed when it saw the interval. It does not wait for later entries, because
@@ -131,8 +137,9 @@ class HealthChecks:
         state = self._state
         length_ms = interval.policy.interval_ms
 
-        # Prefer the last entry's time to this node's clock, because clocks differ slightly. But after a
-        # restart, the last entry may be too old.
+        # Compute how much of the interval has passed. `opened_at` is from the leader's clock, so prefer the
+        # last applied entry's time, which is too. But if that is more than TOLERANCE_MS behind this node's
+        # estimate, as after a restart, keep the estimate.
         if at_ms - self._machine.at_ms <= TOLERANCE_MS:
             at_ms = self._machine.at_ms
         passed_ms = min(max(at_ms - interval.opened_at, 0), length_ms)
@@ -166,6 +173,8 @@ class HealthChecks:
         if interval is None or interval.number != own.number or state.node_id not in voters:
             return
 
+        # The seed is a random value from which all nodes derive when to probe. Older releases set none.
+        # With a seed, some checks of the next interval already run at the end of this one.
         upcoming_checks = upcoming(ledger, interval) if interval.seed else {}
         if (checks or upcoming_checks) and self._tester is not None:
             length_ms = interval.policy.interval_ms
@@ -237,8 +246,8 @@ class HealthChecks:
         if len(stored) + len(message.findings) > MAX_FINDINGS or not sizes <= {FINDING.size}:
             raise ProtocolViolation("its findings are too many, or are none")
 
-        # A restarted node abstains on the services that it probed before the restart. An abstention is a code
-        # below STATUS, and must not replace the node's earlier finding.
+        # A finding's first byte is its code, and the codes below STATUS are abstentions. A restarted node
+        # abstains on the services that it probed before the restart, which must not replace those findings.
         for name, finding in message.findings.items():
             if finding[0] >= FindingCode.STATUS or name not in stored:
                 stored[name] = finding
@@ -247,7 +256,8 @@ class HealthChecks:
     def awaits_findings(self, interval: OpenInterval) -> bool:
         """Return whether findings that have not arrived yet could decide a service's undecided turn.
 
-        Findings from a majority are not enough, because a node that has just restarted abstains."""
+        It is not enough that a majority has sent findings. A node that has just restarted sends abstentions,
+        so the remaining nodes may still be needed to decide a turn."""
         self._collect_probes()
         by_node = self._findings_by_node(interval)
         voters = self._state.configuration.voters
@@ -256,6 +266,7 @@ class HealthChecks:
             return self._awaits
 
         findings = Findings.of(self._services(interval), {node: by_node.get(node, {}) for node in voters})
+        # cut_off() lists the nodes that seem to have lost their own network. An undecided turn is EXCUSED.
         outcomes = findings.outcomes(findings.cut_off())
         undecided = [name for name, outcome in outcomes.items() if outcome == EXCUSED]
         self._awaits = any(
@@ -280,7 +291,8 @@ class HealthChecks:
         state = self._state
         self._collect_probes()
 
-        # Include every peer that was ever pinged: a member that was removed during the interval had its turn.
+        # A member that was removed during the interval still has its turn, but is no longer in the
+        # configuration. So also include every peer that was ever pinged.
         nodes = sorted({*self._pings.peers, *state.configuration.peers(state.node_id), state.node_id})
         members = {member_name(node): node for node in nodes if member_name(node) in interval.turns}
         pongs = {

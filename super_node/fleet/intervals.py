@@ -6,13 +6,15 @@ version* is the version of the state machine's behavior that all members apply (
 
 A new leader first proposes ~TERM, which records the reward policy and the members. The leader's ledger is up
 to date only once that entry is applied. From then on, only one entry with system commands is in flight at a
-time. Clients' commands can thus run between the ~PIECE entries that score a large interval.
+time. A large interval is scored in several ~PIECE entries, and clients' commands can thus run between them.
 
 If a former leader opened the current interval, the new leader keeps the interval open until it is due. The
-new leader then waits a bounded time for the findings (fleet/health_checks.py) that decide the turns.
+*findings*, which are the nodes' probe results (fleet/health_checks.py), were sent to the former leader. So
+the new leader then waits up to MAX_HOLD_MS longer for the nodes to resend them.
 
-ledger/turns/interval_commands.py decides from the applied state what to propose. The monotonic clock decides
-when, so an interval keeps its length even if the time in the log jumps.
+ledger/turns/interval_commands.py decides from the applied state what to propose. The monotonic clock (`now`)
+decides when. So an interval keeps its length even if *log time* (`at_ms`), the leader's wall clock as stamped
+into log entries, jumps.
 """
 
 from __future__ import annotations
@@ -79,6 +81,7 @@ class IntervalKeeper:
         self._ping = ping
         self._rng = parts.rng
         self._policy = policy(settings)
+        # The limits on the maintenance that a service may announce. ~BUDGET records them in the ledger.
         self._away_rules = msgspec.convert(settings.rewards, AwayRules, from_attributes=True)
 
         self._pending_index: int | None = None  # the index of the entry that is proposed, but not yet applied
@@ -157,8 +160,8 @@ class IntervalKeeper:
             self._due_ms = now + self._left_ms(at_ms)
             self._hold_until_ms = self._due_ms + min(MAX_HOLD_MS, self._policy.interval_ms)
 
-        # Finish a pay period even if an interval is due. If scoring takes longer than an interval, one is
-        # always due, and the period would never be finished.
+        # ~FINISH completes the figures of a pay period that has ended. It must not wait until no interval is
+        # due: if scoring takes longer than an interval lasts, the next interval is always due.
         if closing := due_closing(self._machine.ledger, at_ms):
             self._proposals.add_system([b"~FINISH", b"%d" % closing.number])
             proposed = True
@@ -177,7 +180,7 @@ class IntervalKeeper:
         return self._health_checks.awaits_findings(interval)
 
     def _propose_budget(self, rules: int) -> bool:
-        """Propose this leader's maintenance limits if they differ from the ledger's."""
+        """Propose this leader's maintenance limits if they differ from the ledger's. Return True if so."""
         if rules < Rules.HEALTH_CHECKS or self._machine.ledger.terms.away_rules == self._away_rules:
             return False
         self._proposals.add_system([b"~BUDGET", msgspec.json.encode(self._away_rules)])
@@ -198,7 +201,8 @@ class IntervalKeeper:
     def _propose_interval(self, now: float, at_ms: int) -> None:
         """Propose the next step of an interval: ~OPEN, ~PIECE or ~CLOSE."""
         interval = self._machine.ledger.intervals.open
-        # Under older rules, the leader's pings alone decide whether a member is up.
+        # The members are scored too. From this rules version on, a majority of the nodes' pings decides
+        # whether a member is up. Before it, the leader's pings alone decide.
         by_majority = self._machine.rules >= Rules.HEALTH_CHECKS
 
         # The leader counts as up, because it can commit this command only if it reaches a majority.

@@ -8,16 +8,17 @@ from super_node.raft.peers.messages import ApplicationMessage
 class FindingsReport(ApplicationMessage, frozen=True, tag="fo"):
     """New findings of a node's health checks, for the leader (fleet/health_checks.py).
 
-    It is sent only once all members support it, which they do from rules version 8 on (runtime/rules.py)."""
+    A *finding* is one node's result of probing one service. The message is sent only once all members can
+    decode it, which they can from version 8 of the state machine's rules on (runtime/rules.py)."""
 
-    interval: int  # the interval's number
-    findings: dict[str, bytes]  # by the name of the probed service
+    interval: int  # the number of the scoring interval in which the probes ran
+    findings: dict[str, bytes]  # by the name of the probed service; see ledger/measurement/findings.py
 
 
 class Configured(ApplicationMessage, frozen=True, tag="cf", gc=False):
     """The settings in the sender's config.yaml, for the leader (fleet/config_files.py)."""
 
-    file: bytes  # the JSON of a SettingsFile, or of a PlanFile under rules version 10
+    file: bytes  # a SettingsFile as JSON; under rules version 10, only the settings for pay (a PlanFile)
 
 
 class TrialRequest(ApplicationMessage, frozen=True, tag="tr"):

@@ -1,8 +1,8 @@
 """Passes the ledger's changes from the worker to the projector thread, which writes them to MongoDB.
 
 The *worker* is the thread that runs the Raft loop, and only it may read the *ledger*: the replicated state of
-the scored services. Once MongoDB has a batch, the leader proposes the internal command ~PROJECTED, which
-removes the batch from the ledger's queue of changes.
+the scored services. Once MongoDB has a batch, the leader proposes the internal command ~PROJECTED with the
+batch's last log index. Applying it removes the batch from the ledger's queue of changes (`ledger.outbox`).
 """
 
 from __future__ import annotations
@@ -16,7 +16,9 @@ from super_node.ledger.outbox import Pause, ProjectionBatch
 from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.ledger.state import Ledger
 
-ROWS_PER_BATCH = 2400  # limits what the worker copies at a time to the results of about 1,000 services
+# Limits how much the worker copies at a time. Scoring a service changes about two rows, its result and its
+# balance, so a batch covers about 1,000 services.
+ROWS_PER_BATCH = 2400
 # An *import* is a run of `fleet apply`, which enrolls the services in a spreadsheet.
 IMPORT_GAP_MS = 500  # an import counts as finished once it has sent no change for this long
 MAX_IMPORT_WAIT_MS = 20_000  # the longest time for which the projector waits for an import
@@ -43,14 +45,14 @@ class ProjectorFeed:
         self._closed = False
 
         # The worker sets these attributes, and the projector reads them.
-        self._applied: int | None = None
-        self._projected = 0
+        self._applied: int | None = None  # see applied_index()
+        self._projected = 0  # the index in the last applied ~PROJECTED
         self._cluster_id = ""
 
         # Only the worker uses these attributes.
         self._lease: Lease | None = None  # the lease of `fleet apply`, as last seen
-        self._import_began = -math.inf
-        self._import_until = -math.inf
+        self._import_began = -math.inf  # when the latest import began, in monotonic milliseconds
+        self._import_until = -math.inf  # when it counts as finished, unless it sends another change
 
     # --- Called by the projector ---
 
@@ -105,8 +107,8 @@ class ProjectorFeed:
         self._cluster_id = cluster_id
         self.pauses = ledger.outbox.pauses
 
-        # MongoDB has changes that this cluster has lost. Writing would overwrite them before `restore` can
-        # recover them.
+        # `is_behind` means that MongoDB has changes that the nodes have lost, for example by returning to a
+        # VM snapshot. Writing would overwrite those changes before the command `restore` can recover them.
         if ledger.lineage.is_behind:
             return None
         if self._is_importing(ledger, now) or (not self._is_waiting and self._written_index is None):
@@ -120,7 +122,7 @@ class ProjectorFeed:
 
             # Wait until the last batch's ~PROJECTED is applied, or else the same rows would be written twice.
             if self._is_waiting and self._batch is None and self._projected >= self._proposed_index:
-                if self._begin is None:
+                if self._begin is None:  # otherwise the projector is refilling MongoDB, from row `_begin` on
                     self._batch = next_batch(ledger, ROWS_PER_BATCH)
                 else:
                     self._batch = rewrite_batch(ledger, ROWS_PER_BATCH, self._begin)
@@ -129,9 +131,10 @@ class ProjectorFeed:
             return written_index
 
     def _is_importing(self, ledger: Ledger, now: float) -> bool:
-        """Return whether `fleet apply` is sending changes, each of which renews its lease.
+        """Return whether the projector should wait, because `fleet apply` is sending changes.
 
-        The projector would compete with those changes for the CPU, so it waits, up to MAX_IMPORT_WAIT_MS."""
+        The projector would compete with those changes for the CPU. It waits at most MAX_IMPORT_WAIT_MS for
+        one import. Each change renews the import's lease, which replaces the object `ledger.fleet_lease`."""
         if ledger.fleet_lease is not self._lease:
             if now >= self._import_until:
                 self._import_began = now
@@ -140,7 +143,7 @@ class ProjectorFeed:
         return now < min(self._import_until, self._import_began + MAX_IMPORT_WAIT_MS)
 
     def reset(self) -> None:
-        """Discard the projector's batch and report, because this node is no longer the leader."""
+        """Discard the pending batch and the index from written(), because this node is no longer leader."""
         with self._changed:
             self._written_index = None
             self._proposed_index = 0

@@ -1,17 +1,26 @@
 """Decides how the members' config.yaml files change the shared settings, which the whole cluster uses.
 
-For each key, a member's file is in one of three states: it has a value, it had a value that was REMOVED, or
-it never had the key. A setting changes when a majority of the files changes to the same value, or removes the
-key. Only a change to the files counts, not their contents. So neither a restart nor a new leader undoes a
-value that an operator has set with a command.
+An operator can change a shared setting in two ways: with the command `settings set`, or by editing the file
+on a majority of the members. The *ledger*, a part of the replicated state, stores three things for that:
 
-A node with a new data directory has no earlier file to compare with. A key that its file lacks counts as
-never set, not as removed. So a new, replaced or restored node does not reset any setting to its default.
+    ledger.settings.values   the settings in force
+    ledger.settings.files    a copy of the shared keys in each member's file
+    ledger.settings.agreed   for each key, the last value that a majority of the files had
 
-Two groups of settings need extra care. The *pay plan* says how much the services earn, and the *calendar* is
-the length of a pay period and its time zone. The ledger (the replicated state) has had shared settings since
-release 0.11.0. Release 0.10.0, which has version 10 of the rules (runtime/rules.py), stored only each file's
-pay plan.
+The files change a setting only when its *agreed* value changes. For example, all files say A, and an operator
+sets B with the command. B stays in force, even after a restart or an election, because the agreed value is
+still A. Once a majority of the files is edited to say C, the setting becomes C.
+
+If a key disappears from a member's file, the ledger's copy marks it as REMOVED. Once a majority has removed
+the key, the setting returns to its default. A node with a new data directory has no earlier copy, so a key
+that its file lacks is not marked. A new, replaced or restored node thus resets no setting.
+
+Two groups of keys need extra care. The *calendar* is the length of a pay period (month, week or day) and its
+time zone. The *pay plan* says how much money the scored services earn in a period. Its keys must be valid as
+a whole, and the ledger stores it separately (`ledger.plans`), as one JSON text for each change.
+
+Shared settings exist since release 0.11.0. Release 0.10.0 stored only the pay plan of each member's file.
+Names with "rules_10" refer to that release, which has version 10 of the state machine's rules.
 """
 
 from __future__ import annotations
@@ -39,10 +48,12 @@ log = logging.getLogger(__name__)
 
 
 def settings_file(settings: Settings, identity: str) -> SettingsFile:
-    """Return the shared settings in a member's config.yaml, in the form that it sends to the leader."""
+    """Return the shared settings in a member's config.yaml, in the form that it sends to the leader.
+
+    `identity` is the random id of the member's data directory."""
     values = shared_values(settings)
-    # The file's keys may not make a valid pay plan on their own, and yet be valid once merged into the
-    # current plan. They are then sent as they are.
+    # Replace the keys of the pay plan with their parsed form. That raises ConfigError if they are not a valid
+    # plan on their own. They are then sent unchanged, because they may be valid with the current plan's keys.
     with suppress(ConfigError):
         values = with_plan(values, file_of(settings.payouts).plan)
     return SettingsFile(identity, values)
@@ -54,10 +65,14 @@ def present(values: Values) -> Values:
 
 
 def confirmed_differences(ledger: Ledger, rules: int) -> dict[str, list[str]]:
-    """Return, by member, the keys in which its file differs. Return nothing until most files have arrived.
+    """Return, by member, the keys for which its file does not have the agreed value.
 
-    After an upgrade from 0.10.0, the ledger has only each member's pay plan until that member sends its whole
-    file. Until then, the member's other keys would seem to differ. `rules` is the rules version in force."""
+    After an upgrade from 0.10.0, the ledger's copy of a file has only the pay plan, so all other keys would
+    seem to differ. Therefore only the files that members have sent in full are compared, and the result is
+    empty until a majority has done so.
+
+    `rules` is the version of the state machine's rules in force. From Rules.CLUSTER_KEYS on, a full file can
+    be recognized by its `cluster_values` (fleet/cluster_keys.py). Before that, all files are compared."""
     members = ledger.followers.members
     if rules < Rules.CLUSTER_KEYS:
         return ledger.settings.differing(members)
@@ -69,7 +84,7 @@ def confirmed_differences(ledger: Ledger, rules: int) -> dict[str, list[str]]:
 
 
 def calendar_of(ledger: Ledger, changes: Values) -> PayoutSettings:
-    """Return the settings for the period and the time zone as they are after these changes."""
+    """Return the calendar after these changes. Only the result's `period` and `timezone` are filled in."""
     values = values_of(ledger) | changes
     return with_values(Settings(), {key: values[key] for key in (PERIOD, TIMEZONE) if key in values}).payouts
 
@@ -80,7 +95,9 @@ def values_of(ledger: Ledger) -> Values:
 
 
 def _planned_calendar(ledger: Ledger) -> Values:
-    """Derive the calendar from the last planned period, because release 0.10.0 did not store the settings."""
+    """Return the calendar of the last pay period that the ledger has stored (fleet/calendar.py).
+
+    Release 0.10.0 stored the periods, but not the settings from which they were computed."""
     if not ledger.periods.in_order:
         return {}
     last = ledger.periods.in_order[-1]
@@ -98,13 +115,15 @@ def due_update(
     """Return the update that the members' files cause, or None if the ledger is up to date.
 
     `received` has the files that members have just sent. `identities` has the identity of each member's data
-    directory, or "" if it is not known yet."""
+    directory, or "" if it is not known yet. `at_ms` is the leader's clock. `is_restored` means that the
+    cluster was restored from a backup, so the files that release 0.10.0 stored are those of other nodes."""
     settings = ledger.settings
     stored_files = settings.files
-    before = settings.agreed
-    changes = {}
+    before = settings.agreed  # the agreed values before this update
+    changes = {}  # the settings that this update changes
 
-    # The first update takes over what release 0.10.0 has stored. Applying it sets `by_name_since`.
+    # `by_name_since` is 0 until the first Update is applied. That update converts what release 0.10.0 has
+    # stored: its calendar becomes a setting, and its calendar and pay plan count as already agreed.
     is_first_update = not ledger.plans.by_name_since
     if is_first_update:
         calendar = _planned_calendar(ledger)
@@ -128,6 +147,8 @@ def due_update(
         if value != before.get(key):
             changes[key] = DEFAULTS[key] if value == REMOVED else value
 
+    # `configured` is the pay plan according to the files alone. If their agreed keys are not a valid plan, it
+    # keeps its previous value. `plan` is the plan in force with the changes applied, or None if unchanged.
     configured = ledger.configured_plan
     with suppress(ConfigError):
         configured = plan_file(present(agreed))
@@ -135,6 +156,7 @@ def due_update(
         plan = _changed_plan(ledger, changes, at_ms, follows_period=bool(configured.plan))
     except ConfigError as error:
         log.warning("config.yaml does not change the pay plan: %s: %s", error.key, error.problem)
+        # Apply only the other keys. The plan's keys keep their old agreed values, so a later update retries.
         plan = None
         changes = without_plan(changes)
         agreed = without_plan(agreed) | {key: before[key] for key in PLAN_KEYS if key in before}
@@ -154,7 +176,7 @@ def due_update(
 def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Values) -> SettingsFile:
     """Return the file with REMOVED for each key that only the member's previous file had.
 
-    A key that a majority never agreed on is left out, because removing it changes nothing."""
+    A key that is not in `agreed` gets no mark. No majority has set it, so there is nothing to reset."""
     if previous is None or previous.identity != file.identity:
         return file
     removed = {key: REMOVED for key in previous.values if key in agreed}
@@ -164,7 +186,8 @@ def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Va
 def _agreed(before: Values, files: Mapping[str, SettingsFile], member_count: int) -> Values:
     """Return the value that a majority of the members has for each key.
 
-    Without a majority, the key keeps its value in `before`. If a majority lacks the key, it is left out."""
+    REMOVED counts as a value. If no value has a majority, the key keeps its value in `before`. If a majority
+    of the files has neither a value nor REMOVED for the key, the result omits the key."""
     agreed = {}
     for key in SHARED_KEYS:
         votes = Counter(file.values.get(key) for file in files.values())
@@ -180,14 +203,17 @@ def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period
 
     Raises ConfigError if the changed plan would be invalid.
 
-    A plan's amounts are per period. `follows_period` is true if the files contain a plan. Changing the period
-    in the files, for example from months to weeks, then also makes those amounts weekly."""
+    A plan has a `unit`, the length of period that its amounts are for, as in "1,000 a month". Suppose that
+    the files change the period from months to weeks. If the plan is in the files too (`follows_period`), it
+    becomes 1,000 a week. A plan that was only set with a command stays at 1,000 a month."""
     values = values_of(ledger)
     unit = calendar_of(ledger, changes).period
     has_new_period = follows_period and unit != calendar_of(ledger, {}).period
     if not has_new_period and changes.keys().isdisjoint(PLAN_KEYS):
         return None
 
+    # The new plan applies from the running period on, or from the next if only that has the new length. Start
+    # from the plan that would otherwise apply then.
     begins_at = first_period(ledger, at_ms, unit).begins_at if ledger.periods.running(at_ms) else at_ms
     change = ledger.plans.at(begins_at)
     before = PlanFile(change.unit, change.plan) if change else PlanFile(unit)
@@ -198,8 +224,8 @@ def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period
 def _files_of_rules_10(ledger: Ledger, identities: Mapping[str, str]) -> dict[str, SettingsFile]:
     """Reconstruct the files from before the upgrade, so that a key removed during the upgrade is noticed.
 
-    Before the upgrade, the leader's file decided the calendar. So a member's own calendar is known only if it
-    is the only member."""
+    Release 0.10.0 stored each member's pay plan, but only the leader's calendar. So the calendar is added to
+    a member's file only in a cluster of one node, where that member must have been the leader."""
     calendar = _planned_calendar(ledger) if len(identities) == 1 else {}
     files = {}
     for member, identity in identities.items():
@@ -210,4 +236,5 @@ def _files_of_rules_10(ledger: Ledger, identities: Mapping[str, str]) -> dict[st
 
 
 def _values_of_rules_10(file: PlanFile) -> Values:
+    """Convert a pay plan that release 0.10.0 has stored to keys of config.yaml."""
     return plan_values(file.plan) | ({APPROVAL: "true"} if file.approval else {})

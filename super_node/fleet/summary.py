@@ -82,15 +82,19 @@ def _top(field: str, followers: Iterable[Follower]) -> list[Follower]:
 def _without_report(ledger: Ledger, followers: Iterable[Follower]) -> Iterator[str]:
     """Yield the reason for each turn of the open interval that has no report and needs none.
 
-    The reason is "away" if the follower is in maintenance, and "tested" if the nodes probe it."""
+    A follower normally answers its turn by sending a report. The reason is "away" if the follower is in
+    maintenance, and "tested" if the nodes probe it instead."""
     interval = ledger.intervals.open
     if interval is None:
         return
 
     all_terms = ledger.terms
     for follower in followers:
+        # Only a member, or a follower with *terms* (settings such as a health check), can need no report.
         if follower.id not in all_terms.latest and follower.kind != MEMBER:
             continue
+        # A follower has a turn if the turn is listed, is already scored, or is still to be listed. The value
+        # in `interval.turns` is the follower's report, or None if there is none yet.
         is_assigned = follower.id in interval.turns or follower.judged_interval == interval.number
         has_turn = is_assigned or (follower.state == ACTIVE and follower.next_turn == interval.number)
         if not has_turn or interval.turns.get(follower.id) is not None:
@@ -126,6 +130,7 @@ def summary(
             "away": unreported["away"],
         }
 
+    # A follower is banned after `threshold` misses in a row. List those that are at least halfway there.
     close_to_ban = []
     for follower in most_missed:
         if follower.state != ACTIVE or 2 * follower.misses_in_row < threshold:

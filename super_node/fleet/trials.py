@@ -107,6 +107,8 @@ class Trials:
         length_ms = self._interval_ms if policy is None else policy.interval_ms
         within_s = max(endpoint.within_ms or 0 for endpoint in check.endpoints) / 1000
         longest_s = max(wait_s(endpoint, length_ms / 1000) for endpoint in check.endpoints)
+        # LIMIT_S already allows for the usual timeout, WAIT_S. Add the check's WITHIN, or the amount by which
+        # its timeout exceeds WAIT_S, whichever is more.
         limit_s = LIMIT_S + max(within_s, longest_s - WAIT_S)
 
         ends_s = time.monotonic() + limit_s
@@ -143,7 +145,7 @@ class Trials:
         if isinstance(message, TrialReply):
             self._collect(sender, message)
             return
-        if len(message.words) < 3:
+        if len(message.words) < 3:  # FLEET TESTALL name …
             raise ProtocolViolation("its request for a probe names no service")
 
         deliver = partial(self._network.send, sender)
@@ -165,7 +167,10 @@ class Trials:
                 survey.replies[peer] = survey.replies[peer] or _SILENT
 
     def _parse_testall(self, arguments: Arguments) -> tuple[str, Check]:
-        """Parse FLEET TESTALL, and return the same values as _parse_test. Raises RefusedError if invalid."""
+        """Parse `FLEET TESTALL name [KEEPSECRETS] [CHECK url …]`, and return the same values as _parse_test.
+
+        Without CHECK, the service's stored check is used. KEEPSECRETS copies the stored check's headers and
+        credentials into the given check. Raises RefusedError if the arguments are invalid."""
         name = checked_id(arguments[2])
         settings = parse_settings(arguments[3:])
         if settings.options.keys() - {"keepsecrets"}:
@@ -177,7 +182,7 @@ class Trials:
         return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check, keeping)
 
     def _parse_test(self, arguments: Arguments) -> tuple[str, Check]:
-        """Parse FLEET TEST. Return the service's id, or "" for a URL, and the check.
+        """Parse `FLEET TEST name-or-url [option …]`. Return the service's id ("" for a URL) and the check.
 
         Raises RefusedError if the arguments are invalid, or if the service has no check."""
         name_or_url = arguments[2]
@@ -228,7 +233,8 @@ class Trials:
 
 
 def _reply(probe: _Probe, tried: Tried) -> TrialReply:
-    """Describe a trial's result in the same terms as the result of a scheduled probe."""
+    """Describe a trial's result in the same words as the result of a scheduled probe."""
+    # The class Why explains the nodes' results in one interval. Give it this result, and dummy values.
     explanation = Why(0, 0, None, {0: tried.finding}, []).naming_parts_of(probe.check)
     (result,) = explanation.seen()
     return TrialReply(probe.number, result["code"], result["saw"], result["ms"], tried.note or None)

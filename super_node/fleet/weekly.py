@@ -26,6 +26,7 @@ _WEEK_MS = 7 * DAY_MS
 def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
     """Yield ~REPEAT for each occurrence that is not stored yet, and that is running or begins soon."""
     for window in windows:
+        # Only a weekly window has a zone. `next_week` is the first week, from 0, that is not stored yet.
         if not window.zone or window.begins_at + window.next_week * _WEEK_MS > now_ms + AHEAD_MS:
             continue
         try:
@@ -34,7 +35,7 @@ def due_repeats(windows: Iterable[Window], now_ms: int) -> Iterator[Arguments]:
             log.error("window %s: the time zone %s is unknown here: upgrade tzdata", window.id, window.zone)
             continue
 
-        # Begin one week early, because a change to or from daylight saving time can shift an occurrence.
+        # Skip the weeks that are over. The division ignores daylight saving time, so go back one more week.
         first_week = max(window.next_week, (now_ms - window.begins_at) // _WEEK_MS - 1)
         for week in count(first_week):
             begin_ms = occurrence(window.begins_at, zone, week)

@@ -33,7 +33,8 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
         return None
 
     other_hosts = (member.host for member in cluster.nodes if member.host != me.host)
-    # Debian and Ubuntu map a machine's own name to this address in /etc/hosts.
+    # A loopback address is fine if all members run on this machine. 127.0.1.1 is a likely mistake even then,
+    # because Debian and Ubuntu map a machine's own name to that address in /etc/hosts.
     is_debian_default = listens_on == "127.0.1.1" and name != "127.0.1.1"
     if any(is_debian_default or not _resolves_to_loopback(host) for host in other_hosts):
         where = listens_on if name == listens_on else f"{listens_on} (that is {name} here: see /etc/hosts)"
@@ -75,8 +76,9 @@ def why_no_election(
 ) -> str | None:
     """Return why no leader is elected although a majority of the voters runs, or None if no cause is known.
 
-    Once the cluster is founded, a node does not vote until a leader has recorded the identity of the node's
-    data directory. See identity_allows_vote in raft/core/election.py.
+    A node with an empty disk may have forgotten its votes and its log. So once the cluster has had a leader
+    (is *founded*), a node does not vote until a leader has recorded the node's *identity*, the random id of
+    its data directory. See identity_allows_vote in raft/core/election.py.
 
     `silent` contains the peers that do not reply to pings. `founded` is whether a peer has reported that the
     cluster already exists."""
@@ -86,6 +88,8 @@ def why_no_election(
     # The running voters that may not vote, because their identity is not recorded.
     unrecorded = [voter for voter in running if not configuration.identity_of(voter)]
 
+    # Without any identity, this node has only the configuration from its config.yaml. It then cannot tell
+    # which other nodes may vote.
     if not any(configuration.identity_of(voter) for voter in voters):
         unrecorded = [node_id] if founded else []
         if founded and not unreachable and node_id in voters:
@@ -94,6 +98,7 @@ def why_no_election(
                 f"nodes have lost their data, stop all nodes and `{PROGRAM} restore` a backup"
             )
 
+    # Give advice only if the running voters are a majority, but those that may vote are not.
     if not unreachable or not configuration.has_quorum(set(running)):
         return None
     if configuration.has_quorum(set(running) - set(unrecorded)):

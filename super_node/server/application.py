@@ -49,22 +49,23 @@ from super_node.status.meter import Meter
 
 MESSAGE_TYPES = (Published, Delivered, FindingsReport, Configured, TrialRequest, TrialReply)
 
-# The cost of the work on one follower, counted in ordinary commands. It is chosen so that one ~PIECE entry,
-# which scores a part of an interval, fills an iteration of the loop.
+# The worker applies only a limited number of commands in one iteration of its loop. Scoring one follower
+# counts as this many commands. One ~PIECE entry, which scores a part of an interval, then uses up the limit.
 COMMANDS_PER_FOLLOWER: Final = 20
 
 # The most events that one iteration publishes. Under older versions of the ledger's rules, a single entry
 # scores a whole interval, and so produces many events at once.
 MAX_EVENTS_PER_ITERATION = 2000
 
-# An idle node wakes up at least once in this fraction of an interval, to detect a pause of its process.
+# An idle leader without peers sends no heartbeats, but still wakes up at least once in this fraction of an
+# interval (0.6 s of a minute). A late wake-up shows that the process was suspended: see stalled().
 STALL_TOLERANCE_FRACTION = 0.01
 
 Publish = Callable[[str, str], None]  # sends a payload to this node's subscribers of a channel
 
 
 class ServerApplication(Application):
-    """The product's implementation of the Raft's Application interface.
+    """The product's implementation of the Raft library's Application interface.
 
     Only the worker may call a method, unless the method's docstring allows other threads. The constructor
     raises ValueError if the users file is invalid."""
@@ -78,7 +79,8 @@ class ServerApplication(Application):
         self.users = Users(node.settings.security.users_file)
         self.mailbox = Mailbox()
         self.client_port: ClientPort | None = None
-        # The site names that server/notifier.py has cached on disk, for a node that cannot apply its log.
+        # The name of each node's location, by node id, as server/notifier.py has cached it on disk. A node
+        # that restarts without a quorum cannot apply its log, so its ledger may lack these names.
         self.saved_sites: dict[int, str] = {}
         # Returns the commands that a new leader proposes first. They come from server/successor_watch.py.
         self.first_commands: Callable[[], list[Arguments]] = list
@@ -99,7 +101,8 @@ class ServerApplication(Application):
         self._publish = publish
         self.users.follow(machine.users.lines)
 
-        # Each run of the process starts at a different position, as Relay requires.
+        # Relay requires each run of the process to number its pub/sub stream from a distant position. 48 bits
+        # of the random run id, shifted by 14, give a position below 2**62.
         first_position = int(node.run_id[:12], 16) << 14
         self.relay = Relay(self._state, parts.network, self.mailbox, first_position, node.clock.monotonic_ms)
         self.snapshot_streams = SnapshotStreams(parts.storage.snapshots)
@@ -140,6 +143,7 @@ class ServerApplication(Application):
         events = machine.ledger.events
         replay_index = self._parts.applier.replay_index
         new_events = events.take()
+        # The entries up to `replay_index` are being replayed after a restart, so their events are dropped.
         if machine.applied_index > replay_index:
             self._unpublished_events.extend(new_events)
         elif machine.applied_index == replay_index:
@@ -154,7 +158,8 @@ class ServerApplication(Application):
 
         follower_count = events.worked_on
         events.worked_on = 0
-        if machine.digest_due:  # the worker is about to fork a child that computes the state's hash
+        # The worker is about to fork a child that hashes the state. That counts as work on every follower.
+        if machine.digest_due:
             follower_count += len(machine.ledger.followers.in_order)
         return follower_count * COMMANDS_PER_FOLLOWER
 
@@ -168,7 +173,7 @@ class ServerApplication(Application):
             self.client_port.close()
 
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
-        if protocol not in (2, 3):
+        if protocol not in (2, 3):  # RESP2 or RESP3
             return None
         writes = not all(_is_client_read(arguments) for arguments in commands)
         return ClientRequest(commands, writes, protocol)
@@ -215,8 +220,8 @@ class ServerApplication(Application):
         if not self._may_propose():
             return was_established
 
-        # advance() may propose a command in every call. So serve the feed without waiting for that command to
-        # be applied. Otherwise MongoDB might never get a batch.
+        # Do not check _may_propose() again between advance() and serve(). advance() may propose a command in
+        # every call, so the check could always fail, and MongoDB would never get a batch.
         self.intervals.advance(now, at_ms)
         projected_index = self.feed.serve(
             self.machine.ledger,
@@ -224,6 +229,7 @@ class ServerApplication(Application):
             self._state.committed_configuration.cluster_id,
             now,
         )
+        # ~PROJECTED records that MongoDB has every change up to this log index.
         if projected_index is not None:
             self._parts.router.proposals.add_system([b"~PROJECTED", b"%d" % projected_index])
         return was_established
@@ -256,7 +262,8 @@ class ServerApplication(Application):
     def leader_elected(self, now: float, at_ms: int) -> None:
         """Announce the new leader to subscribers.
 
-        If this node is the leader, also propose ~TERM, which then precedes every client's command."""
+        If this node is the leader, also propose ~TERM, which records the reward policy and the members. It
+        precedes every client's command in this term."""
         state = self._state
         if state.role is Role.LEADER:
             self.intervals.begin_leadership(now, at_ms, self.first_commands())
@@ -339,7 +346,7 @@ class ServerApplication(Application):
 
 def _is_client_read(arguments: Arguments) -> bool:
     """Return whether the arguments are a read-only command that a client may send."""
-    plain = PLAIN.get(arguments[0])
+    plain = PLAIN.get(arguments[0])  # a shortcut for common commands, which is faster than lookup()
     if plain is not None:
         is_write = plain[2]
         if is_write:  # nearly every forwarded command is a plain write

@@ -20,10 +20,11 @@ Each of the product's threads owns some resources:
     end-watch           cli/node.py           nothing (it only wakes the main thread after a fatal error)
 
 web.url is the public address of the web pages. A *successor* is a restored copy that replaces this cluster.
+The *ledger* is the replicated state of the scored services, and an *owner* is a person who is paid for some.
 
 These threads exchange only immutable values with the worker, which is the thread that runs the Raft loop. The
 values are requests (RaftNode.submit), rows for MongoDB (ProjectorFeed), published messages (Mailbox), and
-probes and their results (Tester). raft/node.py lists the Raft's own threads.
+probes and their results (Tester). raft/node.py lists the Raft library's own threads.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 # How long to wait for the projector thread at shutdown. The thread may be blocked on an unreachable MongoDB,
-# and abandoning it loses no data.
+# and abandoning it loses no data: rows stay in the replicated queue until MongoDB has confirmed them.
 PROJECTOR_STOP_S = 0.5
 
 # A node with more keys and services than this skips the periodic garbage collection. A full collection pauses
@@ -85,7 +86,7 @@ MAX_COLLECTED_ROWS = 250_000
 
 
 class Assembly(Services):
-    """The product's implementation of the Raft's Services interface.
+    """The product's implementation of the Raft library's Services interface.
 
     raft/application.py describes when the node calls each method. The constructor opens no port and starts no
     thread."""
@@ -205,7 +206,8 @@ class Assembly(Services):
     def _is_collection_short(self) -> bool:
         """Return whether a full garbage collection would cause only a short pause.
 
-        A slow HTTP request holds several objects for each service, and the collector would visit them all."""
+        The pause grows with the number of objects. So the state must be small, and no slow HTTP request may
+        be running, because such a request holds several objects for each service."""
         return self._node.machine.rows <= MAX_COLLECTED_ROWS and not self.web.site.lanes.has_slow_request
 
     def _check_address(self) -> None:
@@ -341,7 +343,7 @@ class Assembly(Services):
 
     @cached_property
     def _metrics(self) -> Metrics:
-        # The import is deferred, because this module is loaded together with the web views.
+        # web/metrics.py is imported on first use, like the web views, and not when the node starts.
         from super_node.web.metrics import Metrics
 
         application = self.application

@@ -1,10 +1,12 @@
 """A node's automatic backups: a daily backup for each UTC day, and an extra backup soon after a change.
 
+Only an accounting transaction or an audited action counts as a change (see has_changed).
+
 A backup is a verified copy of a new snapshot. The node derives which backup is due from the existing files
 and the replicated state, so a restart neither repeats nor skips a backup.
 
-A node exits if a call on its own Disk object hangs. The copy uses a separate Disk, because a hanging backup
-directory must not stop the node.
+File operations run through a Disk object, and a node exits if an operation on the node's own Disk hangs. The
+backups use a separate Disk, because a hanging backup directory must not stop the node.
 """
 
 from __future__ import annotations
@@ -97,7 +99,7 @@ class AutomaticBackups:
     def step(self) -> float:
         """Make a backup if one is due. Return the seconds until the next step."""
         # A cluster that a restored copy has replaced (ledger/lineage.py) makes no backups. Its outdated
-        # backup would appear to be the newest, and would displace an older backup.
+        # backup would appear to be the newest, and would displace an older backup. `keep` 0 disables backups.
         if not self._settings().backup.keep or self._machine.ledger.lineage.successor is not None:
             self._enabled_since_s = None
             self._failure = None
@@ -130,6 +132,7 @@ class AutomaticBackups:
 
         problems = [failure] if failure else []
         due_s = newest.at_s + DAY_S if newest else enabled_since_s
+        # A node that has just started gets MAX_GAP_S to make up for a missed backup.
         if self._wall() > max(due_s + GRACE_S, enabled_since_s + MAX_GAP_S):
             detail = f"the last one is from {utc_minute(newest.at_s * 1000)}" if newest else "it has none"
             text = f"{self._label('Node')} has no recent backup"
@@ -224,8 +227,8 @@ class AutomaticBackups:
     def _find_foreign(self) -> None:
         """Search the directory for the backups of another cluster, unless this cluster was restored.
 
-        A node that has lost its data founds a new cluster. Without this search, that cluster would appear
-        healthy."""
+        A single node that has lost its data directory founds a new, empty cluster, which appears healthy. The
+        old cluster's backups reveal the loss. After a restore, such backups are expected."""
         is_restored = self._parts.storage.identity.cluster_id  # only a restore sets this id
         if self._newest_daily is not None and not is_restored:
             foreign_backups = retention.backups_of_other_clusters(self._newest_daily.file)
@@ -234,8 +237,8 @@ class AutomaticBackups:
     def _make_room(self, kind: str, keep: int) -> None:
         """Ensure that a new backup leaves enough space for the log and its snapshots, or raise DiskFullError.
 
-        If space is short, first delete all extra backups but the newest. The reserve applies wherever the
-        backup directory is, because two file systems may share their space."""
+        If space is short, first delete all extra backups but the newest. The space is reserved even if the
+        backups are on another file system than the log, because two file systems may share one pool."""
         snapshot = self._parts.storage.snapshots.latest()
         snapshot_bytes = snapshot.bytes if snapshot else 0
         copies = 3 if kind == DAILY else 4  # the backup itself, and a reserve of two or three times its size

@@ -1,7 +1,7 @@
 """The configuration with which the Caddy proxy serves web.url over HTTPS, and fails over between the nodes.
 
-A managed node (server/managed.py) keeps these files in DIRECTORY, below its storage.data_dir. None of them
-contains a secret.
+web.url is the public address of the web pages. A node that `setup` or `join` has installed keeps these files
+in DIRECTORY, below its storage.data_dir (server/managed.py). None of them contains a secret.
 
     Caddyfile, ca-HASH.pem   the files for a Caddy that serves only this site, with `caddy run --watch`
     site.json                a CaddySite, from which cli/setup/caddy.py configures the system's Caddy
@@ -113,9 +113,10 @@ class CaddySite(msgspec.Struct, frozen=True):
     name: Annotated[str, Meta(pattern=_DOMAIN_PATTERN)]
     # The nodes, in the order in which Caddy tries them.
     members: Annotated[tuple[Member, ...], Meta(min_length=1)]
-    # The text of ca.pem.
+    # The text of ca.pem, the cluster's CA certificate, with which Caddy verifies the nodes.
     ca: str
-    # The domains of former values of web.url. They serve only the jobs that still push their health to them.
+    # The domains of former values of web.url. A monitored job, such as a cron job, may still send its health
+    # reports to an old domain. These domains serve only those reports.
     former_names: tuple[Annotated[str, Meta(pattern=_DOMAIN_PATTERN)], ...] = ()
 
     def ca_file(self, directory: Path) -> Path:

@@ -1,8 +1,8 @@
 """Requests notify.heartbeat_url regularly, as long as the cluster measures its services and can send mail.
 
 This is a dead man's switch. An external service raises an alarm when the requests stop, which covers the
-failures that the cluster cannot report itself. The leader makes the requests, regardless of whether an
-embedded or a separate notifier sends the mail.
+failures that the cluster cannot report itself. The *notifier* is the process that sends the mail. The leader
+makes the requests, whether that process is a node's child or runs separately.
 """
 
 from __future__ import annotations
@@ -62,9 +62,9 @@ class HeartbeatUrl:
             outcome = "is not requested, because this cluster is superseded"
         elif why_no_quorum(status) or not _is_measuring(machine.ledger, machine.at_ms):
             outcome = "is not requested, because the cluster does not measure"
-        # The process that sends mail, the notifier, keeps renewing a lease in the replicated state. But
-        # machine.at_ms is the time of the last log entry, so while nothing can be written, an expired lease
-        # appears valid. Only a renewal since the previous poll proves that the notifier is running.
+        # The notifier keeps renewing a lease in the replicated state. can_send_mail() compares the lease with
+        # machine.at_ms, the time of the last log entry. While nothing can be written, that time stands still,
+        # and an expired lease appears valid. So the lease must also have changed since the previous poll.
         elif self._lease == last_lease or not can_send_mail(machine.ledger, machine.at_ms):
             outcome = "is not requested, because no notifier is known to reach a mail server"
         else:
@@ -99,7 +99,8 @@ def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
     if interval is not None and now_ms > interval.due_at + OVERDUE_MS:
         return False
 
-    # A service that is only partly measured still counts as measured.
+    # `unmeasured` has, for each cause, how many services the nodes could not measure. Ignore the causes that
+    # have not lasted long, and those that leave a service partly measured.
     lasting = []
     for cause, unmeasured in ledger.notices.unmeasured.copy().items():
         if unmeasured.is_lasting and not cause.startswith(PARTLY):

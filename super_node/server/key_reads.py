@@ -20,7 +20,7 @@ from super_node.machine.transactions import encode_transaction
 from super_node.raft.failures import NO_SPACE
 from super_node.raft.worker.router import RequestRouter
 
-# Leaders of every release accept this command from a peer.
+# ~EXEC is the internal form of MULTI/EXEC. A leader of any release accepts it, so it works during an upgrade.
 _EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]
 _NO_SPACE = encode_reply(NO_SPACE, 2)
 
@@ -38,7 +38,7 @@ class KeyReads:
 
         `at_ms` is the current log time, as estimated with this node's clock."""
         machine = self._machine
-        if request.expiry_by is None:
+        if request.expiry_by is None:  # the first attempt; _read_again() sets it for the second
             if machine.kv.expiries and any(
                 machine.may_touch_expired(arguments, at_ms) for arguments in request.commands
             ):
@@ -59,7 +59,8 @@ class KeyReads:
     def _read_again(self, requests: list[ClientRequest], replies: list[bytes]) -> None:
         """Repeat the reads, given the replies to the empty transaction.
 
-        If the transaction has failed, log time is still safe to use. It may lag, but it is never ahead."""
+        If the transaction has failed, log time is still safe to use. A key may then stay visible a little too
+        long, but it is never hidden before the log has expired it."""
         for request in requests:
             if not request.done:
                 request.expiry_by = ExpiryBy.CLOCK if replies == [_NO_SPACE] else ExpiryBy.LOG

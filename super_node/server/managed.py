@@ -30,8 +30,8 @@ log = logging.getLogger(__name__)
 class ManagedFiles:
     """Writes the list of members and the Caddy site, if `cluster.managed` is set.
 
-    Only the meter thread may use it. `pushes` returns the ledger's state for pushed health checks, which
-    includes the former values of web.url."""
+    Only the meter thread (server/monitor.py) may use it. `pushes` returns the replicated state for services
+    that report their own health over HTTP. Only its list of the former values of web.url is read here."""
 
     def __init__(self, current_settings: Callable[[], Settings], pushes: Callable[[], Pushes]) -> None:
         self._current_settings = current_settings
@@ -48,7 +48,8 @@ class ManagedFiles:
         inputs = status.members, name, former_urls
         if not settings.cluster.managed or inputs == self._written_inputs:
             return
-        if not status.member(status.node_id):  # a new node replays configurations from before it joined
+        # A new node first replays old configurations, which do not list it. Do not write those.
+        if not status.member(status.node_id):
             return
 
         data_dir = Path(settings.storage.data_dir)

@@ -61,7 +61,7 @@ class Monitor:
         self._managed_files = managed_files
         self._expiring_certificates: list[Problem] = []
         self._next_certificate_check_s = 0.0
-        self._samples_until_lost = 0
+        self._samples_until_lost = 0  # after this many samples in a row without a quorum, an alert is raised
         self._samples_without_quorum = 0
         self._advice: str | None = None  # why no leader can be elected, as of the previous sample
 
@@ -92,6 +92,7 @@ class Monitor:
             meter.alert(NO_QUORUM, f"no quorum: {reason}; writes are refused")
 
         advice = None
+        # `refusal` is set if the other members reject this node, which then cannot judge their election.
         if self._samples_without_quorum >= limit and not status.refusal:
             advice = why_no_election(state.configuration, state.node_id, status.silent, founded=state.founded)
         if advice is not None and advice != self._advice:
@@ -114,7 +115,7 @@ class Monitor:
         )
 
     def _own_problems(self, status: NodeStatus) -> tuple[Problem, ...]:
-        """Return the problems that only this node can detect. Its pongs carry them to the peers."""
+        """Return the problems that only this node can detect. Its replies to pings carry them to peers."""
         if time.monotonic() >= self._next_certificate_check_s:
             self._next_certificate_check_s = time.monotonic() + CERTIFICATE_CHECK_S
             expiring = expiring_certificates(self._node.settings, time.time())

@@ -7,7 +7,7 @@ The active notifier holds a lease in the replicated state. A node runs its child
 is known to be working, so a standby costs no memory and no log entries.
 
 A node that restarts without a quorum cannot apply its log, but it must still send alerts. It therefore caches
-the mail server, the operators' addresses and the names of the nodes' sites in notifier.json. The node uses
+the mail server, the operators' addresses and the nodes' location names in notifier.json. The node uses
 the cache until it has applied its log up to the index at which the cache was written.
 """
 
@@ -114,7 +114,8 @@ class NotifierSupervisor:
     def stop(self, wait_s: float = STOP_S) -> None:
         """Stop the child, and kill it if it has not exited after `wait_s`. This method is idempotent.
 
-        The child can hand its work over to another notifier only while the Raft loop is still running."""
+        Call this while the Raft loop is still running. The child needs a log entry to release its lease,
+        which lets another notifier take over at once."""
         self._stopping.set()
         if (child := self._child) is not None:
             child.terminate()
@@ -176,8 +177,8 @@ class NotifierSupervisor:
     def _is_needed(self, setup: NotifierSetup) -> bool:
         """Return whether this node should run a notifier, because no other notifier is known to be working.
 
-        A node without a quorum, or with a full disk, sees no renewals of the lease. It therefore runs its own
-        notifier."""
+        A node without a quorum, or with a full disk, applies no entries, and so sees no renewals of the
+        lease. After UNRENEWED_S, it runs its own notifier, which can then report the failure."""
         machine = self._node.machine
         now = time.monotonic()
         lease = machine.ledger.notices.lease
@@ -189,7 +190,8 @@ class NotifierSupervisor:
         if lease is None or lease.run == self._run_id or lease.until <= machine.at_ms:
             return True
 
-        # `rank` rates the lease holder. If the holder cannot send mail, this node's notifier may succeed.
+        # `rank` describes the lease holder, and is at least CANNOT_SEND if the holder cannot send mail. This
+        # node's notifier may then succeed, provided that it has a mail server.
         may_do_better = rank >= CANNOT_SEND and bool(setup.notify.mail_server)
         return may_do_better or now >= self._renewed_at + UNRENEWED_S
 

@@ -4,8 +4,9 @@ The node forks to write a snapshot or to compute a digest (a hash of its state).
 copies each memory page when the page is first written to. CPython writes to every object that it reads,
 because it updates the reference count.
 
-The internal command ~CLOSE, which ends a scoring interval, reads all probed services in one step. It would
-have to wait for all those copies, so the loop reads the services beforehand, in batches.
+The internal command ~CLOSE, which ends a scoring interval, reads all services that have a health check. Just
+after a fork, that one command would cause all those copies, and block the loop. So the loop reads the
+services beforehand, a batch in each iteration.
 """
 
 from __future__ import annotations

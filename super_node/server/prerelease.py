@@ -16,8 +16,10 @@ from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.record import HEADER_SIZE, decode_header, decode_records, scan_segment
 from super_node.raft.storage.snapshots import SnapshotFile
 
-LOST_ENTRIES = "lost-entries"  # 74e8c6b made this file when it missed entries that it had acknowledged
-LOG_PREFIX_BYTES = 1 << 20  # how much of the log is read; enough to contain the first leader's first entry
+LOST_ENTRIES = "lost-entries"  # 74e8c6b created this file if its log had lost acknowledged entries
+# How much of the log is read. The first leader's first command has the reward policy, whose format reveals
+# which program wrote it.
+LOG_PREFIX_BYTES = 1 << 20
 
 
 def refuse_prerelease(directory: Path, disk: Disk) -> None:
@@ -37,7 +39,7 @@ def refuse_prerelease(directory: Path, disk: Disk) -> None:
         with suppress(StorageError):
             if is_prerelease_state(next(SnapshotFile(disk, directory / name).chunks(), b"")):
                 raise PrereleaseError(directory)
-            return  # the log before this snapshot no longer matters
+            return  # the newest readable snapshot is from a release, so older files do not matter
 
     first_segment = segments.segment_name(1)
     if first_segment in names and _wrote_log(directory / first_segment, disk):

@@ -1,4 +1,8 @@
-"""Derives the cluster's problems from one node's status and its peers' pongs. This works without a quorum."""
+"""Derives the cluster's problems, such as a full disk, from one node's status and its peers' pongs.
+
+A *pong* is a peer's reply to a ping. It carries the peer's metrics (`figures`) and the problems that the peer
+has detected. So this works without a quorum.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,8 @@ from super_node.settings.managed import managed_machine
 from super_node.status import Figures, NodeStatus, why_no_quorum
 from super_node.status.problems import Code, Problem, distinct
 
-# Only the leader detects some problems, and a new leader needs up to this long to detect them again. Their
-# start times are kept for that long after they disappear.
+# Only the leader detects the problems in _FOUND_BY_LEADER, so they disappear after an election until the new
+# leader detects them. A problem that returns within this time keeps its original start time.
 HANDOVER_MS = 60_000
 _FOUND_BY_LEADER = (Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.SITE_DOWN, Code.SITE_CERTIFICATE)
 
@@ -91,7 +95,8 @@ class ProblemList:
             problems += metrics_by_node[node_id].problems
 
         is_disk_full = any(problem.code == Code.DISK_FULL for problem in status.figures.problems)
-        # Keep the ledger's previous problems while this node's ledger may be outdated.
+        # This node's ledger may be outdated if there is no leader, the node is still catching up, or its disk
+        # is full. In those cases, keep the ledger's previous problems.
         if facts.no_leader is None and not is_recovering(status) and not is_disk_full:
             ahead_ms = 1000 * facts.clocks_ahead_s.get(status.node_id, 0)
             self._from_ledger = list(self._ledger_problems(now_ms - ahead_ms))

@@ -47,7 +47,7 @@ def transfer(transfers: Transfers, request: Request, now: float) -> None:
     NODE,
     on=SnapshotStreams,
     arity=(3, 5),
-    reach=Reach.EVERYTHING,
+    reach=Reach.EVERYTHING,  # a snapshot contains all data, so the user needs the permission for every key
     help="Streams this node's newest snapshot",
 )
 def backup(streams: SnapshotStreams, request: Request, now: float) -> None:

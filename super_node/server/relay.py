@@ -6,7 +6,8 @@ once the unconfirmed messages fill WINDOW. While a member's window is full, new 
 (clients/mailbox.py). Once the mailbox is full too, publishers wait.
 
 This node waits only a limited time for a confirmation. The limit is PATIENCE_MS plus four round trips, or the
-longest election timeout if that is longer. After that, the member loses the messages that exceed its window.
+longest election timeout if that is longer. After that, sending to the other members resumes, and the slow
+member misses every message until its window has room again.
 A member that is not connected loses messages too. No message is sent twice.
 
 All sizes here are *weights*. A message's weight is its length in bytes plus a constant overhead.
@@ -29,7 +30,7 @@ from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import Rules
 
 WINDOW = 256 * 1024  # the weight of the unconfirmed messages at which sending to a member pauses
-PARCEL = 32 * 1024  # a Published ends with the message that brings its weight to this limit
+PARCEL = 32 * 1024  # a batch (a *parcel*) takes messages until its weight reaches or exceeds this limit
 PATIENCE_MS = 1000.0
 
 # The limit for received messages that are not delivered yet. The senders' windows keep the weight far below
@@ -40,7 +41,7 @@ MAX_INCOMING = 32 * 1024 * 1024
 class Published(ApplicationMessage, frozen=True, tag="pu"):
     """A batch of messages that the sender's clients have published.
 
-    A node that does not support rules version 7 (runtime/rules.py) would disconnect on receiving it."""
+    A release before Rules.PUBLISH_RELAY (runtime/rules.py) cannot decode it, and would disconnect."""
 
     position: int  # the end of this batch in the sender's stream; the receiver returns it in Delivered
     messages: list[tuple[bytes, bytes, bool]]  # channel, payload, and whether the channel is sharded
@@ -70,8 +71,8 @@ class _Window:
 class Relay:
     """Exchanges published messages with the other members. Only the thread of the Raft loop may use it.
 
-    `first_position` must be far from the positions of this node's earlier runs, because confirmations of
-    those positions may still arrive."""
+    The stream to each member starts at `first_position`. It must be far from the positions that this node
+    used before a restart. Otherwise a late confirmation of an old message could pass for a new one."""
 
     def __init__(
         self,
@@ -100,7 +101,7 @@ class Relay:
             self._incoming_weight -= parcel.weight
             self._network.send(parcel.sender, Delivered(parcel.position))
 
-        for _ in range(WINDOW // PARCEL):
+        for _ in range(WINDOW // PARCEL):  # send at most one window's worth in one call
             if self.next_deadline() > now:
                 return
             self._send_parcel()
@@ -161,9 +162,10 @@ class Relay:
             window.confirmed = window.sent
 
     def request_confirmation(self, peer: int) -> None:
-        """Send an empty Published if the peer has unconfirmed messages. Call this after each pong.
+        """Send an empty Published if the peer has unconfirmed messages, so that it confirms them again.
 
-        The peer's earlier confirmation may have been lost while the peer was still connecting."""
+        Its earlier confirmation may have been lost while it was still connecting to this node. Call this
+        after each reply to a ping, which shows that the peer can send now."""
         window = self._windows.get(peer)
         if window is not None and window.confirmed < window.sent and self._can_send_to(peer):
             self._network.send(peer, Published(window.sent, []))

@@ -86,6 +86,7 @@ class CertificateWatch:
             return None
 
         files = files_of(settings.security.tls, node_id)
+        # The node's certificate names its host. The admin's client certificate, beside the CA's, names none.
         hosts_by_file = {files.cert: [settings.member(node_id).host], files.ca.with_name(ADMIN_FILE): []}
         try:
             for file, hosts in hosts_by_file.items():

@@ -27,7 +27,8 @@ EXTRA = ".extra.backup"
 
 _DATE = r"\d{4}-\d\d-\d\dT\d{6}\.\d{6}Z"
 _DATE_FORMAT = "%Y-%m-%dT%H%M%S.%fZ"
-ABANDONED_S = 86_400  # a partial file that is unmodified for this long was left by a killed process
+# A backup has the suffix .partial while it is written. If unmodified for this long, its writer was killed.
+ABANDONED_S = 86_400
 
 
 class Origin(NamedTuple):
@@ -81,8 +82,8 @@ def drop_oldest(new: Path, keep: int) -> tuple[str, ...]:
 
     Also delete abandoned partial files. Return the deleted paths, and raise OSError on failure.
 
-    Files with a later date than `new` are kept. Otherwise two concurrent runs could delete each other's
-    backups."""
+    `new` is the backup that was just made. Files with a later date are kept, and do not count towards `keep`.
+    Otherwise two concurrent runs could delete each other's backups."""
     origin = origin_of(new)
     backups = []
     abandoned = []

@@ -7,12 +7,15 @@ MongoDB. Once it is found, this cluster stops paying, so that nobody is paid twi
 
 A node without a leader searches too. Otherwise it would take the old cluster for merely broken, and advise
 the operator to restore it a second time. After a restart, a node without a leader cannot apply its log, so
-web.url and the lineage are cached in lineage.json.
-The node uses the cache until it has applied its log up to the index at which the cache was written.
+web.url and the lineage are cached in lineage.json. The node uses the cache until it has applied its log up to
+the index at which the cache was written.
 
 The successor may also be this cluster's own *later history*: data in MongoDB from log entries that the nodes
-have lost, for example by returning to a VM snapshot. A node proposes what it has found as the internal
-command ~STORED. Applying that entry compares MongoDB's position with the log's, so all nodes decide alike.
+have lost, for example by returning to a VM snapshot. Those entries may have included payments.
+
+A node records a restored successor with the internal command ~SUPERSEDED. For a suspected later history, it
+proposes ~STORED with the log index that MongoDB has reached. Each node compares that index with its own state
+when it applies the entry, so all nodes decide alike.
 """
 
 from __future__ import annotations
@@ -65,9 +68,10 @@ class _Facts(msgspec.Struct, frozen=True):
     rules: int = FIRST  # the rules version in force (runtime/rules.py)
 
     def is_successor(self, cluster_id: str) -> bool:
-        """Return whether a later cluster with this id would count as a successor.
+        """Return whether the id may be a successor's. The caller must check that the other cluster is newer.
 
-        An empty id, this cluster's own id and the ids that the operator has overruled do not count."""
+        An empty id and this cluster's own id do not count. Neither does an *overruled* id, which the operator
+        has declared not to be a successor."""
         return cluster_id not in ("", self.cluster_id, *self.lineage.overruled)
 
 
@@ -81,8 +85,8 @@ class SuccessorWatch:
     - `is_answered_by_another` returns whether the latest test of web.url has reached another server.
     - `in_mongodb` returns the id of the successor that the projector (the thread that writes to MongoDB) has
       found, or "".
-    - `later_history` returns this cluster's history in MongoDB, if the projector considers it later than the
-      log.
+    - `later_history` returns how far MongoDB has this cluster's data, if the projector has found that to be
+      ahead of the log, and otherwise None.
     """
 
     def __init__(
@@ -157,7 +161,7 @@ class SuccessorWatch:
         A new leader proposes these commands before any client's command."""
         facts = self._facts()
         successor = self._successor
-        # The lineage has a secret only if the rules version in force supports ~SUPERSEDED.
+        # The leader creates the lineage's secret once all members support ~SUPERSEDED, so test the secret.
         if successor is not None and facts.lineage.secret:
             return [[b"~SUPERSEDED", msgspec.json.encode(successor)]]
 
@@ -170,6 +174,7 @@ class SuccessorWatch:
         """Return whether to report this history to the ledger, because it appears to be ahead of the log."""
         if facts.rules < Rules.LATER_HISTORY or facts.lineage.successor is not None:
             return False
+        # A later history gets an id of its own, such as "history-812", so that the operator can overrule it.
         if not facts.is_successor(history.as_successor().cluster_id):
             return False
 
@@ -203,6 +208,7 @@ class SuccessorWatch:
 
         lacks_quorum = bool(why_no_quorum(self._node.status()))
         searches = []
+        # With a quorum, the leader's threads already watch web.url and MongoDB (see the callbacks).
         if self._is_answered_by_another() or (lacks_quorum and now >= self._next_handshake_at):
             searches.append(DaemonThreads().submit(self._search_at_url, facts, now))
         if lacks_quorum and facts.has_database:

@@ -16,7 +16,7 @@ These are the main collections. docs/reference/mongodb.md has all collections an
     bans          the times during which a follower was not scored, for example after too many missed turns
     corrections   spans of past downtime that an operator has excused, or whose excuse was withdrawn
     pauses        the times during which the cluster did not write to MongoDB (database.enabled was false)
-    projection    the *checkpoint*, whose `applied_index` is the Raft log index up to which MongoDB is complete
+    projection    the *checkpoint*, which has the Raft log index up to which MongoDB is complete
 
 A report subtracts two documents of `days`. For March, it subtracts the last document before 1 March from the
 last document before 1 April. So a report cannot begin or end at a midnight that lies in a pause.
@@ -34,7 +34,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import copy
 from datetime import UTC, datetime, timedelta
-from itertools import chain, pairwise, takewhile
+from itertools import chain, pairwise
 from typing import Any, NamedTuple
 
 from super_node.database import driver
@@ -57,18 +57,21 @@ CHECKPOINT_WAIT_S = 2.0  # how long has_all_until waits for the next checkpoint
 _FIRST_DAY = datetime(2000, 1, 1, tzinfo=UTC)  # no cluster is older
 _CHUNK = 1000  # the number of followers in one query
 RECORD_KINDS = ("adjustments", "bans", "claims")
+# The fields of `days` that are running totals of points, of turns, and of seconds.
 _SUMS = ("earned", "penalties", "adjusted", "claimed")
 _TURNS = ("answered", "missed", "excused")
+_TIMES = ("up_s", "down_s", "maintenance_s", "unmeasured_s")
 _NOT_SUMMED = ("follower", "uptime_percent", "unmeasured_percent", "uptime_basis")
-# The basis of an uptime: measured time, the counts of turns from before release 0.9.0, or both.
+# The values of FollowerReport.uptime_basis. Since release 0.9.0, uptime is computed from the measured time.
+# Earlier releases only counted turns, which are called *untimed* turns. MIXED means that a period has both.
 BY_TIME = "time"
 BY_TURNS = "turns"
 MIXED = "mixed"
 UNTIMED_NOTE = (
     "for the days before the upgrade to 0.9.0, the uptime is computed from answered and missed turns"
 )
-# Matches the followers whose time is certain to be counted: those that are not retired, and that are active
-# or have earned points. A full cluster stops counting for the others, so has_all_until must not wait for them.
+# Matches the followers that are not retired, and that are active or have earned points. The cluster always
+# counts their uptime. It may stop counting for the others, so has_all_until must not wait for those.
 _COUNTED = {"retired": False, "$or": [{"state": "active"}, {"earned": {"$gt": 0}}]}
 _PAUSES = Query("pauses", {}, "from")
 _NO_TOTALS: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)  # the totals before the first day
@@ -106,20 +109,21 @@ class FollowerReport(NamedTuple):
     turns: int
     answered: int
     missed: int
-    excused: int
+    excused: int  # the turns that were not scored, for example during maintenance
     banned_s: int
     uptime_percent: float | None  # None if nothing was measured
-    opening: int
+    opening: int  # the balance in points at the start of the period
     earned: int
     penalties: int
     adjusted: int
     claimed: int
-    closing: int
+    closing: int  # the balance at the end of the period
     up_s: float = 0.0
     down_s: float = 0.0
     maintenance_s: float = 0.0
     unmeasured_s: float = 0.0
-    unmeasured_percent: float | None = None  # the unmeasured share of the four times above
+    # 100 × unmeasured_s ÷ (up_s + down_s + maintenance_s + unmeasured_s), or None if no time was counted
+    unmeasured_percent: float | None = None
     uptime_basis: str = BY_TIME
 
     @property
@@ -170,7 +174,7 @@ def total(lines: Iterable[FollowerReport]) -> FollowerReport:
         for name in sums:
             sums[name] += getattr(line, name)
 
-    sums |= {name: round(float(sums[name]), 3) for name in Totals().seconds()}
+    sums |= {name: round(float(sums[name]), 3) for name in _TIMES}
     basis = MIXED if len(bases) > 1 else next(iter(bases), BY_TIME)
     return FollowerReport(follower="all", uptime_percent=None, uptime_basis=basis, **sums).checked()
 
@@ -203,7 +207,7 @@ class Records:
         self,
         settings: DatabaseSettings,
         cluster_name: str = "",
-        cluster_id: Callable[[], str] = str,
+        cluster_id: Callable[[], str] = lambda: "",
         is_enabled: Callable[[], bool] = lambda: True,
     ) -> None:
         self._settings = settings
@@ -323,21 +327,23 @@ class Records:
         periods are then left out too, so the n-th result always belongs to the n-th length."""
         begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
         of_follower = {"node": name}
-        projection = [{"$project": {"node": 0, "applied_index": 0}}]
+        hide_fields = [{"$project": {"node": 0, "applied_index": 0}}]
         pauses, days, corrections, *documents_by_kind = self._query(
             _PAUSES,
             # A follower has at most one document a day. So the newest 31 reach back beyond a 30-day period.
             Query("days", of_follower, "-day", max(lengths) + 1),
             _corrections(name, min(begins)),
-            Query("adjustments", of_follower | _within(tenure, "at"), "-at", count, projection),
-            Query("bans", of_follower | _within(tenure, "from"), "-from", count, projection),
-            Query("claims", of_follower | _claims_within(tenure), "-at", count, projection),
+            Query("adjustments", of_follower | _within(tenure, "at"), "-at", count, hide_fields),
+            Query("bans", of_follower | _within(tenure, "from"), "-from", count, hide_fields),
+            Query("claims", of_follower | _claims_within(tenure), "-at", count, hide_fields),
         )
 
-        begins = [begin for begin in begins if plain(begin) > tenure.spans[-1][0]]
-        begins = list(takewhile(lambda begin: not _is_paused(pauses, begin), begins))
-        opening_days = []
+        owned_since_ms, _ = tenure.spans[-1]
+        opening_days = []  # for each period, the running totals at its start
         for begin in begins:
+            begin_ms = plain(begin)
+            if begin_ms <= owned_since_ms or _is_paused(pauses, begin):
+                break
             opening_day = next((day for day in days if day["day"] < begin), _NO_TOTALS)
             opening_days.append(_corrected(opening_day, corrections, begin))
 
@@ -552,7 +558,6 @@ def _check_pause(pause: Document, begin: datetime, end: datetime) -> str:
     cause = f"MongoDB has no history {span}, because database.enabled was false"
     if _is_paused([pause], begin) or _is_paused([pause], end):
         raise ReportError(f"{cause}: report all of those days or none, or use `{PROGRAM} rewards --period`")
-    # The running totals after the pause include it, but the bans and corrections from the pause are missing.
     return f"{cause}: the totals include that time, but not its bans or its corrections of earlier days"
 
 
@@ -651,13 +656,13 @@ def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Followe
     answered, missed, excused = (new[field] - old[field] for field in _TURNS)
     before = totals_of(old) or Totals()
     after = totals_of(new) or Totals()
-    time = Totals(
+    elapsed = Totals(
         after.up_ms - before.up_ms,
         after.down_ms - before.down_ms,
         after.maintenance_ms - before.maintenance_ms,
         after.unmeasured_ms - before.unmeasured_ms,
     )
-    fields: Document = time.shown()
+    fields: Document = elapsed.shown()  # the fields in _TIMES, and the two percentages
 
     # Turns from before release 0.9.0 have no measured time, so each counts as the usual time between turns.
     old_hits, old_misses = _untimed(old)
@@ -665,9 +670,12 @@ def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Followe
     hits = new_hits - old_hits
     misses = new_misses - old_misses
     if hits or misses:
+        # Without `untimed`, no time was measured at all. The length of a turn then cancels out, so 1 will do.
         turn_ms = after.untimed.turn_ms if after.untimed else 1
-        fields["uptime_percent"] = percent(time.up_ms + hits * turn_ms, time.down_ms + misses * turn_ms)
-        fields["uptime_basis"] = MIXED if time.up_ms or time.down_ms else BY_TURNS
+        up_ms = elapsed.up_ms + hits * turn_ms
+        down_ms = elapsed.down_ms + misses * turn_ms
+        fields["uptime_percent"] = percent(up_ms, down_ms)
+        fields["uptime_basis"] = MIXED if elapsed.up_ms or elapsed.down_ms else BY_TURNS
 
     fields |= {field: new[field] - old[field] for field in _SUMS}
     fields |= {"opening": int(old["amount"]), "closing": int(new["amount"])}
@@ -705,9 +713,14 @@ def _daily_uptime(
 
 
 def _untimed(day: Document) -> tuple[int, int]:
-    """Return the day's totals of answered and missed turns from before release 0.9.0 began to count time."""
-    turns = day.get("untimed", day) or _NO_TOTALS
-    return turns["answered"], turns["missed"]
+    """Return how many of the answered and the missed turns in a document of `days` predate release 0.9.0."""
+    if "untimed" not in day:  # the document itself predates that release, so all its turns count
+        return day["answered"], day["missed"]
+
+    untimed = day["untimed"]
+    if not untimed:  # the follower had no turns before the upgrade
+        return 0, 0
+    return untimed["answered"], untimed["missed"]
 
 
 def to_csv(head: Sequence[str], rows: Iterable[Sequence[Any]]) -> Iterator[str]:

@@ -3,7 +3,7 @@
 In this file, a *follower* is always a service that the cluster scores, and has nothing to do with the Raft
 role. A document has the service's name in its field `node`. The cluster also scores its own members, under
 names such as "node-1". Time is divided into numbered *intervals*, of one minute by default. A follower's
-*turn* is its slot in an interval, and ends as answered (which earns points), missed or excused.
+*turn* is its one test in an interval, and ends as answered (which earns points), missed or excused.
 
 These are the main collections. docs/reference/mongodb.md has all collections and their fields.
 

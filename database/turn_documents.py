@@ -1,6 +1,6 @@
 """Creates the documents of `intervals`, `rewards` and `days`, which change whenever a follower is scored.
 
-A *follower* is a service that the cluster scores, and its *turn* is its slot in an interval.
+A *follower* is a service that the cluster scores, and its *turn* is its one test in a scoring interval.
 
 These are by far the most frequent documents, so this module is written for speed, and mypyc compiles it. The
 followers of an interval have most values in common, such as the time and the reward. So all values of the

@@ -16,7 +16,7 @@ class CommandBatch(msgspec.Struct, frozen=True, array_like=True, gc=False, forbi
 
     An entry with more than these two fields comes from a newer release, and is refused."""
 
-    at_ms: int  # log time: the leader's wall clock, in ms since the epoch
+    at_ms: int  # the leader's wall clock when it created the entry, in ms since the epoch (*log time*)
     commands: list[list[bytes]]  # each is a name and its arguments
 
 

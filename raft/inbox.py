@@ -38,7 +38,9 @@ class Inbox:
         self._application = parts.application
 
     def receive(self, sender: int, message: PeerMessage, now: float) -> None:
-        """Handle a message that RaftNode._receive passes on. Raise ProtocolViolation if it is invalid."""
+        """Handle a message that RaftNode._receive passes on, which is never a Forward.
+
+        Raise ProtocolViolation if the message is invalid."""
         assert not isinstance(message, Forward)
         if isinstance(message, ForwardReply):
             self._router.forwarding.on_reply(sender, message)
@@ -123,9 +125,9 @@ class Inbox:
         self._adapt_to_round_trips()
         self._application.on_peer_message(sender, pong, now)
 
-        # A standing describes how suitable the peer is as the leader. A peer whose clock is wrong should
-        # report no standing, but it needs two other nodes' clocks to find out that its own is wrong. This
-        # node therefore ignores the standing if the peer's clock is more than JUMP_MS from this node's clock.
+        # A standing describes how suitable the peer is as the leader. A peer with a wrong clock must not
+        # lead, but may not know that its clock is wrong. So its standing is ignored if its clock is more than
+        # JUMP_MS from this node's clock.
         clocks_disagree = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
         self._parts.placement.note(
             sender, None if clocks_disagree else pong.standing, pong.figures.fsync_p99_ms, now
@@ -143,6 +145,6 @@ class Inbox:
         )
         if round_trip_ms is not None:
             self._core.set_round_trip(round_trip_ms)
-            # With distant members, messages wait for flush() so that they share packets. A round trip below
-            # 10 ms, as in a local network, is rounded to 0.
+            # With distant members, messages wait for flush() so that they share packets. farthest_ms() has
+            # rounded a round trip below 10 ms, as in a local network, down to 0.
             self._parts.network.batches = round_trip_ms > 0

@@ -48,14 +48,15 @@ def may_campaign(state: CoreState) -> bool:
 def may_vote_for_itself(state: CoreState, configuration: Configuration) -> bool:
     """Return whether this node's identity allows it to vote for itself. See also identity_allows_vote().
 
-    A server that has lost its disk receives the log again, and passes through old configurations. It must
-    not elect itself, even if it was the only voter in one of them.
+    A server that has lost its disk receives the log again. While it does, each old configuration is briefly
+    its current one. The server must not elect itself, even if it was the only voter in one of them.
 
     If the node's identity is not recorded, the node may vote for itself only to found a cluster. A node that
     has seen an existing cluster (`state.founded`) belongs to that cluster or will join it, so it must not
     found another."""
     recorded_identity = configuration.identity_of(state.node_id)
-    # A core that was created without an identity may vote as long as none is recorded for it.
+    # A recorded identity must match. Tests of the bare algorithm run nodes without any identity. Both values
+    # are then "", and the node may vote.
     if recorded_identity or not state.identity:
         return recorded_identity == state.identity
 
@@ -151,11 +152,12 @@ def identity_allows_vote(state: CoreState, request: RequestVote) -> bool:
     A server that has lost its disk could contradict its earlier votes and acknowledgements (paper 5.2 and
     5.4.1 assume stable storage). The rules are:
 
-    - The server may vote if its own configuration or the candidate's records its current identity. The
-      candidate's configuration counts because a server that has been down may lack that record.
+    - The server may vote if its current identity is recorded in its own configuration or in the candidate's.
+      The candidate's configuration counts because a server that has been down may lack that record.
     - Otherwise, the server may not vote if either configuration records a different identity for it.
     - If neither configuration records an identity for it, the server may vote only to found the cluster.
-      It must be a founding voter, and the candidate's configuration must record no voter's identity.
+      It must be a voter in its own configuration, and must never have seen an existing cluster. The
+      candidate's configuration must record no voter's identity.
 
     A candidate with a non-empty log can still found the cluster. The leader that wrote the log may have died
     before it recorded any identity, and without votes there would never be another leader.
@@ -183,13 +185,13 @@ def handle_pre_vote(state: CoreState, sender: int, request: RequestVote) -> None
     if granted:
         _withdraw_for_rival(state, sender, request)
     elif willing and (state.role is Role.PRE_CANDIDATE or state.leader_id is not None):
-        # Both nodes have lost the leader, and this node's log is more up-to-date than the sender's. This
-        # node is either in a pre-vote, or has not yet given up on the old leader. Campaign at once.
+        # Neither node is in contact with a leader, and this node's log is more up-to-date than the sender's.
+        # So this node is the better candidate, and campaigns now instead of waiting for its timeout.
         state.election_deadline_ms = state.now
     elif sender == state.leader_id and request.term > state.term:
-        # The leader has stepped down, so stop following it. Otherwise its partial messages would still count
-        # as heartbeats (replication.handle_partial_message). With lease reads, each heartbeat renews this
-        # node's promise not to vote, so the promise would never expire.
+        # The leader has stepped down, so stop following it. Otherwise any bytes that arrive from it would
+        # count as a heartbeat (replication.handle_partial_message). With lease reads, each heartbeat renews
+        # this node's promise not to vote, so the promise would never expire.
         state.become_follower(state.term, None, f"node {sender} no longer leads term {state.term}")
 
 
@@ -200,8 +202,8 @@ def _withdraw_for_rival(state: CoreState, rival: int, request: RequestVote) -> N
     pre-vote, and then split the vote. Each node receives the rival's request before the rival's reply to its
     own request. It can therefore withdraw before it wins the pre-vote, and only one of the two continues.
 
-    A rival that cannot reach a majority must not block this node forever. The rule therefore applies only to
-    the first attempts after the loss of a leader."""
+    A rival that cannot reach a majority must not block this node forever. The rule therefore applies only
+    for two election timeouts after the last contact with a leader."""
     if state.now - state.last_leader_contact_ms > 2 * state.options.election_timeout_max_ms:
         return
 
@@ -265,7 +267,7 @@ def suspect_leader(state: CoreState, peer: int) -> None:
 
 def check_quorum(state: CoreState) -> None:
     """Step down if no majority has replied to this leader for an election timeout (thesis 6.2)."""
-    if state.has_recent_quorum():
+    if state.has_recent_quorum():  # a cached shortcut, which uses the shortest election timeout
         return
 
     silent_ms = state.now - state.quorum_contact_ms()

@@ -37,8 +37,8 @@ from super_node.runtime.sockets import end_with_parent, give_way
 TIMEOUT_S = 1800.0
 NICE = 19  # the lowest scheduling priority
 # After each chunk (256 KiB), the child sleeps for as long as the chunk took plus SLEEP_S, up to MAX_SLEEP_S.
-# The child thus slows down further when the CPU or the disk is busy. It uses at most about half a core,
-# because it sleeps as long as it works. SLEEP_S limits its writes to about 40 MB/s.
+# The child thus slows down further when the CPU or the disk is busy. While a chunk takes less than
+# MAX_SLEEP_S, the child uses at most about half a core. SLEEP_S limits its writes to about 40 MB/s.
 SLEEP_S = 0.006
 MAX_SLEEP_S = 0.025
 
@@ -74,7 +74,7 @@ class Job:
         self.result: bytes | None = None  # the return value of the job's function, once the job is DONE
 
     def poll(self) -> Outcome | None:
-        """Return the job's outcome, or None while it runs. Never blocks."""
+        """Return the job's outcome, or None while it runs. Blocks only to reap a child that it has killed."""
         raise NotImplementedError
 
     def cancel(self) -> Outcome:
@@ -109,7 +109,7 @@ class ChildSnapshot(Job):
         return None
 
     def cancel(self) -> Outcome:
-        """Kill the child if it still runs, and wait briefly for its exit. Its unfinished file remains."""
+        """Kill the child if it still runs, and wait for its exit. Its unfinished file remains."""
         return self.poll() or self._kill(ChildResult.CANCELLED, "cancelled")
 
     def _kill(self, result: ChildResult, message: str) -> Outcome:

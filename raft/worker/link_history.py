@@ -44,7 +44,7 @@ class LinkHistory:
             del by_hour[min(by_hour)]
 
     def usual_ms(self, peer: int) -> float:
-        """Return the shortest round trip of the last REMEMBERED_HOURS hours in which the peer replied."""
+        """Return the shortest round trip of the last REMEMBERED_HOURS hours that have a measurement."""
         if not self._pings.responded(peer):
             return inf
         return min(self._shortest_ms.get(peer, {}).values(), default=inf)

@@ -30,8 +30,8 @@ _ABOUT_ONE_USER = (b"ACL GETUSER", b"ACL DRYRUN")
 
 def depends_on_users(connection: Connection, command: Command, arguments: Arguments) -> bool:
     """Return whether the command depends on the replicated users, so that the node must catch up first."""
-    # Reads and writes check the user in their own way (see above). `replicated_in_force` is None on a node
-    # without a users file, which accepts no replicated users.
+    # Reads and writes check the user in their own way (see above). A node that has no users file accepts no
+    # replicated users, and its `replicated_in_force` is None.
     if command.kind is READ or command.kind is WRITE or connection.server.users.replicated_in_force is None:
         return False
 
@@ -80,8 +80,8 @@ def look_up_certificate(connection: Connection) -> Request:
         if failure is None:
             connection.user = users.initial_user(name)
         elif not users.may_fall_back_to_default(name):
-            # After a failure, the client stays the user `default` only if `default` needs no password and
-            # this node has no user with the certificate's name. Otherwise the client is not logged in.
+            # Catching up has failed, so log the client out. The condition above exempts one case: `default`
+            # needs no password, and this node has no user with the certificate's name.
             connection.user = users.unauthenticated
             connection.lookup_error = failure
 
@@ -101,7 +101,8 @@ def read_version(
     """Return a request that catches up with the log, and then calls `on_outcome` with an error or None.
 
     The request is a linearizable read of the internal command ~VERSION, whose value is ignored. With
-    `briefly`, the request does not wait for an election."""
+    `briefly`, the request does not wait for an election. A client that is not logged in is disconnected after
+    PRE_AUTH_LOOKUPS such requests."""
 
     def on_done(replies: list[bytes]) -> None:
         reply = replies[0]

@@ -1,13 +1,14 @@
 """Runs this node's health checks in each interval, and sends the findings to the leader.
 
 A *follower* here is not a Raft follower, but anything that the cluster scores: a service, which is probed, or
-one of the cluster's own members, which is pinged. A follower's *turn* is its slot in an interval. A *finding*
-is one node's result for one turn (ledger/measurement/findings.py), and a majority of the findings decides it.
+one of the cluster's own members, which is pinged. Time is divided into *intervals*, for example of a minute.
+In each interval, a follower may be due for one test, which is its *turn*. A *finding* is one node's result of
+that test (ledger/measurement/findings.py). A majority of the findings decides whether the follower passed.
 
 A node sends its findings directly to the leader, which puts the findings of all voters into the log entry
 that closes the interval (the internal command ~CLOSE). The node keeps its findings until the next interval
 opens, and sends them again to a new leader or over a new connection. If a finding arrives too late, the node
-counts as *abstaining*, which means that it has not probed that follower.
+counts as *abstaining*, which means that it is treated as if it had not probed that follower.
 """
 
 from __future__ import annotations
@@ -31,8 +32,8 @@ from super_node.raft.worker.clock import TOLERANCE_MS
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 
-# The most findings that the leader accepts from one node in one interval. It is a multiple of the maximum
-# number of checks, because on_findings() counts a resent finding in addition to the stored one.
+# The most findings that the leader accepts from one node in one interval. on_findings() counts a resent
+# finding in addition to the stored one, so the limit must be at least twice the number of checks.
 MAX_FINDINGS = 3 * MAX_CHECKS
 # With more checks than this, listing them and starting their probes are split over two calls of advance(), so
 # that neither call blocks the Raft loop for long.
@@ -137,9 +138,9 @@ class HealthChecks:
         state = self._state
         length_ms = interval.policy.interval_ms
 
-        # Compute how much of the interval has passed. `opened_at` is from the leader's clock, so prefer the
-        # last applied entry's time, which is too. But if that is more than TOLERANCE_MS behind this node's
-        # estimate, as after a restart, keep the estimate.
+        # Compute how much of the interval has passed. `opened_at` and the last applied entry's time both come
+        # from the leader's clock, so compare those two. If that entry is older than TOLERANCE_MS, as after a
+        # restart, use this node's own estimate of the time instead.
         if at_ms - self._machine.at_ms <= TOLERANCE_MS:
             at_ms = self._machine.at_ms
         passed_ms = min(max(at_ms - interval.opened_at, 0), length_ms)
@@ -174,7 +175,7 @@ class HealthChecks:
             return
 
         # The seed is a random value from which all nodes derive when to probe. Older releases set none.
-        # With a seed, some checks of the next interval already run at the end of this one.
+        # Such a moment can fall into the end of this interval for a check of the next interval.
         upcoming_checks = upcoming(ledger, interval) if interval.seed else {}
         if (checks or upcoming_checks) and self._tester is not None:
             length_ms = interval.policy.interval_ms
@@ -247,14 +248,15 @@ class HealthChecks:
             raise ProtocolViolation("its findings are too many, or are none")
 
         # A finding's first byte is its code, and the codes below STATUS are abstentions. A restarted node
-        # abstains on the services that it probed before the restart, which must not replace those findings.
+        # abstains on the services that it has already probed. Those abstentions must not replace the findings
+        # that it sent before the restart.
         for name, finding in message.findings.items():
             if finding[0] >= FindingCode.STATUS or name not in stored:
                 stored[name] = finding
         self._received[sender] = message.interval, stored
 
     def awaits_findings(self, interval: OpenInterval) -> bool:
-        """Return whether findings that have not arrived yet could decide a service's undecided turn.
+        """Return whether a missing finding could still decide some service's turn.
 
         It is not enough that a majority has sent findings. A node that has just restarted sends abstentions,
         so the remaining nodes may still be needed to decide a turn."""
@@ -266,8 +268,9 @@ class HealthChecks:
             return self._awaits
 
         findings = Findings.of(self._services(interval), {node: by_node.get(node, {}) for node in voters})
-        # cut_off() lists the nodes that seem to have lost their own network. An undecided turn is EXCUSED.
+        # cut_off() lists the nodes that seem to have lost their own network. Their failures do not count.
         outcomes = findings.outcomes(findings.cut_off())
+        # A turn without a majority either way has the outcome EXCUSED.
         undecided = [name for name, outcome in outcomes.items() if outcome == EXCUSED]
         self._awaits = any(
             _may_be_decided([by_node.get(node, {}).get(name) for node in voters]) for name in undecided

@@ -1,7 +1,7 @@
 """The internal command ~LEDGER, which summarizes the ledger for the dashboard.
 
 The ledger is the part of the replicated state that has the *followers*, which are the scored services. A
-follower's *turn* is its slot in an interval. The command reads this node's own copy of the ledger, so it
+follower's *turn* is its one test in an interval. The command reads this node's own copy of the ledger, so it
 works without a leader.
 """
 

@@ -1,7 +1,8 @@
 """FLEET TEST probes a service from this node at once. FLEET TESTALL does the same from every node.
 
-Such a probe is called a *trial*. It runs in the same process as the scheduled probes, and `checks.networks`
-limits it too. Its result goes only to the client, so a trial changes no state and needs no leader.
+Such a probe is called a *trial*. It runs in the same process as the scheduled probes, and may reach only the
+networks that the setting `checks.networks` allows. Its result goes only to the client, so a trial changes no
+state and needs no leader. In commands and names, a service is called a *follower*, which is no Raft follower.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ _NO_RESULT = Tried(
 class _Probe(NamedTuple):
     """A trial that is running on this node."""
 
-    number: int  # the number for its TrialReply
+    number: int  # the number of the FLEET TESTALL that it belongs to, or 0 for FLEET TEST
     check: Check
     deliver: Callable[[TrialReply], object]  # passes the result to the client or to the requesting peer
     result: Future[Tried]
@@ -72,7 +73,7 @@ class Trials:
     """Runs trials for clients and for peers. Only the thread of the Raft loop uses it.
 
     A probe's timeout depends on the length of a scoring interval. `interval_ms` is that length according to
-    config.yaml, and is used until the first leader has recorded its own value."""
+    config.yaml, and is used until a leader has stored the length in the replicated state."""
 
     def __init__(self, parts: Parts, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
         self._machine = machine
@@ -82,7 +83,7 @@ class Trials:
         self._interval_ms = interval_ms
         self._probes: list[_Probe] = []
         self._surveys: dict[int, _Survey] = {}  # by number
-        self._numbers = count(1)  # identifies each trial to the tester
+        self._numbers = count(1)  # identifies each trial to the tester; unrelated to the surveys' numbers
 
     def take(self, request: Request, now: float) -> None:
         """Start FLEET TEST or FLEET TESTALL. Raises RefusedError if the probes cannot start."""
@@ -178,6 +179,7 @@ class Trials:
         if not settings.check:
             return self._parse_test(arguments[:3])
 
+        # The proposed check may keep secrets of the service's stored check, which is in its `terms`.
         check, keeping = settings.parse_check()
         return "", check.keeping_secrets(self._machine.ledger.terms.of(name).check, keeping)
 
@@ -234,7 +236,8 @@ class Trials:
 
 def _reply(probe: _Probe, tried: Tried) -> TrialReply:
     """Describe a trial's result in the same words as the result of a scheduled probe."""
-    # The class Why explains the nodes' results in one interval. Give it this result, and dummy values.
+    # Why turns the nodes' packed findings about one scheduled probe into text, and seen() returns one
+    # description for each node. Here there is a single finding, so all other arguments are placeholders.
     explanation = Why(0, 0, None, {0: tried.finding}, []).naming_parts_of(probe.check)
     (result,) = explanation.seen()
     return TrialReply(probe.number, result["code"], result["saw"], result["ms"], tried.note or None)

@@ -47,7 +47,7 @@ BUGS: dict[str, tuple[str, Any, str, Any]] = {
     "restore() is not called": ("differs", AdaptedMachine, "restore_loaded", _nothing),
     "a query has no read index": ("linearizable", Reads, "gather", _read_at_once),
     "a command that may have run is refused": ("in spite of", Request, "give_up", Request.fail),
-    "a write has no deadline": ("outlasts its timeout", Requests, "extend", _extend_for_ever),
+    "a write has no deadline": ("outlasts its timeout", Requests, "extend_deadline", _extend_for_ever),
     "a stop leaves futures pending": ("outlasts its node", Requests, "close", _nothing),
     "the hook misses a step-down": ("on_leadership", Adapter, "stepped_down", _nothing),
     "a digest depends on the order of a dict": ("another digest", frozen, "_hash", _hash_in_order),

@@ -35,7 +35,7 @@ log = logging.getLogger(__name__)
 TEST_PATH = "/push/-/test"
 PAUSE_S = 10  # between two tests, unless an interval is shorter
 IDLE_PAUSES = 6  # between two tests while they pass and no service pushes
-SAMPLE_INTERVAL_S = 0.5  # how often the thread checks whether this node has become the leader
+LOOK_S = 0.5  # how often the thread checks whether this node has become the leader
 # Automatic renewal begins when about a third of a certificate's lifetime is left.
 RENEWAL_OVERDUE = 1 / 6
 # A successor from a backup of 0.11.0 cannot prove what it is, and a predecessor is not superseded while it
@@ -104,7 +104,7 @@ class IngressWatch:
         """Test web.url while this node leads, until the node stops. A new leader tests it at once."""
         was_leading = False
         stepped_s = self._clock()
-        while not stopping.wait(min(SAMPLE_INTERVAL_S, pause_s(self._site))):
+        while not stopping.wait(min(LOOK_S, pause_s(self._site))):
             status = self._site.status()
             is_leading = status.role == "leader" and why_not_ready(status) is None
             began_s = self._clock()

@@ -19,7 +19,7 @@ _FAILED = UNHEARD | {FindingCode.REFUSED, FindingCode.SLOW, FindingCode.WRONG_ST
 _ANSWERS = frozenset({FindingCode.STATUS, FindingCode.SLOW, FindingCode.WRONG_STATUS})
 _NOT_DIALED = frozenset({FindingCode.FORBIDDEN, FindingCode.UNDIALABLE})
 _AS_OUTCOME = {"up": "hit", "down": "missed", "unmeasured": "excused"}
-Arguments = dict[int, int]  # of one turn: by voting node, the code of what it saw
+Words = dict[int, int]  # of one turn: by voting node, the code of what it saw
 
 
 def truth(url: str, node: int, interval: int, *, dark: bool) -> FindingCode:
@@ -64,7 +64,7 @@ class Verdicts:
     ponged: set[tuple[int, int]] = field(default_factory=set)
     cases: Counter[str] = field(default_factory=Counter)
     leader: int = 0
-    words: dict[str, Arguments] = field(default_factory=dict)
+    words: dict[str, Words] = field(default_factory=dict)
     unreaching: set[int] = field(default_factory=set)
     reaching: set[int] = field(default_factory=set)
     doubtful: set[int] = field(default_factory=set)
@@ -164,7 +164,7 @@ class Verdicts:
                 violated(f"{turn}, though it has passed before and most nodes cannot reach it: {words}")
         return health == "down" and name in self.answered and len(not_dialed | failed) > len(words) / 2
 
-    def _by_majority(self, turn: str, outcome: str, words: Arguments, *, lenient: bool) -> None:
+    def _by_majority(self, turn: str, outcome: str, words: Words, *, lenient: bool) -> None:
         """Nothing but the nodes' words decides a checked turn, a report least of all."""
         passed = {node for node, code in words.items() if code == FindingCode.STATUS}
         failed = {node for node, code in words.items() if code in _FAILED} - self.unreaching
@@ -181,7 +181,7 @@ class Verdicts:
             violated(f"{turn}, though it failed for most nodes: {words}")
 
     def _by_truth(
-        self, turn: str, outcome: str, words: Arguments, url: str, number: int, *, of_time: bool = False
+        self, turn: str, outcome: str, words: Words, url: str, number: int, *, of_time: bool = False
     ) -> list[str]:
         """One wrong node changes nobody's pay for the worse or the better, nor do any that reach nothing.
 
@@ -199,7 +199,7 @@ class Verdicts:
             violated(f"{turn}, but it is {'up' if is_up else 'down'} and only {wrong} say otherwise: {words}")
         return [f"turns with one false {'alarm' if is_up else 'praise'}"] * len(wrong)
 
-    def _member(self, turn: str, outcome: str, words: Arguments, *, lenient: bool) -> None:
+    def _member(self, turn: str, outcome: str, words: Words, *, lenient: bool) -> None:
         """A member is paid if it was heard, whichever one link is broken."""
         pongs, silences = (
             sum(code == saw for code in words.values()) for saw in (FindingCode.PONG, FindingCode.NO_PONG)

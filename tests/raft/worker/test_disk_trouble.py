@@ -131,7 +131,7 @@ def test_waiting_for_space_is_not_hanging() -> None:
     assert call_after_call(Watched(), 600_000, in_a_call=0.2) is None
 
 
-def test_the_disk_notes_what_is_calls_in_progress(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_disk_records_its_calls_in_progress(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     disk = Disk()
     fd = disk.open(tmp_path / "file", create=True)
     seen: list[str] = []

@@ -109,7 +109,7 @@ class Application:
         self.uses_sessions_on_leader = False
         self.message_types: tuple[type[ApplicationMessage], ...] = ()  # the application's own peer messages
         # An idle leader without peers needs no heartbeats, but still wakes at least this often. While it
-        # sleeps, it cannot tell that its process is suspended: see stalled().
+        # sleeps, it cannot detect that its process was suspended. See stalled().
         self.stall_tolerance_ms = NEVER
 
     def new_machine(self) -> ReplicatedMachine:

@@ -196,7 +196,7 @@ def read(disk: Disk, segment: Segment, lo: int, hi: int, max_bytes: int) -> list
         # those two records, including its padding.
         return segment.cut_position(index) - RECORD_OVERHEAD * index
 
-    # Limit the range before reading, so that a caller who wants few bytes does not pay for decoding many.
+    # Limit the range before reading, so that only about `max_bytes` are read and decoded.
     hi = min(hi, segment.last_index + 1, lo + READ_BYTES // RECORD_OVERHEAD)
     limit = data_before(lo) + min(max(max_bytes, 0), READ_BYTES)
     hi = lo + max(1, bisect_right(range(lo + 1, hi + 1), limit, key=data_before))

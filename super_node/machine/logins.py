@@ -59,8 +59,8 @@ SESSION_S = 12 * 3600
 MAX_LINKS = 5
 MAX_SESSIONS = 10
 MAX_FORMS = 100
-# The most mails to one user within LINK_S, which is how long a mailed link is valid. A user who is denied
-# another mail has therefore been sent a link that has not expired.
+# The maximum number of emails to one user within LINK_S, which is how long an emailed link is valid. When a
+# user reaches this limit, the links in those emails have therefore not expired yet.
 MAX_MAILS = 3
 MAX_USERS_OF_ADDRESS = 20  # the most users that ~USERSOF returns for one email address
 MAX_PROPOSALS = 20  # the most logins that can wait for a second user's confirmation (machine/staff.py)
@@ -324,8 +324,8 @@ def _is_sole_staff_member(directory: Directory) -> bool:
 
     if users != {directory.context.actor.user}:
         return False
-    # A former colleague can be missing from `users`: revoking a user who is defined in a node's users file
-    # deletes that user's login. The only trace is a USER_LOGOUT entry in the audit trail.
+    # A former staff member can be missing from `users`, because revoking a user from a node's users file
+    # deletes that user's login. Only a USER_LOGOUT entry in the audit trail remains.
     return not any(entry.action == AuditAction.USER_LOGOUT for entry in ledger.audit_trail.entries)
 
 

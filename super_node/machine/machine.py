@@ -163,7 +163,7 @@ class Machine(ReplicatedMachine):
     def _with_ledger(self, description: Command, arguments: Arguments) -> Reply:
         """Execute a command of the ledger.
 
-        An owner, who is paid for some followers, may name only those followers."""
+        An owner is the person who is paid for a follower. Owners may name only their own followers."""
         self.ledger.events.worked_on += 1  # server/application.py estimates the entry's work from this count
         # These commands fail once another cluster, restored from this cluster's backup, has taken over.
         if description.name in REFUSED_COMMANDS:

@@ -48,7 +48,7 @@ class Users:
     def __init__(self, path: str | None = None) -> None:
         """Load the users file at `path`. If it is invalid, raise ValueError with the line and the problem."""
         self.log = Refusals()
-        # These callbacks run after the file is reloaded, and after the log changes a user who is logged in.
+        # These callbacks run after the file is reloaded, and after a Raft log entry changes a logged-in user.
         # The changed users are already revoked at that point.
         self.on_change: list[Callable[[], None]] = []
         self.digest = ""  # the SHA-256 of the users file, or "" without a file

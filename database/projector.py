@@ -335,7 +335,7 @@ class Projector:
 
         self._checkpoint = checkpoint
         # A checkpoint from before release 0.3.0 has the id "", and counts as this cluster's.
-        if checkpoint is None or checkpoint.cluster_id in ("", cluster_id):
+        if checkpoint is None or checkpoint.belongs_to(cluster_id):
             self._is_verified = True
         else:  # take over the predecessor's database, by writing this cluster's id into the checkpoint
             self._is_verified = self._write_checkpoint(writer, checkpoint.applied_index, checkpoint)
@@ -357,7 +357,7 @@ class Projector:
             if succeeds(checkpoint.cluster_id, cluster_id):
                 self.successor_id = checkpoint.cluster_id
 
-            is_ours = checkpoint.cluster_id in ("", cluster_id)
+            is_ours = checkpoint.belongs_to(cluster_id)
             # A restored cluster may take over its predecessor's database. But if the checkpoint is ahead of
             # `projected`, the predecessor has written changes since the restore, which this cluster lacks.
             may_take_over = succeeds(cluster_id, checkpoint.cluster_id) and stored <= projected

@@ -60,7 +60,7 @@ RECORD_KINDS = ("adjustments", "bans", "claims")
 # The fields of `days` that are running totals of points, of turns, and of seconds.
 _SUMS = ("earned", "penalties", "adjusted", "claimed")
 _TURNS = ("answered", "missed", "excused")
-_TIMES = ("up_s", "down_s", "maintenance_s", "unmeasured_s")
+_TIMES = tuple(Totals().seconds())  # up_s, down_s, maintenance_s and unmeasured_s
 _NOT_SUMMED = ("follower", "uptime_percent", "unmeasured_percent", "uptime_basis")
 # The values of FollowerReport.uptime_basis. Since release 0.9.0, uptime is computed from the measured time.
 # Earlier releases only counted turns, which are called *untimed* turns. MIXED means that a period has both.
@@ -724,9 +724,9 @@ def _untimed(day: Document) -> tuple[int, int]:
 
 
 def to_csv(head: Sequence[str], rows: Iterable[Sequence[Any]]) -> Iterator[str]:
-    """Yield the lines of a CSV file for programs.
+    """Yield the lines of a machine-readable CSV file.
 
-    For people, use to_xlsx: a spreadsheet changes names such as 0042 when it opens a CSV file."""
+    For a spreadsheet, use to_xlsx instead, because opening a CSV file changes names such as 0042."""
     for row in chain([head], rows):
         text = io.StringIO()
         csv.writer(text, lineterminator="\n").writerow(row)

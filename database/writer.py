@@ -131,6 +131,10 @@ class Checkpoint(msgspec.Struct, frozen=True):
             projected_index=projected_index if isinstance(projected_index, int) else 0,
         )
 
+    def belongs_to(self, cluster_id: str) -> bool:
+        """Return whether the checkpoint has this cluster's id, or is too old to have any id."""
+        return self.cluster_id in ("", cluster_id)
+
     def history(self, *, differs: bool = False) -> StoredHistory:
         """Return the checkpoint in the form that the ledger compares with its own state.
 

@@ -298,9 +298,9 @@ def unwrapped(words: Arguments) -> Arguments:
     return words
 
 
-def is_bulk(found: Command, words: Arguments) -> bool:
-    """Whether this is a bulk command, or ONCE around one."""
-    inner = lookup(words[3:]) if found.reach is Reach.COMMAND else found
+def is_bulk(description: Command, arguments: Arguments) -> bool:
+    """Return whether this is a bulk command, or a wrapper such as ONCE around a bulk command."""
+    inner = lookup(arguments[3:]) if description.reach is Reach.COMMAND else description
     return isinstance(inner, Command) and inner.bulk
 
 

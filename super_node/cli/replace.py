@@ -152,7 +152,7 @@ def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:
             "cluster from a backup"
         )
     cluster = ask_cluster(others, settings.security)
-    set_back = [each.member for each in cluster.nodes if OUTDATED_DISK in each.info.get("refusal", "")]
+    set_back = [node.member for node in cluster.nodes if OUTDATED_DISK in node.info.get("refusal", "")]
     if cluster.leader is None and set_back:
         raise ReplaceError(
             f"there is no quorum without {_named(set_back)}, whose data was also restored to an older "

@@ -71,11 +71,11 @@ def depends_on_data(connection: Connection, command: Command, arguments: Argumen
     A command inside a transaction is checked only when EXEC arrives."""
     queue = connection.queue
     if queue is None:
-        return _has_slow_pattern(_without_once(command, arguments))
+        return _has_slow_pattern(_inner_arguments(command, arguments))
     return command.name == b"EXEC" and _needs_estimate(queue)
 
 
-def _without_once(command: Command, arguments: Arguments) -> Arguments:
+def _inner_arguments(command: Command, arguments: Arguments) -> Arguments:
     """Return the command inside a wrapper, or any other command unchanged.
 
     Reach.COMMAND marks the two wrappers. `ONCE session seq COMMAND …` keeps a retry from running COMMAND
@@ -95,7 +95,7 @@ def why_not_run(connection: Connection, command: Command, arguments: Arguments) 
     if connection.queue is not None or not depends_on_data(connection, command, arguments):
         return None
 
-    reason = _why_too_costly(connection.server, [_without_once(command, arguments)], 1)
+    reason = _why_too_costly(connection.server, [_inner_arguments(command, arguments)], 1)
     return Error(f"ERR {reason}") if reason else None
 
 

@@ -132,16 +132,8 @@ def due_update(
         changes = {key: value for key, value in calendar.items() if key not in settings.values}
         before |= changes
 
-    # Take each member's newest file, unless the file is from a data directory that has been replaced.
-    files = {}
-    for member, identity in identities.items():
-        file = stored_files.get(member)
-        if member in received:
-            file = _with_removals(received[member], file, before)
-        if file is not None and identity in ("", file.identity):
-            files[member] = file
-
     # Find the keys whose agreed value has changed.
+    files = _newest_files(stored_files, received, identities, before)
     agreed = _agreed(before, files, len(identities))
     for key, value in agreed.items():
         if value != before.get(key):
@@ -171,6 +163,23 @@ def due_update(
         values=changes,
         plan=plan,
     )
+
+
+def _newest_files(
+    stored: Mapping[str, SettingsFile],
+    received: Mapping[str, SettingsFile],
+    identities: Mapping[str, str],
+    agreed: Values,
+) -> dict[str, SettingsFile]:
+    """Return each member's newest file, unless the file is from a data directory that has been replaced."""
+    files = {}
+    for member, identity in identities.items():
+        file = stored.get(member)
+        if member in received:
+            file = _with_removals(received[member], file, agreed)
+        if file is not None and identity in ("", file.identity):
+            files[member] = file
+    return files
 
 
 def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Values) -> SettingsFile:

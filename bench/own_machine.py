@@ -6,6 +6,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -62,11 +63,14 @@ class Nodes:
                 stderr=log,
                 env={**os.environ, "PYTHONPATH": system.import_path},
                 text=True,
+                process_group=0,
             )
 
     def kill(self, node_id: int) -> None:
-        with self.processes.pop(node_id) as process:
-            process.kill()
+        """Kill the node, and any child that it has forked to write a snapshot."""
+        process = self.processes.pop(node_id)
+        os.killpg(process.pid, signal.SIGKILL)
+        process.communicate()  # the pipe stays open until the child has exited too
 
     def send(self, node_id: int, *request: object) -> None:
         print(json.dumps(request), file=self.processes[node_id].stdin, flush=True)

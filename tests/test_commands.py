@@ -189,6 +189,7 @@ def new_command() -> Iterator[None]:
             table.pop(name, None)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("new_command")
 def test_one_description_is_all_that_a_new_command_needs(tmp_path: Path) -> None:
     """At the leader, through a follower, in MULTI and in ONCE."""

@@ -186,6 +186,7 @@ def test_a_plan_keeps_its_moved_period_after_a_restore_from_before_the_upgrade(
     assert find_plan(members, period.name).plan.pool == "3000.00"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lag", range(6))
 @pytest.mark.parametrize("payouts", [{}, PLAN], ids=["unused", "with a plan"])
 def test_the_next_change_sees_the_periods_of_a_new_calendar(lag: int, payouts: dict[str, Any]) -> None:

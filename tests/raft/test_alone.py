@@ -30,6 +30,7 @@ def expect(node: TinyNode, value: bytes) -> None:
     assert next(reply for reply in replies if not reply.startswith(b"-")) == b"$1\r\n%b\r\n" % value
 
 
+@pytest.mark.slow
 def test_writes_survive_the_leader_and_a_restart_from_a_snapshot(tmp_path: Path) -> None:
     settings = load_settings(Cluster(tmp_path).config, {})
     nodes = {node_id: TinyNode(node_id, settings=settings) for node_id in (1, 2, 3)}

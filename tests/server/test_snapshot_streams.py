@@ -239,6 +239,7 @@ def test_the_node_forgets_silent_clients(bench: ProductBench, store: SnapshotSto
     assert open_files(tmp_path) == 0
 
 
+@pytest.mark.slow
 def test_a_node_that_stops_closes_the_snapshots_that_clients_read(tmp_path: Path) -> None:
     nodes = Nodes(tmp_path, 1)
     nodes.start()

@@ -310,6 +310,7 @@ AS_A_CHANGE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", sample(ConcernCode))
 def test_both_interfaces_show_each_concern(
     desk: Desk, tess: Visitor, otto: Visitor, code: ConcernCode

@@ -81,6 +81,7 @@ def try_alone(net: Network, role: str, maker: str, seed: int, rounds: int) -> Lo
 PAIRS = [("operator", "treasurer"), ("operator", "operator"), ("treasurer", "treasurer")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("role", "maker"), sample(PAIRS))
 def test_no_sequence_of_forms_gives_one_user_a_new_file(net: Network, role: str, maker: str) -> None:
     user = try_alone(net, role, maker, seed=1, rounds=1 + examples(8))

@@ -41,6 +41,7 @@ def test_a_wrong_argument_fails_at_the_call(nodes: Nodes) -> None:
     assert read(node) == []
 
 
+@pytest.mark.slow
 def test_too_many_pending_calls_fail_at_the_call(nodes: Nodes) -> None:
     nodes.sections["limits"] = {"max_pending_requests": 5}
     node = nodes.start(1)
@@ -158,6 +159,7 @@ def test_a_hook_that_raises_is_logged(nodes: Nodes, caplog: pytest.LogCaptureFix
     assert "on_leadership(True)" in caplog.text
 
 
+@pytest.mark.slow
 def test_futures_end_while_apply_blocks(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
     entered = threading.Event()
     released = threading.Event()

@@ -69,6 +69,7 @@ def product_tree(nodes: Nodes) -> dict[str, Any]:
     return {"cluster": {"nodes": members}, "storage": storage, "database": {"enabled": False}}
 
 
+@pytest.mark.slow
 def test_only_the_raft_runs_in_the_users_process(nodes: Nodes, tmp_path: Path) -> None:
     nodes.size = 1
     config = tmp_path / "config.yaml"

@@ -117,6 +117,7 @@ def import_graph() -> dict[str, set[str]]:
     return graph
 
 
+@pytest.mark.slow
 def test_no_module_imports_itself_through_others() -> None:
     graph = import_graph()
     done: set[str] = set()

@@ -14,6 +14,10 @@ from __future__ import annotations
 from super_node.runtime.replies import Error
 
 NO_LEADER = Error("CLUSTERDOWN no leader is known and none was elected in time; the command was not executed")
+NOT_FOUNDED = Error(
+    "CLUSTERDOWN no leader is known: a new cluster starts once all nodes in cluster.nodes are running; the "
+    "command was not executed"
+)
 NOT_TAKEN = Error("CLUSTERDOWN the leader did not take the command in time; it was not executed")
 NOT_APPLIED = Error(
     "CLUSTERDOWN this node still has to apply its log, ask another one; the command was not executed"

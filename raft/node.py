@@ -78,16 +78,16 @@ from super_node.raft.failures import STOPPING
 from super_node.raft.housekeeping import Housekeeping
 from super_node.raft.inbox import Inbox
 from super_node.raft.meter import SAMPLE_INTERVAL_S
-from super_node.raft.opening import new_network, open_storage
+from super_node.raft.opening import check_may_take_part, new_network, open_storage
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import peer_addresses
 from super_node.raft.peers.messages import Forward, PeerMessage, Ping
 from super_node.raft.request import NEVER, Request
 from super_node.raft.state_machine import StateMachine
 from super_node.raft.status import NodeStatus
-from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.disk import Disk
-from super_node.raft.storage.errors import HungDiskError, StorageError
+from super_node.raft.storage.diverged import mark_diverged
+from super_node.raft.storage.errors import DivergedError, HungDiskError, StorageError
 from super_node.raft.threads import WORKER, NodeThreads
 from super_node.raft.worker.clock import Clock, SystemClock
 from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
@@ -101,6 +101,7 @@ from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import Stream
 from super_node.settings import Member, Settings, load_settings
+from super_node.settings.paths import check_data_dir, with_absolute_paths
 
 log = logging.getLogger(__name__)
 
@@ -136,8 +137,10 @@ class RaftNode:
         machine: StateMachine | None = None,
         on_leadership: Callable[[bool], object] | None = None,
     ) -> None:
-        self.settings = settings if settings is not None else load_settings("config.yaml")
-        self.member: Member = self.settings.member(node_id)
+        loaded = settings if settings is not None else load_settings("config.yaml")
+        self.member: Member = loaded.member(node_id)
+        check_data_dir(loaded, node_id)
+        self.settings = with_absolute_paths(loaded)
         self.node_id = node_id
         self.clock = clock or SystemClock()
         self.rng = rng or random.Random(hashlib.sha256(os.urandom(32) + b"%d" % node_id).digest())
@@ -696,9 +699,14 @@ class RaftNode:
         while True:
             self._services.measure()
             is_stopping = self._stopping.wait(SAMPLE_INTERVAL_S)
-            self._confirmed.save(self.confirmations.marks, self.parts.board.current.cluster_id)
+            self._save_confirmations()
             if is_stopping:
                 return
+
+    def _save_confirmations(self) -> None:
+        confirmations = self.confirmations
+        cluster_id = self.parts.board.current.cluster_id
+        self._confirmed.save(confirmations.marks, cluster_id, confirmations.committed_index)
 
     def watch_disk(self) -> None:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
@@ -727,6 +735,7 @@ class RaftNode:
         Raises StorageError if the data is unusable or not this node's, and OSError if a port is in use."""
         self.open()
         try:
+            check_may_take_part(self.settings, self.core.state, self._network)
             self._network.start()
             self._services.listen()
         except BaseException:
@@ -750,7 +759,7 @@ class RaftNode:
         with ExitStack() as opened:  # if a step fails, nothing stays open
             storage = open_storage(settings, self.node_id, self._disk, self._application.mode)
             opened.callback(storage.close)
-            confirmed = ConfirmedFile(settings.storage.node_dir(self.node_id))
+            confirmed = storage.confirmed
             self._confirmed = confirmed
             self.confirmations = Confirmations(
                 storage.identity.identity, confirmed.marks, syncs=settings.storage.fsync
@@ -861,7 +870,9 @@ class RaftNode:
             self.exit_code = 2 if other_release else 1
             self._stopping.set()
 
-        traceback = None if other_release else error
+        if isinstance(error, DivergedError):
+            mark_diverged(self.settings.storage.node_dir(self.node_id), error)
+        traceback = None if isinstance(error, (OtherReleaseError, DivergedError)) else error
         log.critical("fatal in thread %s, stopping: %s", thread, error, exc_info=traceback)
         if self._adapter is not None:  # end the calls now, because the user may call stop() much later
             self._adapter.lifecycle.on_fatal(error)

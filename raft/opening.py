@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from super_node.raft.core.state import CoreState
 from super_node.raft.modes import Mode
 from super_node.raft.peers.messages import ApplicationMessage
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.diverged import mark_diverged, refuse_if_diverged
+from super_node.raft.storage.errors import DivergedError
 from super_node.raft.storage.identity import Identity
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.worker.parts import OwningNode
@@ -31,6 +34,27 @@ def open_storage(settings: Settings, node_id: int, disk: Disk, mode: Mode) -> No
     )
 
 
+def check_may_take_part(settings: Settings, state: CoreState, network: PeerNetwork) -> None:
+    """Raise DivergedError if this node would harm the cluster. Call it before the network starts.
+
+    A node that has moved looks like a copy, except that its original has stopped. The node therefore dials
+    the address that the log records for it. It does not listen yet, so it cannot reach itself."""
+    directory = settings.storage.node_dir(state.node_id)
+    refuse_if_diverged(directory)
+
+    server = state.configuration.server(state.node_id)
+    if server is None or server.identity != state.identity:
+        return  # the cluster does not know this data directory yet, so a copy of it can do no harm
+    if network.peers.runs_at((server.host, server.raft_port), state.configuration.cluster_id):
+        error = DivergedError(
+            f"this data directory is a copy: node {server.id} is running at {server.host}:{server.raft_port} "
+            "with the same data. To move that node, stop it, and then copy its directory again. To create a "
+            "second cluster, restore a backup"
+        )
+        mark_diverged(directory, error)
+        raise error
+
+
 def new_network(
     node: OwningNode,
     identity: Identity,
@@ -52,6 +76,7 @@ def new_network(
         identity=identity.identity,  # the random id of this node's data directory
         # identity.json has a cluster id only if the directory was restored from a backup.
         restored=bool(identity.cluster_id),
+        founds_alone=[founder.id for founder in identity.founding] == [node.node_id],
         listen_on=cluster.listen or member.host,
         certificates=certificates,
         listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},

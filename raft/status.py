@@ -10,6 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from super_node.runtime.figures import Figures
+from super_node.runtime.formatting import numbered
 from super_node.runtime.node_names import node_label
 from super_node.runtime.program import VERSION
 from super_node.runtime.rules import FIRST
@@ -73,6 +74,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     # With `cluster.managed`, the learner whose promotion would make the number of voters even, if there is
     # one. It becomes a voter together with the next node that joins.
     waiting: tuple[int, ...] = ()
+    # Until a new cluster is founded, the founding nodes to which this node has no connection.
+    missing_founders: tuple[int, ...] = ()
     sites: dict[int, str] = {}  # application: the site names by node id, including former members
     silent: tuple[int, ...] = ()  # the peers that do not reply to this node's pings
     match: tuple[tuple[int, int], ...] = ()  # (peer id, matchIndex) on the leader; empty on other nodes
@@ -108,6 +111,14 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     def label(self, node_id: int | None, noun: str = "node") -> str:
         """Return a node's name for messages to an operator: see node_label."""
         return node_label(self.sites, node_id, noun)
+
+
+def describe_wait(missing_founders: tuple[int, ...]) -> str:
+    """Return the end of a sentence about a node with these `missing_founders`."""
+    return (
+        f"is waiting for {numbered('node', missing_founders)}: a new cluster starts once all nodes in "
+        "cluster.nodes are running. If the cluster is not new, this node lacks its data directory"
+    )
 
 
 def normal_lag_entries(round_trip_ms: float) -> float:

@@ -44,6 +44,7 @@ shared:
       members[].http_port: (integer) The port for HTTP
       voters: (array) The ids of the voting members, in ascending order
       learners: (array) The ids of the members that do not vote
+      missing_founders: (array) Until a new cluster is founded, the ids of the founding nodes that this node cannot reach
       waiting: (array) With `cluster.managed`, the id of the learner that gets its vote when the next machine joins
       sites: (object) The site names by node id, including those of former members
       sites.ID: (string) A node's site name

@@ -16,20 +16,14 @@ from super_node.raft.application import Services
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.request import NEVER
 from super_node.raft.state_machine import StateMachine
-from super_node.raft.storage.disk import Disk, replace_file
-from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.threads import WORKER
 from super_node.raft.worker.clock import Clock
-from super_node.raft.worker.digests import DivergedError
 from super_node.runtime.quiet_log import QuietLog
 from super_node.security.tls import Certificates, certificates_of
 from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
 
-# This file in the data directory prevents a start after the node's state has diverged from the majority's
-# state (raft/worker/digests.py). It contains the error message.
-DIVERGED_FILE = "diverged.txt"
 DAY_S = 86_400
 EXPIRES_SOON_S = 30 * DAY_S
 
@@ -45,7 +39,6 @@ class AdapterServices(Services):
     ) -> None:
         self._node_id = node_id
         self._settings = settings
-        self._diverged_file = settings.storage.node_dir(node_id) / DIVERGED_FILE
         self._clock = clock
         self._machine = machine
         self._calls = calls
@@ -60,8 +53,6 @@ class AdapterServices(Services):
                 f"a node was already started with this {type(self._machine).__name__}, and the log would be "
                 "applied to it twice: each start() requires a new RaftNode with a new machine"
             )
-        if self._diverged_file.exists():
-            raise StorageError(f"{self._diverged_file}: {self._diverged_file.read_text(encoding='utf-8')}")
 
         settings = self._settings
         self._certificates = certificates_of(settings.security.tls, self._node_id, settings.cluster.name)
@@ -108,13 +99,8 @@ class AdapterServices(Services):
             self._daily_log.warning("expiry", str(certificates.files.cert), text)
 
     def on_fatal(self, error: BaseException) -> None:
-        """Fail all later calls. If the state has diverged, prevent a supervisor from restarting the node."""
+        """Fail all later calls."""
         self._calls.close(f"has stopped after a fatal error: {error}")
-        if isinstance(error, DivergedError):
-            try:
-                replace_file(Disk(), self._diverged_file, str(error).encode())
-            except (StorageError, DiskFullError) as failure:
-                log.error("%s", failure)
 
     def prepare_stop(self) -> None:
         if threading.current_thread().name == WORKER:

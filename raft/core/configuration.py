@@ -78,6 +78,10 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         server = self.server(node_id)
         return "" if server is None else server.identity
 
+    def is_founded(self) -> bool:
+        """Return whether any voter's identity is recorded, which the cluster's first leader does."""
+        return any(self.identity_of(voter) for voter in self.voters)
+
     # --- changes, one server at a time (thesis 4.1) ---------------------------------------------------
 
     def with_learner(self, server: Server, *, promote: bool = False) -> Configuration:

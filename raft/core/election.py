@@ -3,6 +3,7 @@
 One rule goes beyond the paper. Raft assumes stable storage, so a server that has lost its disk must not vote.
 To detect such a loss, each data directory has a random id, its *identity*, which the leader records in the
 configuration. An election that takes place before any identity is recorded *founds* (creates) the cluster.
+It needs the votes of all voters, because a majority of empty servers may only have lost their disks.
 
 With *lease reads* (thesis 6.4.1), a leader serves reads without contacting a quorum. In return, each follower
 promises not to vote for some time after each heartbeat.
@@ -60,7 +61,7 @@ def may_vote_for_itself(state: CoreState, configuration: Configuration) -> bool:
     if recorded_identity or not state.identity:
         return recorded_identity == state.identity
 
-    return not state.founded and not any(configuration.identity_of(voter) for voter in configuration.voters)
+    return not state.founded and not configuration.is_founded()
 
 
 def start_pre_vote(state: CoreState) -> None:
@@ -95,7 +96,7 @@ def start_election(state: CoreState, *, transfer: bool = False) -> None:
 def _ask_for_votes(state: CoreState, term: int, *, pre_vote: bool, transfer: bool = False) -> None:
     last_index = state.log.last_index
     last_term = state.log.last_term
-    founding = not any(state.configuration.identity_of(voter) for voter in state.configuration.voters)
+    founding = not state.configuration.is_founded()
 
     for voter in state.configuration.voters:
         if voter != state.node_id:
@@ -227,13 +228,24 @@ def handle_request_vote_response(state: CoreState, sender: int, response: Reques
 
     # A delayed rejection does not cancel a vote that the sender has granted.
     state.votes[sender] = response.vote_granted or state.votes.get(sender, False)
-    if not state.configuration.has_quorum(voter for voter, granted in state.votes.items() if granted):
+    if not has_enough_votes(state):
         return
 
     if response.pre_vote:
         start_election(state)
     else:
         win_election(state)
+
+
+def has_enough_votes(state: CoreState) -> bool:
+    """Return whether a majority has voted for this node, or all voters if the election founds the cluster.
+
+    A server with the log of an existing cluster never votes for a founder, whose log is older."""
+    configuration = state.configuration
+    granted = {voter for voter, is_granted in state.votes.items() if is_granted}
+    if state.is_founding():
+        return granted.issuperset(configuration.voters)
+    return configuration.has_quorum(granted)
 
 
 def win_election(state: CoreState) -> None:

@@ -27,12 +27,15 @@ def change_configuration(state: CoreState, configuration: Configuration) -> int 
     under two conditions. The previous configuration must be committed, and an entry of the current term must
     be committed (Ongaro's correction of 2015). Otherwise a deposed leader's uncommitted configuration could
     return, and its quorum might not overlap with the quorum of this configuration.
+
+    The configuration that founds the cluster changes no quorum, so it need not wait for a commit.
     """
     if state.role is not Role.LEADER:
         return "this node is not the leader"
     if state.transfer_target is not None:
         return f"leadership is being handed over to node {state.transfer_target}"
-    if state.commit_index < state.term_first_index:
+    only_founds = state.is_founding() and configuration.voters == state.configuration.voters
+    if state.commit_index < state.term_first_index and not only_founds:
         return f"nothing of term {state.term} is committed yet"
     # `departing` is true until _finish_removal() has run, which can be just after the removal is committed.
     if state.configuration_index > state.commit_index or state.departing:

@@ -263,6 +263,17 @@ class CoreState:
         """The newest configuration that is known to be committed."""
         return self.configurations[0][1]
 
+    def is_founding(self) -> bool:
+        """Return whether the cluster has yet to be founded, as far as this node knows (see election.py).
+
+        A core that was created without an identity runs the bare algorithm, which has no founding."""
+        return bool(self.identity) and not self.configuration.is_founded()
+
+    def awaits_founders(self) -> bool:
+        """Return whether this node is a founder that has seen no leader and no existing cluster."""
+        is_voter = self.node_id in self.configuration.voters
+        return self.is_founding() and is_voter and self.leader_id is None and not self.founded
+
     def append(self, entries: Sequence[Entry]) -> None:
         """Append entries to the log. A configuration among them takes effect at once (thesis 4.1)."""
         self.log.append(entries)

@@ -46,6 +46,8 @@ class Confirmations:
         # This node's term and last log index. The worker updates them before any peer can learn of the new
         # values, so a peer's mark is never ahead of them on a healthy node.
         self.own = NO_MARK
+        # The last entry that this run knows to be committed and on this node's disk. 0 without fsync.
+        self.committed_index = 0
 
     def mark_of(self, identity: str) -> Mark:
         """Return the mark of the data directory with this identity, or NO_MARK."""
@@ -65,11 +67,14 @@ class Confirmations:
             self.marks = dict(list(marks.items())[-MAX_MARKS:])
 
     def note_replication(self, state: CoreState) -> None:
-        """On a leader, record the followers' marks. On a follower, record the leader's mark.
+        """Update `committed_index`. On a leader, record the followers' marks, and on a follower the leader's.
 
         The leader fsyncs an entry before it reads the replies that commit the entry. Every committed entry is
         therefore on the leader's disk, and a follower may use its commit index for the leader's mark.
         Followers learn each other's marks from the replies to pings."""
+        if self._syncs:
+            self.committed_index = min(state.commit_index, state.durable_index)
+
         identity_of = state.configuration.identity_of
         for peer, progress in state.progress.items():
             if progress.match_index:

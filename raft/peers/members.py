@@ -9,7 +9,9 @@ node was down. New guests are therefore admitted, but only while this node has n
 a guest at the address in the guest's Hello, in order to reply to it.
 
 A member may have moved, so it is dialed at up to three addresses: those in the log, in config.yaml, and in
-the member's own Hello. The handshake verifies that the right node has accepted the connection.
+the member's own Hello. The handshake verifies that the right node has accepted the connection. If config.yaml
+contradicts the log when this node starts, the log's address is not dialed. This node may be a part of a copy
+of the cluster, and the original would then be at that address.
 
 A node's *identity* is the random id of its data directory. A member that presents a different identity than
 the configuration records has lost its disk, and is refused. Peers.follow() describes the exceptions.
@@ -18,6 +20,7 @@ the configuration records has lost its disk, and is refused. Peers.follow() desc
 from __future__ import annotations
 
 import logging
+import socket
 import threading
 import time
 from collections.abc import Callable, Container, Mapping
@@ -29,7 +32,7 @@ from msgspec.structs import replace
 from super_node.raft.core.state import CoreState, Role
 from super_node.raft.modes import PRODUCT, Mode, describe_mode_mismatch, how_to_replace, mode_of
 from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.dialer import Dialer, Handover
+from super_node.raft.peers.dialer import CONNECT_TIMEOUT_S, Dialer, Handover
 from super_node.raft.peers.handshake import (
     NO_MARK,
     Address,
@@ -40,8 +43,10 @@ from super_node.raft.peers.handshake import (
     RefusedByPeerError,
     Welcome,
     introduce,
+    wrap_outgoing,
 )
 from super_node.raft.peers.links import PeerStatistics
+from super_node.raft.storage.errors import DivergedError
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import FIRST
@@ -81,14 +86,16 @@ class Peers:
         listed: Mapping[int, Address] | None = None,
         confirmations: Confirmations | None = None,
         restored: bool = False,
+        founds_alone: bool = False,
         dialed_in: Container[int] = (),
     ) -> None:
         """Record the members. Dialing begins only with start().
 
         `own` is the template for this node's Hello, without the fields about the recipient. `dialed_in`
         contains the ids of the peers that have an incoming connection. PeerNetwork describes `listed`,
-        `confirmations` and `restored`."""
+        `confirmations`, `restored` and `founds_alone`."""
         self._restored = restored
+        self._founds_alone = founds_alone and not restored
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
@@ -123,6 +130,7 @@ class Peers:
         self._retired: list[Dialer] = []  # the stopped dialers whose threads may still be running
         self._presented_identities: dict[int, str] = {}  # from each peer's latest handshake
         self._announced: dict[int, Address] = {}  # the address in each member's latest Hello
+        self._overridden: dict[int, Address] = {}  # the logged addresses that config.yaml contradicts
         self._statistics: dict[int, PeerStatistics] = {}
         self._next_expiry_s = 0.0
         self._running = False
@@ -132,8 +140,23 @@ class Peers:
         with self._lock:
             self._own = replace(self._own, raft_port=raft_port)
             self._running = True
-            for peer_id in self._members:
+            for peer_id, member in self._members.items():
+                logged = member.host, member.raft_port
+                if self._listed.get(peer_id, logged) != logged:
+                    self._overridden[peer_id] = logged
                 self._dial(peer_id, self._addresses(peer_id))
+
+    def runs_at(self, address: Address, cluster_id: str) -> bool:
+        """Return whether another process with this node's identity accepts connections at the address."""
+        hello = replace(self._own, to_id=self._own.from_id, cluster_id=cluster_id)
+        try:
+            with socket.create_connection(address, CONNECT_TIMEOUT_S) as sock:
+                introduce(wrap_outgoing(sock, self._certificates), hello)
+        except RefusedByPeerError as refusal:
+            return refusal.cause == "copy"
+        except (HandshakeError, OSError, ValueError):  # ValueError: the host name is invalid
+            pass
+        return False
 
     def set_members(self, members: Mapping[int, PeerAddress], cluster_id: str) -> None:
         """Replace the members. An entry for this node itself is ignored.
@@ -199,6 +222,9 @@ class Peers:
         """Return the Welcome for a Hello from the host `source`, or raise HandshakeError to refuse it.
 
         A non-member becomes a guest if guests are accepted. The handshake threads call this method."""
+        if self._is_second_cluster(hello):
+            self._on_fatal(threading.current_thread().name, _second_cluster_error(hello, self._mode))
+
         with self._lock:
             own = self._own
             if not self._running:
@@ -271,6 +297,13 @@ class Peers:
         check_rules(peer_id, welcome.newest_rules, self.rules)
         self._check_own_data(peer_id, welcome.confirmed)
         return welcome
+
+    def _is_second_cluster(self, hello: Hello) -> bool:
+        """Return whether this node has founded a cluster alone, although the dialer's cluster includes it."""
+        own = self._own
+        is_meant = hello.cluster == own.cluster and hello.to_id == own.from_id != hello.from_id
+        is_alone = self._founds_alone and not self._members
+        return is_meant and is_alone and not _cluster_ids_agree(hello.cluster_id, own.cluster_id)
 
     def _has_leader(self) -> bool:
         return self._leader_id is not None and not self._accepts_guests
@@ -453,7 +486,7 @@ class Peers:
 
         The sources are the Raft log (`logged`), config.yaml (`listed`) and the member's Hello (`announced`).
         The announced address comes first if another source confirms it. Otherwise the logged address comes
-        first."""
+        first, unless config.yaml has overridden it."""
         member = self._members[peer_id]
         logged = member.host, member.raft_port
         listed = self._listed.get(peer_id)
@@ -461,7 +494,11 @@ class Peers:
         if announced == logged:
             return (logged,)
 
-        candidates = (announced, logged) if announced == listed else (logged, announced, listed)
+        candidates: tuple[Address | None, ...] = (logged, announced, listed)
+        if self._overridden.get(peer_id) == logged:
+            candidates = (listed, announced)
+        elif announced == listed:
+            candidates = (announced, logged)
         return tuple(dict.fromkeys(address for address in candidates if address is not None))
 
     def _dial(self, peer_id: int, addresses: tuple[Address, ...]) -> None:
@@ -518,8 +555,8 @@ OUTDATED_DISK = "has less than it once confirmed, as after a return to an older 
 def check_hello(hello: Hello, own: Hello) -> None:
     """Raise HandshakeError unless the dialer belongs to this cluster, and has reached the node it intended.
 
-    The error's cause is "cluster", "target", "sender" or "identity". "identity" means that the dialer expects
-    a different data directory on this node."""
+    The error's cause is "cluster", "target", "copy", "sender" or "identity". "identity" means that the dialer
+    expects a different data directory on this node."""
     # The super node program and a program that uses Raft as a library must not connect.
     if mode_mismatch := describe_mode_mismatch(hello.cluster, own.cluster):
         text = f"node {hello.from_id} belongs to {mode_mismatch}, as node {own.from_id} does"
@@ -536,6 +573,9 @@ def check_hello(hello: Hello, own: Hello) -> None:
     if hello.to_id != own.from_id:
         text = f"the dialer expects node {hello.to_id}, but this is node {own.from_id}"
         raise HandshakeError("target", f"{text}: correct the addresses", hello.from_id)
+    if hello.identity and hello.identity == own.identity:
+        text = f"a copy of the data directory of node {own.from_id} was started, and must not join"
+        raise HandshakeError("copy", text, hello.from_id)
     if hello.from_id == own.from_id:
         text = f"two nodes claim to be node {own.from_id}: each needs a unique id"
         raise HandshakeError("sender", text, hello.from_id)
@@ -600,6 +640,15 @@ def reply_address(hello: Hello, source: str) -> tuple[str, int]:
 
     host = source if hello.host in _ANY_HOST else hello.host
     return host, hello.raft_port
+
+
+def _second_cluster_error(hello: Hello, mode: Mode) -> DivergedError:
+    """Return the error that stops a node whose config.yaml has made it found a cluster instead of joining."""
+    return DivergedError(
+        f"node {hello.to_id} has founded a cluster alone, but it belongs to the cluster of node "
+        f"{hello.from_id} at {hello.host}:{hello.raft_port}, which lacks every write that this node has "
+        f"accepted. List all members in its cluster.nodes, and {how_to_replace(mode, hello.to_id)}"
+    )
 
 
 def _outdated_record_error(recorder_id: int, node_id: int) -> HandshakeError:

@@ -66,6 +66,7 @@ class PeerNetwork:
         identity: str = "",
         cluster_id: str = "",
         restored: bool = False,
+        founds_alone: bool = False,
         listen_on: str = "",
         certificates: Certificates | None = None,
         listed: Mapping[int, Address] | None = None,
@@ -83,9 +84,10 @@ class PeerNetwork:
         run_id          Identifies this process to its peers. The default is a new random id.
         identity        The random id of this node's data directory.
         restored        Whether the `restore` command has created this node's data directory from a backup.
+        founds_alone    Whether this node is the only founding member in its data directory.
         listen_on       The address to listen on, if it differs from `host`, which the peers dial.
         certificates    The certificates for TLS, or None to run without TLS.
-        listed          The nodes' addresses in config.yaml. They are tried too, in case a member has moved.
+        listed          The nodes' addresses in config.yaml. They take precedence over those in `members`.
         confirmations   The term and the index that each peer has confirmed. The handshakes use them to detect
                         a disk that was restored to an older state (raft/peers/confirmations.py).
         message_types   The types of the application's own messages.
@@ -149,6 +151,7 @@ class PeerNetwork:
             listed=listed,
             confirmations=confirmations,
             restored=restored,
+            founds_alone=founds_alone,
             dialed_in=self._incoming,
         )
         self._acceptor: Acceptor | None = None

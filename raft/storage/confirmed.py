@@ -1,17 +1,20 @@
-"""The file `confirmed.json`, which stores the term and the index that each peer has confirmed to this node.
+"""The file `confirmed.json`, which stores how far the logs of this node and of its peers have come.
 
-Such a pair is a *mark*. If a peer later has a lower term or a shorter log than its mark, its disk was
-restored to an older state (raft/peers/confirmations.py). The marks are stored by *identity*, the random id of
-a node's data directory.
+A *mark* is the term and the index that a peer has confirmed to this node. If a peer later has a lower term or
+a shorter log than its mark, its disk was restored to an older state (raft/peers/confirmations.py). The marks
+are stored by *identity*, the random id of a node's data directory.
 
-    {"marks": {"identity of a data directory": [term, index], …}, "cluster_id": "…", "crc": CRC32C}
+    {"marks": {"identity of a data directory": [term, index], …, "own": [0, index]},
+     "cluster_id": "…", "crc": CRC32C}
+
+The index under "own" is the last entry that this node knew to be both committed and on its own disk. No crash
+shortens the log below that entry, so a shorter log is damaged (raft/storage/recovery.py).
 
 `cluster_id` is the cluster's random id, or "" until that id is committed. The Raft log also contains the id,
 but a starting node cannot tell from its log whether that entry is committed. `crc` covers the JSON of
 `marks`, followed by `cluster_id`.
 
-Raft does not depend on this file. If the file is missing, the node starts, and collects the marks again from
-its peers.
+Raft does not depend on this file. If the file is missing, the node starts, and collects the values again.
 """
 
 from __future__ import annotations
@@ -28,6 +31,7 @@ from super_node.raft.storage.errors import DiskFullError
 
 NAME = "confirmed.json"
 MAX_BYTES = 1 << 20
+OWN = "own"  # the key of this node's index among the marks
 Marks = dict[str, tuple[int, int]]  # (term, index) by the identity of a data directory
 
 log = logging.getLogger(__name__)
@@ -49,12 +53,13 @@ def _with_checksum(marks: Marks, cluster_id: str) -> Confirmed:
 class ConfirmedFile:
     """The file and its current content. Not thread-safe. The methods raise StorageError if the disk fails."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, disk: Disk | None = None) -> None:
         self._path = directory / NAME
         self.marks: Marks = {}
         self.cluster_id = ""
+        self.committed_index = 0  # the index under OWN
 
-        content = sync_and_read_file(Disk(), self._path, MAX_BYTES)
+        content = sync_and_read_file(disk or Disk(), self._path, MAX_BYTES)
         if content is None:
             return
 
@@ -62,17 +67,23 @@ class ConfirmedFile:
             stored = msgspec.json.decode(content, type=Confirmed)
             if stored == _with_checksum(stored.marks, stored.cluster_id):
                 self.marks = stored.marks
+                _, self.committed_index = self.marks.pop(OWN, (0, 0))
                 self.cluster_id = stored.cluster_id
                 return
         log.warning("%s: damaged, and rewritten: check the disk", self._path)
 
-    def save(self, marks: Marks, cluster_id: str) -> None:
-        """Write the file if the marks or the cluster id have changed.
+    def save(self, marks: Marks, cluster_id: str, committed_index: int = 0, disk: Disk | None = None) -> None:
+        """Write the file if its content has changed. If the disk is full, the old file stays.
 
-        An empty `cluster_id` keeps the saved id. If the disk is full, the old file stays."""
+        An empty `cluster_id` keeps the saved id, and a lower `committed_index` keeps the saved index."""
         cluster_id = cluster_id or self.cluster_id
-        if marks != self.marks or cluster_id != self.cluster_id:
-            with suppress(DiskFullError):
-                replace_file(Disk(), self._path, msgspec.json.encode(_with_checksum(marks, cluster_id)))
-                self.marks = marks
-                self.cluster_id = cluster_id
+        committed_index = max(committed_index, self.committed_index)
+        if (marks, cluster_id, committed_index) == (self.marks, self.cluster_id, self.committed_index):
+            return
+
+        content = _with_checksum(marks | {OWN: (0, committed_index)}, cluster_id)
+        with suppress(DiskFullError):
+            replace_file(disk or Disk(), self._path, msgspec.json.encode(content))
+            self.marks = marks
+            self.cluster_id = cluster_id
+            self.committed_index = committed_index

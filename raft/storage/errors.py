@@ -74,6 +74,12 @@ class IdentityError(StorageError):
     """The data directory belongs to another node or cluster, or its identity file is missing or unusable."""
 
 
+class DivergedError(StorageError):
+    """This node's data differs from the cluster's, so the node stops, and refuses to start again.
+
+    See raft/storage/diverged.py."""
+
+
 class DirectoryLockedError(StorageError):
     """Another process has the data directory open."""
 

@@ -46,6 +46,7 @@ class LogStore:
         fsync: bool = True,
         snapshot_index: int = 0,
         snapshot_term: int = 0,
+        committed_index: int = 0,
         disk: Disk | None = None,
         prepare_ahead: bool = True,
     ) -> None:
@@ -62,7 +63,9 @@ class LogStore:
         entry at that index, the log is discarded. Such a log remains when a crash interrupts the installation
         of a leader's snapshot (paper figure 13).
 
-        Raise CorruptLogError, FormatVersionError or StorageError on failure.
+        The snapshot or the log must reach `committed_index`, which was committed and durable earlier.
+
+        Raise DamageError, FormatVersionError or StorageError on failure.
         """
         if segment_bytes < HEADER_SIZE + RECORD_OVERHEAD:
             raise ValueError(f"segment_bytes {segment_bytes} has no room for a record")
@@ -76,7 +79,7 @@ class LogStore:
         self._failure: StorageError | None = None
 
         recovery = Recovery(disk, directory, snapshot_index, snapshot_term)
-        recovery.run(fsync)
+        recovery.run(fsync, committed_index)
         # The oldest entry that can be read. In an empty log, this is the index after the snapshot's.
         self.first_index = recovery.base_index + 1
         self.last_index = recovery.last_index  # In an empty log, this is first_index - 1.

@@ -3,8 +3,9 @@
 1. The lock, which keeps a second process out.
 2. The identity file, which names the node that owns the directory.
 3. The hard state, which is the term and the vote.
-4. The snapshots.
-5. The log.
+4. The confirmed indexes, which include how far the log must reach.
+5. The snapshots.
+6. The log.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from pathlib import Path
 
 from super_node.raft.core.configuration import ConfigurationFormatError, Server, decode_configuration
 from super_node.raft.core.effects import HardState
+from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DamageError
 from super_node.raft.storage.hard_state import HardStateFile
@@ -30,6 +32,7 @@ class NodeStorage:
     _lock: DirectoryLock
     identity: Identity
     _hard_state: HardStateFile
+    confirmed: ConfirmedFile
     snapshots: SnapshotStore
     log: LogStore
 
@@ -65,6 +68,7 @@ class NodeStorage:
             identity = check_identity(directory, cluster, node_id, founding=founding, disk=disk)
             hard_state = HardStateFile(directory, disk)
             hard_state.load()
+            confirmed = ConfirmedFile(directory, disk)
 
             snapshots = SnapshotStore.open(directory, cluster, disk=disk)
             snapshot = snapshots.latest()
@@ -74,6 +78,7 @@ class NodeStorage:
                 fsync=fsync,
                 snapshot_index=0 if snapshot is None else snapshot.index,
                 snapshot_term=0 if snapshot is None else snapshot.term,
+                committed_index=confirmed.committed_index,
                 disk=disk,
                 prepare_ahead=prepare_ahead,
             )
@@ -89,7 +94,7 @@ class NodeStorage:
             lock.release()
             raise
 
-        return cls(lock, identity, hard_state, snapshots, log)
+        return cls(lock, identity, hard_state, confirmed, snapshots, log)
 
     @property
     def hard_state(self) -> HardState:

@@ -2,7 +2,8 @@
 
 A *torn tail* consists of records whose write a crash has interrupted. Any other damage is an error. To tell
 the two apart, each record and segment header has the field `synced`: the last index known to be durable when
-it was written. The section "Recovery" in raft/storage/record.py specifies the details.
+it was written. The section "Recovery" in raft/storage/record.py specifies the details. For the last records,
+which no later record vouches for, the evidence is the committed index in raft/storage/confirmed.py.
 """
 
 from __future__ import annotations
@@ -12,9 +13,9 @@ from array import array
 from dataclasses import dataclass
 from pathlib import Path
 
-from super_node.raft.storage import segments
+from super_node.raft.storage import confirmed, segments
 from super_node.raft.storage.disk import Disk, read_part
-from super_node.raft.storage.errors import CorruptLogError, FormatVersionError, StorageError
+from super_node.raft.storage.errors import CorruptLogError, DamageError, FormatVersionError, StorageError
 from super_node.raft.storage.record import (
     HEADER_SIZE,
     VERSION,
@@ -60,17 +61,20 @@ class Recovery:
         self.durable_index = 0  # the highest index that a `synced` field in the files proves durable
         self.torn_tail: str | None = None  # a description of the torn tail that was truncated
 
-    def run(self, fsync: bool) -> None:
+    def run(self, fsync: bool, committed_index: int) -> None:
         """Verify the log, truncate a torn tail, and reconcile the log with the snapshot.
 
-        If `fsync` is true, also make the remaining records durable. On failure, raise CorruptLogError,
-        FormatVersionError or StorageError. After an error, no file stays open.
+        If `fsync` is true, also make the remaining records durable. The snapshot or the log must reach
+        `committed_index`. On failure, raise DamageError, FormatVersionError or StorageError. After an error,
+        no file stays open.
         """
         try:
             self._list_files()
             fault = self._verify()
             if fault is not None:
                 self._raise_if_corrupt(fault)
+            self._raise_if_shortened(committed_index)
+            if fault is not None:
                 self._truncate_torn_tail(fault)
 
             self._reconcile_with_snapshot()
@@ -206,6 +210,19 @@ class Recovery:
             if position > fault.file and self._check_header(later_path, blob, first_index) >= fault.bad_index:
                 proof = f"the header of {later_path.name} shows that it had been synced to disk"
                 raise CorruptLogError(path, fault.offset, f"{fault.reason}; {proof}")
+
+    def _raise_if_shortened(self, committed_index: int) -> None:
+        """Raise DamageError if the snapshot and the valid records end before `committed_index`.
+
+        Damage to the end of the log also removes the later records that _raise_if_corrupt() looks for."""
+        last_index = max(self._snapshot_index, self.segments[-1].last_index if self.segments else 0)
+        if last_index < committed_index:
+            raise DamageError(
+                f"{self._directory}: the log ends at entry {last_index}, but {confirmed.NAME} shows that it "
+                f"had the committed entries up to {committed_index}. The files were left as they are. Only "
+                f"if no other node or backup has those writes, delete {confirmed.NAME} to continue without "
+                "them. Otherwise replace this node"
+            )
 
     def _truncate_torn_tail(self, fault: _Fault) -> None:
         """Delete the segments after the fault, newest first, and then truncate the fault's segment."""

@@ -29,7 +29,7 @@ from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.core import RaftCore
 from super_node.raft.modes import PRODUCT, Mode
 from super_node.raft.peers.messages import DigestReport
-from super_node.raft.storage.errors import NoSnapshotError
+from super_node.raft.storage.errors import DivergedError, NoSnapshotError
 from super_node.raft.worker.child import ChildResult, Job, fork_result
 from super_node.raft.worker.interfaces import Network
 from super_node.raft.worker.thread_job import ThreadJob
@@ -49,10 +49,6 @@ _SUCCEEDED = b"+"
 _FAILED = b"-"
 
 Fork = Callable[[Callable[[], bytes]], Job]
-
-
-class DivergedError(Exception):
-    """This node's state differs from the state of a majority. The node must stop."""
 
 
 class DigestComparison:

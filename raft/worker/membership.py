@@ -110,6 +110,11 @@ class Membership:
         if state.role is not Role.LEADER:
             return
 
+        # The identities precede every command in the log. Once a write is acknowledged, a majority therefore
+        # has them, and no election needs all founding nodes any more.
+        if state.is_founding():
+            self._record_identities(now)
+
         self.reply_if_committed()
         # Wait until the previous change is committed and a removal is finished (`departing`). Also wait until
         # this leader has committed an entry of its own term, because an earlier leader's change may be

@@ -23,6 +23,7 @@ from super_node.raft.failures import (
     NO_LEADER,
     NOT_A_MEMBER,
     NOT_APPLIED,
+    NOT_FOUNDED,
     NOT_TAKEN,
     RULES_PENDING,
     STOPPING,
@@ -211,7 +212,7 @@ class Requests:
         if not self.is_member():
             return NOT_A_MEMBER
         if self._state.leader_id is None:
-            return NO_LEADER
+            return NOT_FOUNDED if self._state.awaits_founders() else NO_LEADER
         if request.lacking_rules:  # the rules version was too old for the request's commands
             # RULES_PENDING means that a retry will help. UNKNOWN_COMMAND means that nodes need an upgrade.
             has_risen = self._machine.rules > request.lacking_rules

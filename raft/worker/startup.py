@@ -105,7 +105,7 @@ def describe_difference(
     if not details:
         return None
     if in_file.keys() == in_log.keys():
-        return f"{'; '.join(details)}: nodes dial both, and the leader records where each one is found"
+        return f"{'; '.join(details)}: this node dials the address in config.yaml, so correct it if it is old"
     return (
         f"config.yaml lists {_ids(in_file)}, the cluster's log has {_ids(in_log)} ({'; '.join(details)}): "
         f"the log decides; change members with {mode.add} / {mode.remove}"

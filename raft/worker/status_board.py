@@ -16,7 +16,7 @@ from super_node.raft.core.state import CoreOptions, CoreState, Role
 from super_node.raft.modes import how_to_replace
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import OUTDATED_DISK
-from super_node.raft.status import NodeStatus, Timing
+from super_node.raft.status import NodeStatus, Timing, describe_wait
 from super_node.raft.worker.clock import LogClock
 from super_node.raft.worker.digests import DigestComparison
 from super_node.raft.worker.interfaces import Network
@@ -68,6 +68,7 @@ class StatusBoard:
         self._has_responded = has_responded
         self._inputs: object = None  # the values from which `current` was built
         self._leader: int | None = None  # the last known leader
+        self._logged_founders: tuple[int, ...] = ()  # the missing founders in the latest warning
         self._members: tuple[Configuration, tuple[Member, ...]] | None = None  # the cache of _members_of
         self.current: NodeStatus  # set by publish()
 
@@ -82,8 +83,14 @@ class StatusBoard:
         pending = self._requests.pending()
         match = tuple((peer, progress.match_index) for peer, progress in state.progress.items())
         refusal = self._refusal()
+        missing_founders = self._missing_founders()
         clocks = self._log_clock.ahead_s()
         application_fields = self._application.status_fields()
+
+        # Before its first election timeout, a new node may still learn that it joins an existing cluster.
+        if state.role is Role.PRE_CANDIDATE and missing_founders not in ((), self._logged_founders):
+            self._logged_founders = missing_founders
+            _logger.warning("node %d %s", state.node_id, describe_wait(missing_founders))
 
         # Stop if nothing has changed since the last call.
         inputs = (
@@ -108,6 +115,7 @@ class StatusBoard:
             pending,
             match,
             refusal,
+            missing_founders,
             clocks,
             application_fields,
         )
@@ -146,6 +154,7 @@ class StatusBoard:
             voters=configuration.voters,
             learners=configuration.learners,
             waiting=_waiting_learners(configuration, silent) if self._settings.cluster.managed else (),
+            missing_founders=missing_founders,
             silent=silent,
             match=match,
             last_digest_index=self._digests.agreed_index,
@@ -161,6 +170,14 @@ class StatusBoard:
             heard=tuple(heard for heard in self._pings.heard if configuration.has(heard.peer)),
         )
         self.current = replace(status, **application_fields)
+
+    def _missing_founders(self) -> tuple[int, ...]:
+        """Return the nodes whose absence keeps a new cluster from electing its first leader."""
+        state = self._state
+        if not state.awaits_founders():
+            return ()
+        peers = state.configuration.peers(state.node_id)
+        return tuple(peer for peer in peers if not self._network.connected(peer))
 
     def _refusal(self) -> str:
         """Return why the other nodes permanently reject this node, and the fix. Normally return "".

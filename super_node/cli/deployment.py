@@ -7,6 +7,7 @@ from pathlib import Path
 
 from super_node.cli.options import command_line
 from super_node.settings import SERVICE_CONFIG, ConfigError, Settings, is_loopback, is_loopback_uri
+from super_node.settings.paths import has_files
 
 _UNIT_FOLDERS = (Path("/etc/systemd/system"), Path("/usr/lib/systemd/system"))
 UNIT = "super-node@.service"
@@ -45,14 +46,6 @@ def give_to_node(path: Path, settings: Settings) -> None:
         for _, folders, files, descriptor in os.fwalk(path):
             for name in (*folders, *files):
                 os.chown(name, owner.st_uid, owner.st_gid, dir_fd=descriptor, follow_symlinks=False)
-
-
-def has_files(directory: Path) -> bool:
-    """Whether the directory has, or may have, any file."""
-    try:
-        return any(directory.iterdir())
-    except OSError as error:  # a failing disk may well have some
-        return not isinstance(error, FileNotFoundError | NotADirectoryError | PermissionError)
 
 
 def require_managed_data(settings: Settings, node_id: int, config: Path) -> None:

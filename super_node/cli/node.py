@@ -12,12 +12,11 @@ import signal
 import time
 from contextlib import suppress
 from ipaddress import ip_address
-from pathlib import Path
 from queue import Empty
 from threading import Thread
 from typing import Protocol
 
-from super_node.cli.deployment import has_files, require_managed_data
+from super_node.cli.deployment import require_managed_data
 from super_node.cli.options import command_line
 from super_node.cli.process import (
     NodeSignals,
@@ -44,8 +43,8 @@ from super_node.settings import (
     Settings,
     ambiguities,
     load_settings,
-    meant_path,
 )
+from super_node.settings.paths import check_data_dir
 
 # A full collection pauses all threads, so Python starts one only very rarely. Assembly.refresh runs one each
 # minute, unless the state is large.
@@ -94,7 +93,7 @@ def run(options: argparse.Namespace) -> int:
         variable = "SUPER_NODE_DATABASE__URI"
         given_by = f"environment variable {variable}" if variable in os.environ else source
         raise ConfigError("", str(error), given_by) from None
-    check_data_dir(settings, node_id, options.config)
+    check_data_dir(settings, node_id)
     require_managed_data(settings, node_id, options.config)
     if not os.access(settings.storage.node_dir(node_id), os.F_OK):  # its first start
         check_address(settings, node_id, source)
@@ -114,24 +113,6 @@ def run(options: argparse.Namespace) -> int:
     replace = command_line(options.config, "replace", "--id", str(node_id))
     node, upkeep = _new_node(node_id, settings, source)
     return supervise(node, upkeep, signals, replace)
-
-
-def check_data_dir(settings: Settings, node_id: int, config: Path) -> None:
-    """Raises ConfigError if the node would begin empty, while it has data where data_dir may be meant too."""
-    directory = settings.storage.node_dir(node_id)
-    if has_files(directory):
-        return
-    named = (directory, Path(meant_path(settings.storage.data_dir), directory.name))
-    for base in (Path(), config.parent, config.resolve().parent):
-        for other in ((base / name).absolute() for name in named):
-            if has_files(other):
-                raise ConfigError(
-                    "storage.data_dir",
-                    f"node {node_id} would start empty in {directory.absolute()}, but it has data in "
-                    f"{other}. Set data_dir: {other.parent} to use that data, or data_dir: "
-                    f"{directory.absolute().parent} to start empty",
-                    str(config),
-                )
 
 
 def check_address(settings: Settings, node_id: int, source: str) -> None:

@@ -23,7 +23,7 @@ from typing import Any
 import msgspec
 
 from super_node.cli.deployment import give_to_node, require_known_members, service_of, start_line
-from super_node.cli.node import check_address, check_data_dir
+from super_node.cli.node import check_address
 from super_node.cli.options import add_config, add_json, whole_number
 from super_node.cli.output import ended_by_sigterm, failed, print_json, tell_step
 from super_node.raft.core.configuration import Server
@@ -48,6 +48,7 @@ from super_node.runtime.formatting import numbered
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.sockets import try_port
 from super_node.settings import Member, SecuritySettings, Settings, load_settings
+from super_node.settings.paths import check_data_dir
 
 RETRY_S = 30.0  # for one change of the members, whatever happens to the leader meanwhile
 
@@ -69,7 +70,7 @@ class Replaced(msgspec.Struct, frozen=True):
 def replace(settings: Settings, node_id: int, config: Path, tell: Callable[[str], None]) -> Replaced:
     """Does the five steps, and calls tell(what was done) after each. Raises ReplaceError, ConfigError."""
     directory = settings.storage.node_dir(node_id).absolute()
-    check_data_dir(settings, node_id, config)
+    check_data_dir(settings, node_id)
     _check_stopped(settings, node_id, directory, config)
     others = _find_others(settings, node_id)
     tell(f"node {node_id} is stopped, and there is a quorum without it: {_named(others)}")

@@ -350,7 +350,7 @@ class LoggingSettings(Section, frozen=True):
     format: Literal["text", "json"] = "text"
 
 
-class Settings(Section, frozen=True, dict=True):  # settings/written.py uses the dict
+class Settings(Section, frozen=True, dict=True):  # written.py and paths.py use the dict
     """Everything in config.yaml; `Settings()` is the shipped file."""
 
     cluster: ClusterSettings = ClusterSettings()

@@ -19,6 +19,7 @@ from super_node.settings.conflicts import conflicts
 from super_node.settings.files import parse_yaml, read_yaml
 from super_node.settings.keys import ConfigError, Member, RaftMember, Settings
 from super_node.settings.managed import completed
+from super_node.settings.paths import record_origin
 from super_node.settings.values import WRONG, Reading, all_keys, bare, choices, meant_key, scalar, shown
 from super_node.settings.written import record_omitted
 
@@ -64,7 +65,7 @@ def load_settings(
     settings = _checked(tree, reading, check_security)
     if settings.cluster.managed:
         settings = completed(settings, Path(path).absolute().parent)
-    return record_omitted(settings, tree)
+    return record_origin(record_omitted(settings, tree), Path(path))
 
 
 def settings_from(

@@ -32,7 +32,7 @@ SECRETS = (
     "notify.alerts",
     "notify.heartbeat_url",
 )
-_PATHS = (
+PATH_KEYS = (
     "storage.data_dir",
     "backup.dir",
     "checks.ca",
@@ -150,7 +150,7 @@ class Reading:
         self.refuse(prefix + name, problem)
 
     def _text(self, text: str, key: str) -> Any:
-        if key in _PATHS:
+        if key in PATH_KEYS:
             return self._located(self._path(text, key), key)
         if key == "security.login.secret" and text != _trimmed(text):
             self.warn(
@@ -237,7 +237,7 @@ def scalar(given: Any, kind: inspect.Type, key: str) -> Any:
             with suppress(ValueError):
                 return read(text)
         case inspect.StrType() if not isinstance(given, bool):
-            if key in _PATHS or key == "security.login.secret":
+            if key in PATH_KEYS or key == "security.login.secret":
                 text = str(given)
             elif is_host:
                 text = re.sub(r"^\[(.*:.*)\]\Z", r"\1", text)
@@ -317,7 +317,7 @@ def _wanted(kind: inspect.Type, key: str) -> str:
 def shown(given: Any, key: str) -> str:
     """A value for a message. One in place of a section, or that runs into the next line, may be secret."""
     if given is None:
-        return "no value" + ("; the home directory is ~/" if key in _PATHS else "")
+        return "no value" + ("; the home directory is ~/" if key in PATH_KEYS else "")
     if isinstance(given, list | tuple):
         return f"a list of {len(given)}"
     if isinstance(given, Mapping):

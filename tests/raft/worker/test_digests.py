@@ -14,6 +14,7 @@ from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.state import Role
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.messages import DigestReport, Ping
+from super_node.raft.storage.errors import DivergedError
 from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome
 from super_node.raft.worker.digests import (
@@ -21,7 +22,6 @@ from super_node.raft.worker.digests import (
     ComputedDigest,
     DigestComparison,
     Digester,
-    DivergedError,
     fork,
 )
 from super_node.runtime.invariants import InvariantError

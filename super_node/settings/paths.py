@@ -1,0 +1,93 @@
+"""Keeps a node with its files, wherever its process is started and however the working directory changes.
+
+A relative path in config.yaml means a path below the working directory in which the file was loaded.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from super_node.settings.keys import ConfigError, Settings
+from super_node.settings.values import PATH_KEYS, meant_path
+
+_ATTRIBUTE = "_origin"
+
+
+class _Origin(NamedTuple):
+    """Where settings were loaded. Like the omitted keys in written.py, this is no field of Settings."""
+
+    config: Path  # as it was given
+    working_directory: Path
+
+
+def record_origin(settings: Settings, config: Path) -> Settings:
+    """Record in newly loaded settings their file and the current working directory, and return them."""
+    vars(settings)[_ATTRIBUTE] = _Origin(config, Path.cwd())
+    return settings
+
+
+def with_absolute_paths(settings: Settings) -> Settings:
+    """Return a copy of the settings whose paths do not depend on the working directory."""
+    origin = vars(settings).get(_ATTRIBUTE)
+    base = Path.cwd() if origin is None else origin.working_directory
+
+    anchored = replace(settings)
+    for key in PATH_KEYS:
+        anchored = _anchor(anchored, key, base)
+    vars(anchored).update(vars(settings))
+    return anchored
+
+
+def _anchor(section: Any, key: str, base: Path) -> Any:
+    """Return the section with the path at the dotted `key` made absolute."""
+    name, _, inner_key = key.partition(".")
+    value = getattr(section, name)
+    if inner_key:
+        return replace(section, **{name: _anchor(value, inner_key, base)})
+    return replace(section, **{name: value and str(base / value)})
+
+
+def check_data_dir(settings: Settings, node_id: int) -> None:
+    """Raise ConfigError if the node would start empty, although it may have data in another directory.
+
+    With a relative `storage.data_dir`, a node starts empty only in the folder of its configuration file. In
+    any other folder, a first start cannot be distinguished from a start in the wrong place."""
+    origin: _Origin | None = vars(settings).get(_ATTRIBUTE)
+    if origin is None:
+        return
+    configured = settings.storage.node_dir(node_id)
+    directory = origin.working_directory / configured
+    if has_files(directory):
+        return
+
+    config = origin.working_directory / origin.config
+    config_folders = (config.parent, config.resolve().parent)
+    problem = f"node {node_id} would start empty in {directory}"
+    for base in (origin.working_directory, *config_folders):
+        for name in (configured, Path(meant_path(settings.storage.data_dir), configured.name)):
+            other = base / name
+            if has_files(other):
+                problem += (
+                    f", but it has data in {other}. Set data_dir: {other.parent} to use that data, or "
+                    f"data_dir: {directory.parent} to start empty"
+                )
+                raise ConfigError("storage.data_dir", problem, str(origin.config))
+
+    is_beside_config = origin.working_directory in [folder.resolve() for folder in config_folders]
+    if not configured.is_absolute() and not is_beside_config:
+        problem += (
+            ", which depends on the working directory. Set data_dir to the absolute path of the cluster's "
+            f"data, or for a new node, start the program in {config.parent}"
+        )
+        raise ConfigError("storage.data_dir", problem, str(origin.config))
+
+
+def has_files(directory: Path) -> bool:
+    """Return whether the directory has, or may have, any file."""
+    try:
+        return any(directory.iterdir())
+    except OSError as error:  # a failing disk may well have some
+        return not isinstance(error, FileNotFoundError | NotADirectoryError | PermissionError)

@@ -170,6 +170,14 @@ class SnapshotStore:
         self._latest = info
         return info
 
+    def give_up_latest(self, reason: str) -> None:
+        """Stop using the newest snapshot, because it is damaged.
+
+        latest() is then None until the next snapshot, which may cover the same entry and replace the file."""
+        if self._latest is not None:
+            self._damaged[self._latest.index] = CorruptSnapshotError(self._latest.path, 0, reason)
+            self._latest = None
+
     def discard_unfinished(self) -> None:
         """Remove the temporary file that a failed writer has left. Raise StorageError if the disk fails."""
         with _as_storage_error(self._directory, "remove an unfinished snapshot"):

@@ -32,7 +32,6 @@ from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
 from super_node.raft.core.snapshots import needs_snapshot
 from super_node.raft.core.state import CoreState
-from super_node.raft.storage.errors import CorruptSnapshotError
 from super_node.raft.storage.snapshots import RawReader, SnapshotInfo, SnapshotStore
 from super_node.raft.worker.interfaces import Network
 
@@ -95,6 +94,9 @@ class SnapshotSender:
     def __init__(self, state: CoreState, store: SnapshotStore, network: Network) -> None:
         self.chunk_bytes = MAX_CHUNK
         self.repeat_ms = REPEAT_MS
+        # A peer has discarded what it had received of the newest snapshot, perhaps because the file is
+        # damaged. Snapshots (raft/worker/snapshots.py) clears this flag, and verifies the file.
+        self.was_discarded = False
         self._state = state
         self._store = store
         self._network = network
@@ -142,6 +144,9 @@ class SnapshotSender:
         if message.wanted == stream.wanted:
             return
 
+        if message.wanted == 0 and stream.info == self._store.latest():
+            self.was_discarded = True
+
         acknowledges_chunk = stream.wanted < message.wanted <= stream.sent
         # Start over with one chunk if the offset has jumped, or if the peer has the whole file.
         if not acknowledges_chunk or message.wanted == stream.info.bytes:
@@ -160,7 +165,7 @@ class SnapshotSender:
         return min((stream.info.index for stream in self._streams.values()), default=None)
 
     def close(self) -> None:
-        """Close all snapshot files, because the node stops."""
+        """End all transfers, and close their files. advance() begins the transfers again."""
         while self._streams:
             _, stream = self._streams.popitem()
             stream.reader.close()
@@ -192,9 +197,8 @@ class SnapshotSender:
         info = stream.info
         offset = stream.sent
         size = min(size, self.chunk_bytes, info.bytes - offset)
-        data = stream.reader.read_at(offset, size)
-        if len(data) != size:
-            raise CorruptSnapshotError(info.path, offset + len(data), f"it has had {info.bytes} bytes")
+        # A file that has shrunk is padded. The peer then refuses it, like a file with any other damage.
+        data = stream.reader.read_at(offset, size).ljust(size, b"\0")
 
         stream.in_flight.append((offset + size, now))
         stream.sent_ms = now

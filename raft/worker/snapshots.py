@@ -9,6 +9,9 @@ Once a snapshot is durable, the log is removed up to the *previous* snapshot, on
 newest snapshot turns out to be damaged, the node can then start from the previous snapshot and the log. Also,
 a follower that was briefly unreachable still finds its entries.
 
+If a follower discards the snapshot that it was sent, this node verifies its own file. A damaged file is
+replaced by a new snapshot of the state in memory.
+
 If a command has erased data that must not remain anywhere, a *purge* removes that data from the disk: the
 node takes two snapshots in a row. It needs two, because it keeps the previous snapshot and the log after that
 snapshot.
@@ -18,13 +21,19 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
+from itertools import islice
 
 from super_node.raft.application import ReplicatedMachine
 from super_node.raft.request import NEVER, Request
-from super_node.raft.storage.errors import NoSnapshotError, StorageError
-from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.storage.errors import (
+    CorruptSnapshotError,
+    FormatVersionError,
+    NoSnapshotError,
+    StorageError,
+)
+from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
 from super_node.raft.worker.applier import Applier
 from super_node.raft.worker.child import ChildResult, Job, Outcome, take_snapshot, write_snapshot
 from super_node.raft.worker.interfaces import Log
@@ -53,6 +62,7 @@ LOG_BYTES = 64 << 20
 POLL_MS = 20.0  # how often a running job is polled
 COMPACT_EVERY_MS = 20.0  # the pause between removing two log files; each removal fsyncs the directory
 RETRY_MS = 60_000.0  # the pause after a failure that is not fatal, unless a client requests a snapshot
+CHUNKS_PER_STEP = 16  # how much of a snapshot one call of advance() verifies; a chunk has up to 256 KiB
 
 Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], Job]
 
@@ -106,6 +116,8 @@ class Snapshots:
         self._cooldown_until = 0.0
         self._compact_to = 0  # the entries up to this index may be removed; 0 if no compaction is pending
         self._compact_at = 0.0
+        self._verifying: tuple[SnapshotInfo, Iterator[bytes]] | None = None  # with its unverified chunks
+        self._is_damaged = False  # the newest snapshot is damaged, and has not been replaced yet
         self._noted_erasure = 0  # the latest `erased_index` that _note_erasure has handled
         self._purge_to = 0  # snapshots are due until the log can be removed up to here; 0 without a purge
 
@@ -125,7 +137,10 @@ class Snapshots:
         """Whether advance() may have something to do."""
         is_working = self.child is not None or self._compact_to > 0
         has_erasure = self.erased_index > self._noted_erasure or self._is_purge_due()
-        return is_working or has_erasure or bool(self._waiters) or self._is_log_long(in_cooldown=False)
+        is_suspect = self._sender.was_discarded or self._verifying is not None or self._is_damaged
+        if is_working or has_erasure or is_suspect:
+            return True
+        return bool(self._waiters) or self._is_log_long(in_cooldown=False)
 
     def take(self, request: Request) -> None:
         """Request a snapshot. The request gets OK once a snapshot on disk covers all entries applied now."""
@@ -142,6 +157,8 @@ class Snapshots:
             self._poll(self.child, now)
         if self.erased_index > self._noted_erasure:
             self._note_erasure(self.erased_index)
+        if self._sender.was_discarded or self._verifying is not None:
+            self._verify()
         if self.child is None and self._is_due(now):
             self._begin(now)
         if self._compact_to and now >= self._compact_at:
@@ -159,11 +176,14 @@ class Snapshots:
 
     def next_deadline(self) -> float:
         """Return the monotonic time at which advance() has work, or NEVER if only new entries cause work."""
+        if self._verifying is not None:
+            return 0.0
         poll_at = NEVER if self.child is None else self._poll_at
         return min(poll_at, self._compact_at) if self._compact_to else poll_at
 
     def close(self) -> None:
         """Cancel a running snapshot and remove its file. Idempotent. Raise StorageError if the disk fails."""
+        self._verifying = None  # closes the file
         child = self.child
         self.child = None
         if child is not None:
@@ -177,7 +197,28 @@ class Snapshots:
             return True
         if now < self._retry_at:
             return False
-        return self._is_purge_due() or self._is_log_long(in_cooldown=now < self._cooldown_until)
+        if self._is_damaged or self._is_purge_due():
+            return True
+        return self._is_log_long(in_cooldown=now < self._cooldown_until)
+
+    def _verify(self) -> None:
+        """Verify the next chunks of the newest snapshot. Reading all at once could delay the heartbeats."""
+        self._sender.was_discarded = False
+        info = self._store.latest()
+        if info is None:
+            return
+
+        try:
+            if self._verifying is None or self._verifying[0] != info:
+                self._verifying = (info, self._store.open_chunks(info))
+            if len(list(islice(self._verifying[1], CHUNKS_PER_STEP))) < CHUNKS_PER_STEP:
+                self._verifying = None
+        except (CorruptSnapshotError, FormatVersionError) as error:
+            log.error("replacing the damaged snapshot of entry %d; check the disk (%s)", info.index, error)
+            self._verifying = None
+            self._is_damaged = True
+            self._store.give_up_latest(str(error))
+            self._sender.close()
 
     def _note_erasure(self, index: int) -> None:
         """Begin a purge if a file may still contain the data that the entry at `index` has erased.
@@ -270,6 +311,7 @@ class Snapshots:
             pause_s * 1000,
         )
 
+        self._is_damaged = False
         self._retry_at = 0.0
         self._work_covered = self._work_at_start
         self._cooldown_until = now + COOLDOWN_DURATIONS * 1000 * outcome.seconds

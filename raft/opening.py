@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
+from threading import current_thread
 
 from super_node.raft.core.state import CoreState
-from super_node.raft.modes import Mode
+from super_node.raft.modes import Mode, how_to_replace, mode_of
+from super_node.raft.peers.handshake import Hello
 from super_node.raft.peers.messages import ApplicationMessage
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.storage.disk import Disk
@@ -65,6 +68,8 @@ def new_network(
     """Return the node's network. It neither listens nor connects until its start() is called."""
     cluster = node.settings.cluster
     member = node.settings.member(node.node_id)
+    # A restored node is a second cluster on purpose, so the old cluster's nodes must not stop it.
+    is_lone_founder = [founder.id for founder in identity.founding] == [member.id] and not identity.cluster_id
     return PeerNetwork(
         node.node_id,
         identity.cluster,
@@ -76,10 +81,21 @@ def new_network(
         identity=identity.identity,  # the random id of this node's data directory
         # identity.json has a cluster id only if the directory was restored from a backup.
         restored=bool(identity.cluster_id),
-        founds_alone=[founder.id for founder in identity.founding] == [node.node_id],
+        on_second_cluster=partial(_stop_second_cluster, on_fatal) if is_lone_founder else None,
         listen_on=cluster.listen or member.host,
         certificates=certificates,
         listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},
         confirmations=node.confirmations,
         message_types=message_types,
     )
+
+
+def _stop_second_cluster(on_fatal: Callable[[str, BaseException], None], hello: Hello) -> None:
+    """Stop a node that has founded a cluster instead of joining one, because it lists only itself."""
+    fix = how_to_replace(mode_of(hello.cluster), hello.to_id)
+    error = DivergedError(
+        f"node {hello.to_id} has founded a cluster alone, but it belongs to the cluster of node "
+        f"{hello.from_id} at {hello.host}:{hello.raft_port}, which lacks every write that this node has "
+        f"accepted. List all members in its cluster.nodes, and {fix}"
+    )
+    on_fatal(current_thread().name, error)

@@ -1827,6 +1827,7 @@ commands:
       voters: (string) The ids of the voting members, separated by commas
       learners: (string) The ids of the members that do not vote, separated by commas
       waiting: (string) With `cluster.managed`, the id of the learner that gets its vote when the next machine joins; otherwise empty
+      missing_founders: (string) Until a new cluster is founded, the ids of the founding nodes that this node cannot reach, separated by commas
       sites: (string) JSON that maps node ids to site names
       silent: (string) The ids of the peers that do not answer this node's pings, separated by commas
       priority:

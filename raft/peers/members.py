@@ -46,7 +46,6 @@ from super_node.raft.peers.handshake import (
     wrap_outgoing,
 )
 from super_node.raft.peers.links import PeerStatistics
-from super_node.raft.storage.errors import DivergedError
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import FIRST
@@ -86,16 +85,16 @@ class Peers:
         listed: Mapping[int, Address] | None = None,
         confirmations: Confirmations | None = None,
         restored: bool = False,
-        founds_alone: bool = False,
+        on_second_cluster: Callable[[Hello], None] | None = None,
         dialed_in: Container[int] = (),
     ) -> None:
         """Record the members. Dialing begins only with start().
 
         `own` is the template for this node's Hello, without the fields about the recipient. `dialed_in`
         contains the ids of the peers that have an incoming connection. PeerNetwork describes `listed`,
-        `confirmations`, `restored` and `founds_alone`."""
+        `confirmations`, `restored` and `on_second_cluster`."""
         self._restored = restored
-        self._founds_alone = founds_alone and not restored
+        self._on_second_cluster = on_second_cluster
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
@@ -222,8 +221,8 @@ class Peers:
         """Return the Welcome for a Hello from the host `source`, or raise HandshakeError to refuse it.
 
         A non-member becomes a guest if guests are accepted. The handshake threads call this method."""
-        if self._is_second_cluster(hello):
-            self._on_fatal(threading.current_thread().name, _second_cluster_error(hello, self._mode))
+        if self._on_second_cluster is not None and self._is_second_cluster(hello):
+            self._on_second_cluster(hello)
 
         with self._lock:
             own = self._own
@@ -299,11 +298,10 @@ class Peers:
         return welcome
 
     def _is_second_cluster(self, hello: Hello) -> bool:
-        """Return whether this node has founded a cluster alone, although the dialer's cluster includes it."""
+        """Return whether this node is alone in its cluster, although the dialer's cluster includes it."""
         own = self._own
         is_meant = hello.cluster == own.cluster and hello.to_id == own.from_id != hello.from_id
-        is_alone = self._founds_alone and not self._members
-        return is_meant and is_alone and not _cluster_ids_agree(hello.cluster_id, own.cluster_id)
+        return is_meant and not self._members and not _cluster_ids_agree(hello.cluster_id, own.cluster_id)
 
     def _has_leader(self) -> bool:
         return self._leader_id is not None and not self._accepts_guests
@@ -640,15 +638,6 @@ def reply_address(hello: Hello, source: str) -> tuple[str, int]:
 
     host = source if hello.host in _ANY_HOST else hello.host
     return host, hello.raft_port
-
-
-def _second_cluster_error(hello: Hello, mode: Mode) -> DivergedError:
-    """Return the error that stops a node whose config.yaml has made it found a cluster instead of joining."""
-    return DivergedError(
-        f"node {hello.to_id} has founded a cluster alone, but it belongs to the cluster of node "
-        f"{hello.from_id} at {hello.host}:{hello.raft_port}, which lacks every write that this node has "
-        f"accepted. List all members in its cluster.nodes, and {how_to_replace(mode, hello.to_id)}"
-    )
 
 
 def _outdated_record_error(recorder_id: int, node_id: int) -> HandshakeError:

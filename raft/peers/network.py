@@ -66,7 +66,7 @@ class PeerNetwork:
         identity: str = "",
         cluster_id: str = "",
         restored: bool = False,
-        founds_alone: bool = False,
+        on_second_cluster: Callable[[Hello], None] | None = None,
         listen_on: str = "",
         certificates: Certificates | None = None,
         listed: Mapping[int, Address] | None = None,
@@ -84,7 +84,7 @@ class PeerNetwork:
         run_id          Identifies this process to its peers. The default is a new random id.
         identity        The random id of this node's data directory.
         restored        Whether the `restore` command has created this node's data directory from a backup.
-        founds_alone    Whether this node is the only founding member in its data directory.
+        on_second_cluster   Called if this node has no peers, and another cluster dials it as its member.
         listen_on       The address to listen on, if it differs from `host`, which the peers dial.
         certificates    The certificates for TLS, or None to run without TLS.
         listed          The nodes' addresses in config.yaml. They take precedence over those in `members`.
@@ -151,7 +151,7 @@ class PeerNetwork:
             listed=listed,
             confirmations=confirmations,
             restored=restored,
-            founds_alone=founds_alone,
+            on_second_cluster=on_second_cluster,
             dialed_in=self._incoming,
         )
         self._acceptor: Acceptor | None = None

@@ -300,6 +300,7 @@ def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
         "voters": _ids(status.voters),
         "learners": _ids(status.learners),
         "waiting": _ids(status.waiting),
+        "missing_founders": _ids(status.missing_founders),
         "sites": json.dumps(status.sites),
         "silent": _ids(status.silent),
         "priority": status.priority,

@@ -59,6 +59,7 @@ class ClusterFacts(msgspec.Struct, frozen=True, kw_only=True):
     nodes: Sequence[NodeFacts]
     cut_off: Sequence[tuple[Member, Sequence[int]]] = ()
     no_leader: str | None
+    missing_founders: Sequence[int] = ()
     rules: int
     database_state: str
     database_lag: int
@@ -140,6 +141,15 @@ def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
             text="The cluster's state is unknown",
             detail="the login is rejected, but the cluster may be healthy",
             fix="Correct security.login in config.yaml or in the environment",
+        )
+    elif cluster.no_leader is not None and cluster.missing_founders:
+        missing = node_labels(sites, cluster.missing_founders)
+        yield Problem(
+            code=Code.NO_LEADER,
+            text=f"The new cluster is waiting for {missing}",
+            detail="it elects its first leader once all nodes in cluster.nodes are running",
+            fix=f"Start {missing}, and make sure that all nodes reach each other. If the cluster is not new, "
+            "stop the waiting nodes, and give them their data directories back",
         )
     elif cluster.no_leader is not None:
         yield Problem(

@@ -118,6 +118,13 @@ class ClusterReport(msgspec.Struct, frozen=True):
         return [each for each in self.problems if each.code in codes]
 
     @property
+    def missing_founders(self) -> list[int]:
+        """The nodes for which a new cluster waits. Empty if any node has been part of a cluster."""
+        if any(each.number("last_log_index") and not each.ids("missing_founders") for each in self.nodes):
+            return []
+        return sorted({node for each in self.nodes for node in each.ids("missing_founders")})
+
+    @property
     def leader_report(self) -> NodeReport | None:
         """The report of the leader, if it has a quorum."""
         return next((each for each in self.nodes if each.member.id == self.leader), None)
@@ -300,6 +307,7 @@ def _cluster_facts(cluster: ClusterReport, *, managed: ManagedMachine | None) ->
         nodes=list(nodes.values()),
         cut_off=_cut_off(cluster.nodes),
         no_leader=cluster.problem,
+        missing_founders=cluster.missing_founders,
         sites=cluster.sites,
         managed=managed,
         rules=max((each.number("rules") or FIRST for each in cluster.nodes), default=FIRST),

@@ -115,6 +115,7 @@ def _cluster_facts(
     return ClusterFacts(
         nodes=[_node_facts(status, member.id, metrics_by_node.get(member.id)) for member in status.members],
         no_leader=no_leader,
+        missing_founders=status.missing_founders,
         rules=status.rules,
         database_state=leader_metrics.database_state if settings.database.enabled else "disabled",
         database_lag=status.database_lag,

@@ -54,7 +54,9 @@ def requests(core: RaftCore, pre_vote: bool) -> RequestVote:
     if pre_vote:
         core.tick(TIMEOUT_MAX)
     else:
-        core.receive(3, RequestVoteResponse(core.state.term + 1, True, True), TIMEOUT_MAX)
+        granted = RequestVoteResponse(core.state.term + 1, True, True)
+        for voter in (1, 3):
+            core.receive(voter, granted, TIMEOUT_MAX)
     return next(message for peer, message in take(core) if peer == 1 and isinstance(message, RequestVote))
 
 

@@ -85,3 +85,56 @@ def test_a_copy_of_a_node_is_refused_while_the_node_is_connected(net: SimpleName
             dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=elsewhere)
     drive([one], lambda: one.broken)
     dial_raw(one.address, 2, 1, identity="two", host=HOST, raft_port=elsewhere).close()
+
+
+def test_an_address_that_config_yaml_contradicts_is_not_dialed(
+    net: SimpleNamespace, listener: socket.socket
+) -> None:
+    """In a copy of a cluster, the log's address leads to the original."""
+    a, b = free_ports(2)
+    original = members({2: listener.getsockname()[1]})
+    one = net.make(1, {1: a}, members=original, listed={2: (HOST, b)})
+    drive([one], lambda: one.refused)
+
+    two = net.make(2, {1: a, 2: b})
+    drive([one, two], lambda: one.connected(2))
+    listener.setblocking(False)
+    with pytest.raises(BlockingIOError):
+        listener.accept()
+
+
+def test_an_address_that_the_log_receives_later_is_dialed(net: SimpleNamespace) -> None:
+    a, logged, listed, new, nowhere = free_ports(5)
+    one = net.make(1, {1: a, 2: logged}, listed={2: (HOST, listed)})
+    two = net.make(2, {1: nowhere, 2: new})
+    one.peers.set_members(members({2: new}), "")
+    drive([one, two], lambda: one.connected(2))
+
+
+@pytest.mark.parametrize(("identity", "is_copy"), [("same", True), ("empty", False)])
+def test_only_the_same_data_directory_at_the_old_address_is_an_original(
+    net: SimpleNamespace, identity: str, is_copy: bool
+) -> None:
+    old, new = free_ports(2)
+    net.make(1, {1: old}, identity=identity)
+    moved = net.make(1, {1: new}, identity="same")
+    assert moved.peers.runs_at((HOST, old), "") is is_copy
+
+
+@pytest.mark.parametrize(
+    ("peers", "hello", "is_second_cluster"),
+    [
+        ((), {"cluster_id": "other"}, True),
+        ((3,), {"cluster_id": "other"}, False),
+        ((), {"cluster_id": ""}, False),
+    ],
+)
+def test_only_a_node_without_peers_yields_to_another_cluster(
+    net: SimpleNamespace, peers: tuple[int, ...], hello: dict[str, str], is_second_cluster: bool
+) -> None:
+    calls: list[object] = []
+    ports = dict(zip((1, *peers), free_ports(2), strict=False))
+    one = net.make(1, ports, cluster_id="own", on_second_cluster=calls.append)
+    with pytest.raises(RefusedByPeerError):
+        dial_raw(one.address, 2, 1, **hello)
+    assert bool(calls) is is_second_cluster

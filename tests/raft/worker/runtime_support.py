@@ -381,9 +381,11 @@ class Bench:
         self.turn(after_ms=self.state.options.election_timeout_max_ms + 1)
         if self.state.role is not Role.LEADER:
             assert self.state.role is Role.PRE_CANDIDATE
-            self.turn((2, RequestVoteResponse(self.state.term + 1, True, True)))
+            voters = self.state.configuration.peers(1) if self.state.is_founding() else (2,)
+            self.turn(*((voter, RequestVoteResponse(self.state.term + 1, True, True)) for voter in voters))
             assert self.state.role is Role.CANDIDATE
-            self.turn((2, RequestVoteResponse(self.state.term, True)), *with_last_vote)
+            votes = [(voter, RequestVoteResponse(self.state.term, True)) for voter in voters]
+            self.turn(*votes, *with_last_vote)
         assert self.state.role is Role.LEADER
 
     def settle(self) -> None:

@@ -331,11 +331,19 @@ def test_a_lost_leader_does_not_know_what_became_of_its_change() -> None:
     assert forward.commands == [add(5).encode().split()], "the next leader is asked"
 
 
+def test_the_first_leader_records_the_identities_before_any_command() -> None:
+    """Else the loss of that leader after an acknowledged write could leave a majority unable to elect."""
+    servers = tuple(Server(i, "127.0.0.1", 7100 + i, 7200 + i, 7300 + i) for i in (1, 2, 3))
+    bench = Bench(founding=Configuration((1, 2, 3), servers=servers), identity="disk-1")
+    bench.network.heard = {2: "disk-2", 3: "disk-3"}
+    bench.win()
+    assert [entry.kind for entry in bench.storage.log.stored][:2] == [EntryKind.NOOP, EntryKind.CONFIGURATION]
+    assert [each.identity for each in bench.state.configuration.servers] == ["disk-1", "disk-2", "disk-3"]
+
+
 def test_identities_and_the_clusters_name_are_recorded_when_first_heard() -> None:
     bench = elected(recorded=False)
     bench.network.heard = {2: "disk-2"}
-    bench.turn()
-    assert bench.state.configuration.cluster_id == "", "nothing before the term's first commit"
     acknowledge(bench, 2)
     configuration = bench.state.configuration
     assert configuration.cluster_id != ""

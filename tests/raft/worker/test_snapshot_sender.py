@@ -13,7 +13,6 @@ from super_node.raft.core.messages import (
     RequestVote,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.storage.errors import CorruptSnapshotError
 from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
 from super_node.raft.worker.snapshot_sender import FORGET_MS, REPEAT_MS, SnapshotSender
 from tests.raft.worker.install_support import (
@@ -220,8 +219,11 @@ def test_who_is_no_member_any_more_gets_nothing(sending: Sending) -> None:
     assert sending.chunks() == [] and sending.disk.open_files == []
 
 
-def test_a_file_that_was_cut_stops_the_leader_loudly(sending: Sending) -> None:
+def test_a_file_that_was_cut_is_sent_to_its_end_and_then_suspected(sending: Sending) -> None:
     sending.pulled_to(CHUNK)
     del sending.disk.names[sending.info.path].content[6 * CHUNK + 1 :]
-    with pytest.raises(CorruptSnapshotError, match=f"byte {6 * CHUNK + 1}"):
-        sending.pull(6 * CHUNK)
+    (chunk,) = sending.pull(6 * CHUNK)
+    assert chunk.data[1:] == bytes(CHUNK - 1)
+    assert not sending.sender.was_discarded
+    sending.pull(0)
+    assert sending.sender.was_discarded

@@ -371,8 +371,8 @@ configuration:
     A node exits if its digest differs from the majority's, for example because of faulty memory. Raise this value if
     computing a digest takes more than 1% of the interval.
   storage.data_dir: >-
-    If a node finds no data there but finds data next to the configuration file, it reports the mismatch and does not
-    start.
+    With a relative path, a node without data starts only in the folder of the configuration file, so that a start
+    in the wrong folder does not create a new cluster.
   storage.snapshot_every_entries: >-
     One entry holds all commands that arrived within a few milliseconds. A node takes a snapshot sooner if the entries
     are large, or would take long to replay. After a snapshot, the log is compacted up to the previous snapshot. `RAFT

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
+from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.security.authority import make_certificate
 from super_node.security.tls import node_name
 from tests.proof.chaos.clients import REFUSED, Link, LostError, code_of
@@ -176,16 +177,6 @@ def own_name_is_loopback(cluster: Machines, _scene: Scene) -> None:
 # --- members and leaders ----------------------------------------------------------------------------------
 
 
-@mishap("start node")
-def late_founder(cluster: Machines, _scene: Scene) -> None:
-    """Nodes 1 and 2 have founded the cluster; its leader dies, and node 3 starts for the first time."""
-    eventually(lambda: all(cluster.info(n)["cluster_id"] for n in (1, 2)), "a founded cluster", 30)
-    cluster.crash(cluster.leader())
-    cluster.start(3)
-    cluster.start(int(cluster.said(r"start node (\d+)", 3)[1]))
-    cluster.typed.append("start node")
-
-
 @mishap()
 def remove_after_transfer(cluster: Machines, scene: Scene) -> None:
     """One node is dead, and a leader that has just taken over is told to remove the other living one."""
@@ -243,6 +234,27 @@ def disk_emptied(cluster: Machines, scene: Scene) -> None:
     shutil.rmtree(cluster.data(node))
     cluster.start(node)
     cluster.replace_as_told(node)
+
+
+@mishap(REPLACE, "cannot vote")
+def majority_emptied(cluster: Machines, scene: Scene) -> None:
+    """After a power cut, two nodes start before the third, and without their volumes, which return later."""
+    intact, *empty = scene.rng.sample(cluster.ids, 3)
+    eventually(lambda: ConfirmedFile(cluster.data(intact)).cluster_id, "the saved cluster id")
+    for node in cluster.ids:
+        cluster.crash(node)
+    for node in empty:
+        shutil.move(cluster.data(node), cluster.home(node) / "volume")
+    cluster.start(*empty)
+    cluster.said(f"is waiting for node {intact}", *empty)
+    cluster.start(intact)
+    cluster.said("its data directory is new", *empty)
+
+    for node in empty:
+        cluster.crash(node)
+        shutil.rmtree(cluster.data(node))
+        shutil.move(cluster.home(node) / "volume", cluster.data(node))
+    cluster.start(*empty)
 
 
 @mishap(*EXPECTED["rot"])

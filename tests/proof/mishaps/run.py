@@ -16,7 +16,6 @@ from tests.proof.chaos.run import Options, Run
 from tests.proof.mishaps.kinds import MISHAPS
 from tests.proof.mishaps.machines import DISKS, Machines, means
 
-FIRST = "late-founder"  # it can only happen to a new cluster
 MIX, MIX_S = "mix", 6.0  # several faults at a time
 FAULTS = [kind for kind in nemesis.KINDS if kind not in (*MISHAPS, "shrink")]  # shrink follows each grow
 NEEDS: dict[str, str | None] = {
@@ -33,11 +32,11 @@ def possible() -> list[str]:
 
 
 def draw(seed: int, kinds: Sequence[str], count: int) -> list[str]:
-    """So many mishaps in random order: each kind once before any comes again, FIRST at the start alone."""
-    rng, others = random.Random(seed), [kind for kind in kinds if kind != FIRST]
-    found = [FIRST] if FIRST in kinds else []
-    while others and len(found) < count:
-        found += rng.sample(others, len(others))
+    """So many mishaps in random order: each kind once before any comes again."""
+    rng = random.Random(seed)
+    found: list[str] = []
+    while kinds and len(found) < count:
+        found += rng.sample(kinds, len(kinds))
     return found[:count]
 
 
@@ -73,13 +72,11 @@ class MishapRun(Run):
         disks, lease_reads = "full" in self.options.kinds, self.options.lease_reads
         cluster = Machines(self.directory, self.network, mongo_port, disks=disks, lease_reads=lease_reads)
         stack.callback(cluster.stop)
-        founders = (1, 2) if self._kind == FIRST else cluster.ids
-        cluster.start(*founders)
-        cluster.ready(*founders)
+        cluster.start(*cluster.ids)
+        cluster.ready(*cluster.ids)
         cluster.leader()
-        if self._kind != FIRST:
-            cluster.founded()
-            cluster.wait_until_back()
+        cluster.founded()
+        cluster.wait_until_back()
         return cluster
 
     def _round(self, seconds: float) -> None:

@@ -6,9 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.proof.mishaps.run import FIRST, NEEDS, MishapRun, draw, possible
+from tests.proof.mishaps.run import NEEDS, MishapRun, draw, possible
 
-SHORT = (FIRST, "all-moved", "remove-after-transfer", "set-back", "own-name-is-loopback", "too-many-clients")
+SHORT = (
+    "majority-emptied",
+    "all-moved",
+    "remove-after-transfer",
+    "set-back",
+    "own-name-is-loopback",
+    "too-many-clients",
+)
 
 
 @pytest.mark.process
@@ -32,4 +39,3 @@ def test_a_seed_decides_the_order_and_a_hundred_have_every_kind() -> None:
     drawn = draw(7, list(NEEDS), 100)
     assert drawn == draw(7, list(NEEDS), 100) != draw(8, list(NEEDS), 100)
     assert len(drawn) == 100 and set(drawn) == set(NEEDS)
-    assert FIRST not in drawn[1:]

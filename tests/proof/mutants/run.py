@@ -40,6 +40,8 @@ STAGES = {
     "machine": ("tests/machine", "tests/server"),
     "clients": ("tests/clients", "tests/server"),
     "raft/peers": ("tests/raft/peers",),
+    "raft/opening.py": ("tests/raft/adapter/test_one_history.py",),
+    "settings/paths.py": ("tests/raft/adapter/test_one_history.py",),
     "raft/node.py": (
         "tests/raft/worker/test_loop.py",
         "tests/raft/test_node.py",

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from super_node import main
 from super_node.remote.link import fields
 from tests.support.cluster import ADDRESS, Cluster, running
 from tests.support.waiting import eventually
@@ -52,18 +53,17 @@ def test_one_moves_and_only_its_own_config_says_so(tmp_path: Path) -> None:
         assert cluster.execute(moved, "GET", "k") == "v"
 
 
-def test_a_late_founder_and_the_one_that_is_left_say_whom_they_wait_for(tmp_path: Path) -> None:
+def test_a_new_cluster_says_whom_it_waits_for(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     cluster = Cluster(tmp_path)
     try:
         cluster.start(1, 2)
-        eventually(lambda: all(cluster.info(n)["cluster_id"] for n in (1, 2)), "a founded cluster", 30)
-        dead = cluster.leader()
-        cluster.kill(dead)
+        eventually(lambda: all("is waiting for node 3" in cluster.log_of(n) for n in (1, 2)), "advice", 20)
+        assert main(["status", "--config", str(cluster.config)]) == 1
+        assert "The new cluster is waiting for node 3" in capsys.readouterr().out
+
         cluster.start(3)
-        eventually(
-            lambda: all(f"start node {dead}" in cluster.log_of(n) for n in cluster.alive()), "advice", 20
-        )
-        cluster.start(dead)
-        assert cluster.execute(3, "SET", "k", "v", idempotent=True)
+        assert cluster.execute(cluster.leader(), "SET", "k", "v", idempotent=True)
+        cluster.kill(cluster.leader())
+        assert cluster.execute(cluster.leader(), "GET", "k") == "v"
     finally:
         cluster.stop()

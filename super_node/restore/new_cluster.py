@@ -38,7 +38,6 @@ from super_node.restore.verification import LoadedFile
 from super_node.runtime.progress import Advance, Stage
 from super_node.runtime.rules import Rules
 from super_node.settings import Settings
-from super_node.settings.paths import check_data_dir
 
 
 class _Recovered(NamedTuple):
@@ -145,15 +144,14 @@ def _now_ms(machine: Machine) -> int:
 
 
 def _targets(file: Path, settings: Settings, *, is_drill: bool) -> dict[int, Path]:
-    """Return the nodes' directories. Raises RestoreError or ConfigError if the settings forbid it."""
+    """Return the nodes' directories. Raises RestoreError if the settings do not allow this restore."""
     if is_drill and (settings.notify.embedded or settings.notify.heartbeat_url):
         raise RestoreError(
             "a drill must notify nobody: remove notify.embedded and notify.heartbeat_url from its "
             "config.yaml and environment"
         )
     targets = {member.id: settings.storage.node_dir(member.id) for member in settings.cluster.nodes}
-    for node_id, directory in targets.items():
-        check_data_dir(settings, node_id)  # else the nodes might not find what was restored
+    for directory in targets.values():
         directories.check_free(directory, file)
     return targets
 

@@ -17,10 +17,10 @@ import super_node.cli.node
 
 @pytest.fixture
 def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A file in etc/, seen from elsewhere/. A node that passes its checks ends with 0 instead of starting."""
+    """A file in etc/, beside elsewhere/. A node that passes its checks ends with 0 instead of starting."""
     for name in ("etc", "elsewhere"):
         (tmp_path / name).mkdir()
-    monkeypatch.chdir(tmp_path / "elsewhere")
+    monkeypatch.chdir(tmp_path / "etc")
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     for name in ("check_address", "configure_logging", "NodeSignals", "supervise"):
         monkeypatch.setattr(super_node.cli.node, name, lambda *_: 0)
@@ -46,7 +46,7 @@ def test_a_node_does_not_begin_empty_while_it_has_data_elsewhere(
     tmp_path: Path, config: Path, capsys: pytest.CaptureFixture[str], data_dir: str, data: str, empty: str
 ) -> None:
     (tmp_path / empty).mkdir(parents=True, exist_ok=True)
-    assert start(config, f"storage: {{data_dir: {data_dir}}}") == 0
+    os.chdir(tmp_path / "elsewhere")
     (tmp_path / data / "node-1/log").mkdir(parents=True)
     assert start(config, f"storage: {{data_dir: {data_dir}}}") == 2
     cure = f"data_dir: {tmp_path / data} "
@@ -54,7 +54,19 @@ def test_a_node_does_not_begin_empty_while_it_has_data_elsewhere(
     assert start(config, f"storage: {{{cure}}}") == 0
 
 
+@pytest.mark.parametrize("command", [["--id", "1"], ["replace", "--id", "1"], ["restore", "a.backup"]])
+def test_a_relative_data_directory_is_created_only_beside_the_file(
+    config: Path, capsys: pytest.CaptureFixture[str], command: list[str]
+) -> None:
+    config.write_text("")
+    os.chdir("../elsewhere")
+    assert super_node.main([*command, "--config", str(config)]) == 2
+    assert "depends on the working directory" in capsys.readouterr().err
+    assert not list(Path().iterdir())
+
+
 def test_data_in_the_working_directory_counts_first(config: Path) -> None:
+    os.chdir("../elsewhere")
     for folder in (Path(), config.parent):
         (folder / "data/node-1/log").mkdir(parents=True)
     assert start(config, "") == 0
@@ -73,6 +85,7 @@ def test_each_mistake_of_the_users_file_has_a_line(config: Path, capsys: pytest.
 def test_replace_makes_no_second_data_directory(config: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (config.parent / "data/node-1/log").mkdir(parents=True)
     config.write_text("storage: {data_dir: data}")
+    os.chdir("../elsewhere")
     assert super_node.main(["replace", "--id", "1", "--config", str(config)]) == 2
     assert "storage.data_dir" in capsys.readouterr().err
 

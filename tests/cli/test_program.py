@@ -52,7 +52,7 @@ from tests.support.waiting import eventually
         (
             "{storage: {data_dir: old}, security: {insecure: true, users_file: users.acl}}",
             None,
-            "config.yaml: security.users_file: users.acl:2: ",
+            "config.yaml: security.users_file: FOLDER/users.acl:2: ",
         ),
         (
             "{cluster: {listen: 192.0.2.1}, security: {insecure: true}}",
@@ -78,7 +78,7 @@ def test_settings_that_cannot_be_used_are_named_without_secrets_and_exit_2(
     code = super_node.main(["--id", "1"])
     out, errors = capsys.readouterr()
     assert (code, out) == (2, "")
-    assert errors.splitlines()[-1].startswith(f"super_node.py: {told}")
+    assert errors.splitlines()[-1].replace(str(tmp_path), "FOLDER").startswith(f"super_node.py: {told}")
     assert "hunter2" not in errors
 
 

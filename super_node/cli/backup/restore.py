@@ -17,6 +17,7 @@ from super_node.restore.restored import Restored
 from super_node.runtime.formatting import listed
 from super_node.runtime.program import PROGRAM
 from super_node.settings import Settings, is_loopback, load_settings
+from super_node.settings.paths import check_data_dir
 
 
 def add_overrule(parser: argparse.ArgumentParser) -> None:
@@ -64,6 +65,8 @@ def run(options: argparse.Namespace) -> int:
     """Prints what was made and what to do next; 0, or 1 with one line on stderr. Raises ConfigError."""
     settings = load_settings(options.config)
     settings.cluster.require_all_ports(str(options.config))
+    for member in settings.cluster.nodes:
+        check_data_dir(settings, member.id)  # else the nodes might not find what is restored
     # The storage logs repairs, which reading a survivor's directory does not make.
     logging.getLogger("super_node.raft.storage").setLevel(logging.CRITICAL)
     paid = None if options.backup_only or options.drill else options.paid

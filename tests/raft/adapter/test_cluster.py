@@ -298,12 +298,12 @@ def test_nodes_use_tls_and_watch_their_certificates(
     caplog.set_level(logging.INFO)
     certs = nodes.directory / "certs"
     make_ca(certs, "super-node")
-    for node_id in (1, 2):
+    for node_id in (1, 2, 3):
         certify_node(certs, "super-node", node_id, "127.0.0.1")
     files = {"cert": f"{certs}/node-{{id}}.pem", "key": f"{certs}/node-{{id}}.key", "ca": f"{certs}/ca.pem"}
     nodes.sections["security"] = {"tls": files}
-    nodes.start(1)
-    write(nodes.start(2), "a")
+    nodes.start_all()
+    write(nodes[2], "a")
     assert read(nodes[1]) == ["a"]
 
     for file in certs.glob("node-1.*"):
@@ -313,6 +313,7 @@ def test_nodes_use_tls_and_watch_their_certificates(
     eventually(lambda: "the changed certificate is in use" in caplog.text, "the renewal")
     eventually(lambda: "node-1.pem: expires in" in caplog.text, "the warning")
 
+    nodes.stop(3)
     del nodes.sections["security"]
     nodes.start(3)
     eventually(lambda: "node 3 connects without TLS" in caplog.text, "the refusal")

@@ -50,6 +50,7 @@ def test_too_many_pending_calls_fail_at_the_call(nodes: Nodes) -> None:
         node.propose(5)
 
     nodes.start(2)
+    nodes.start(3)
     wait(futures)
     assert write(node, 6) == 6
     assert sorted(read(node)) == [0, 1, 2, 3, 4, 6]

@@ -119,8 +119,9 @@ def test_nodes_of_the_two_modes_refuse_each_other(nodes: Nodes, caplog: pytest.L
     "command", [["--id", "1"], ["status"], ["replace", "--id", "1"], ["restore", "a.backup"]]
 )
 def test_the_product_still_requires_its_ports(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], command: list[str]
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, command: list[str]
 ) -> None:
+    monkeypatch.chdir(tmp_path)
     config = tmp_path / "config.yaml"
     config.write_text("cluster: {nodes: [{id: 1, host: 127.0.0.1, raft_port: 1}]}")
     assert main([*command, "--config", str(config)]) == 2

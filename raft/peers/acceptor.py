@@ -7,6 +7,7 @@ thread that runs the Raft loop.
 from __future__ import annotations
 
 import logging
+import select
 import socket
 import threading
 import time
@@ -86,7 +87,7 @@ class Acceptor:
 
         Return False if a thread is still running."""
         self._stopping.set()
-        shut_down(self._listener)  # close() alone would not interrupt accept().
+        shut_down(self._listener)  # close() alone would not interrupt poll().
         self._thread.join(timeout_s)
         self._listener.close()
 
@@ -100,7 +101,11 @@ class Acceptor:
 
     def _run(self) -> None:
         try:
+            self._listener.setblocking(False)
+            arrivals = select.poll()
+            arrivals.register(self._listener, select.POLLIN)
             while not self._stopping.is_set():
+                arrivals.poll()
                 try:
                     accepted = ports.accept(self._listener, "raft port", self._quiet_log)
                 except OSError:

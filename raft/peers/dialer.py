@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from super_node.raft.peers.handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import FIRST
-from super_node.runtime.sockets import Stream
+from super_node.runtime.sockets import Stream, new_socket
 from super_node.security.tls import Certificates
 
 # The timeout leaves time for only one SYN. TCP would retransmit the SYN after 1 s, and a new dial works just
@@ -173,7 +173,7 @@ class Dialer:
             for number, (family, kind, protocol, _, socket_address) in enumerate(candidates, start=1):
                 try:
                     return self._connect_with_fallback(
-                        partial(socket.socket, family, kind, protocol), socket_address
+                        partial(new_socket, family, kind, protocol), socket_address
                     )
                 except OSError:
                     if number == len(candidates):
@@ -193,18 +193,18 @@ class Dialer:
             )
         return None
 
-    def _connect_with_fallback(self, new_socket: Callable[[], socket.socket], address: Any) -> Outgoing:
+    def _connect_with_fallback(self, open_socket: Callable[[], socket.socket], address: Any) -> Outgoing:
         """Connect with TLS if this node has certificates.
 
         If the peer has no TLS yet and the cluster is migrating to TLS, connect again without TLS."""
         certificates = self._certificates
         try:
-            return self._connect(new_socket(), address, certificates)
+            return self._connect(open_socket(), address, certificates)
         except NoTlsError:
             if certificates is None or not certificates.migrating:
                 raise
 
-        connection = self._connect(new_socket(), address, None)
+        connection = self._connect(open_socket(), address, None)
         text = "connected without TLS, which security.tls.migrating allows"
         self._quiet_log.warning("plain", f"node {self.peer_id}", text)
         return connection

@@ -31,6 +31,7 @@ from super_node.raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, Pe
 from super_node.raft.peers.links import IncomingLink, OutgoingLink
 from super_node.raft.peers.members import Peers
 from super_node.raft.peers.messages import ApplicationMessage, PeerMessage
+from super_node.runtime.forks import no_fork
 from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.sockets import Buffer, Poller, listen
 from super_node.security.tls import Certificates
@@ -300,8 +301,11 @@ class PeerNetwork:
         self._close_link(link)
 
     def _close_link(self, link: IncomingLink | OutgoingLink) -> None:
-        self._by_fd.pop(link.sock.fileno(), None)
-        link.sock.close()  # Closing also removes the socket from the epoll set.
+        if self._by_fd.pop(link.sock.fileno(), None) is not None:
+            # Closing leaves the socket in the epoll set as long as a child process has a copy.
+            self.poller.epoll.unregister(link.sock)
+        with no_fork:  # close() forgets the descriptor before it closes it
+            link.sock.close()
 
         if isinstance(link, OutgoingLink):
             if self._outgoing.get(link.peer_id) is link:

@@ -16,12 +16,14 @@ import errno
 import fcntl
 import os
 from collections.abc import Callable
+from io import FileIO
 from pathlib import Path
 from threading import Thread, get_ident
 from time import monotonic
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from super_node.raft.storage.errors import DiskFullError, HungDiskError, StorageError
+from super_node.runtime.forks import keep_from_children, no_fork
 
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the only write errors that a node survives
 LARGE_FILE_BYTES = 64 << 20  # The space of a file this large is freed in the background, after unlink().
@@ -44,6 +46,7 @@ class Disk:
         self.calls_in_progress: dict[int, DiskCall] = {}
         # The id of the last thread that has returned from an abandoned call.
         self._abandoned: int | None = None
+        self._lock_files: dict[int, FileIO] = {}  # by descriptor, for keep_from_children
 
     def abandon(self, thread: int) -> bool:
         """Abandon a thread that hangs in a call, so that the caller can take over that thread's state.
@@ -191,20 +194,31 @@ class Disk:
             os.close(fd)
 
     def lock(self, path: Path) -> int | None:
-        """Lock a file exclusively, and return its descriptor. Closing the descriptor or exiting unlocks it.
+        """Lock a file exclusively, and return its descriptor. unlock() or the process's exit unlocks it.
 
         Return None if another process, or another descriptor of this process, holds the lock.
         """
-        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        try:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            os.close(fd)
-            return None
-        except BaseException:
-            os.close(fd)
-            raise
+        with no_fork:
+            fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            try:
+                fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                os.close(fd)
+                return None
+            except BaseException:
+                os.close(fd)
+                raise
+            self._lock_files[fd] = keep_from_children(FileIO(fd, closefd=False))
         return fd
+
+    def unlock(self, fd: int) -> None:
+        """Release the lock that lock() has taken, and close its descriptor."""
+        try:
+            # Closing is not enough while a child that has just been forked still has its copy.
+            fcntl.flock(fd, fcntl.LOCK_UN)
+        finally:
+            self._lock_files.pop(fd, None)
+            self.close(fd)
 
 
 class ReadOnlyDisk(Disk):

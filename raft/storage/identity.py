@@ -93,7 +93,7 @@ class DirectoryLock:
         fd = self._fd
         self._fd = None
         if fd is not None:
-            self._disk.close(fd)
+            self._disk.unlock(fd)
 
 
 def decode_identity(content: bytes, file: Path) -> Identity:

@@ -13,6 +13,7 @@ import socket
 import time
 from contextlib import suppress
 
+from super_node.runtime.forks import keep_from_children, no_fork
 from super_node.runtime.quiet_log import QuietLog
 
 OWN = 64  # log, snapshots, peers, MongoDB, listeners
@@ -54,10 +55,14 @@ def most_clients(max_clients: int) -> int:
 def accept(listener: socket.socket, name: str, log: QuietLog) -> tuple[socket.socket, tuple[str, int]] | None:
     """Returns the next connection and its address, or None if none waits. The log calls the port `name`.
 
+    The listener must be non-blocking, because forks wait for this call.
+
     Raises OSError only if the listener itself is broken. Every other error passes: the machine is short of
     something, or Linux reports what the network did to the new connection (accept(2))."""
     try:
-        sock, (host, port, *_) = listener.accept()
+        with no_fork:
+            sock, (host, port, *_) = listener.accept()
+            keep_from_children(sock)
     except BlockingIOError:
         return None
     except OSError as error:

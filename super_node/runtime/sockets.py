@@ -21,6 +21,8 @@ import threading
 from contextlib import suppress
 from typing import Any, Protocol, TypeVar
 
+from super_node.runtime.forks import keep_from_children, no_fork
+
 SHORT_BYTES = 64 * 1024  # the kernel copies this in about 10 µs
 _PIECE_BYTES = 1 << 20
 _Function = TypeVar("_Function")
@@ -148,10 +150,16 @@ class Poller:
 
     def __init__(self) -> None:
         self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        self.epoll = select.epoll()
+        with no_fork:
+            self.epoll = select.epoll()
+            keep_from_children(self)
         self.epoll.register(self._fd, select.EPOLLIN | select.EPOLLET)  # each write is an edge: nobody reads
         self._asleep = self._woken = False
         self._lock = threading.Lock()  # against close(): the number must not come to name another file
+
+    def fileno(self) -> int:
+        """Return the epoll's descriptor, or -1 after close()."""
+        return -1 if self.epoll.closed else self.epoll.fileno()
 
     def wait(self, timeout_s: float) -> list[tuple[int, int]]:
         """As epoll.poll; -1 is for ever. One of the descriptors may be the poller's own."""
@@ -188,10 +196,18 @@ def breathe() -> None:
     """
 
 
+def new_socket(family: int, kind: int, protocol: int = 0) -> socket.socket:
+    """Return a blocking socket that no forked child keeps open. socket.setdefaulttimeout does not apply."""
+    with no_fork:
+        sock = keep_from_children(socket.socket(family, kind, protocol))
+    sock.setblocking(True)
+    return sock
+
+
 def _bound(host: str, port: int, backlog: int | None = None) -> socket.socket:
     """A TCP socket on host:port, which listens if it has a backlog. "::" takes IPv4 too. Raises OSError."""
     family, kind, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
-    sock = socket.socket(family, kind)
+    sock = new_socket(family, kind)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if family == socket.AF_INET6:

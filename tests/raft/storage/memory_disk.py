@@ -190,6 +190,9 @@ class MemoryDisk(Disk):
     def free_bytes(self, directory: Path) -> int:
         return 1 << 62
 
+    def unlock(self, fd: int) -> None:
+        self.close(fd)
+
     def lock(self, path: Path) -> int | None:
         if path in self._locks:
             return None

@@ -387,7 +387,7 @@ class Projector:
             return
 
         if self._rewrite_position is None:
-            self._log_rewrite(checkpoint, expected_index)
+            self._log_rewrite(checkpoint, projected, expected_index)
         # Begin at row 0. Only a rewrite that a failure has interrupted continues where it was, provided that
         # nobody has changed the checkpoint meanwhile.
         if self._rewrite_position is None or _position(checkpoint) != _position(self._checkpoint):
@@ -416,14 +416,19 @@ class Projector:
         """Return whether the checkpoint lacks the changes from a time during which MongoDB was disabled."""
         return any(_index(checkpoint) < pause.applied_index for pause in self._known_pauses)
 
-    def _log_rewrite(self, checkpoint: Checkpoint | None, expected_index: int) -> None:
+    def _log_rewrite(self, checkpoint: Checkpoint | None, projected: int, expected_index: int) -> None:
         # MongoDB is expected to be behind after a pause. But if this leader has already seen a checkpoint
         # from after the pause (`self._checkpoint`), MongoDB had caught up, and has really lost data since.
         if self._predates_pause(checkpoint) and self._predates_pause(self._checkpoint):
             logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
             return
 
+        # The ledger keeps every row after `projected`, so nothing is lost if only those rows are missing.
         stored = _index(checkpoint)
+        if stored >= projected:
+            logger.info("MongoDB at %s has rolled back its last writes: writing them again", self._address)
+            return
+
         logger.warning(
             "MongoDB database %s at %s was wiped or restored from a backup: it has log indexes up "
             "to %d, the ledger had written up to %d. All balances, claims, adjustments and terms "

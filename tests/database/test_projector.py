@@ -327,6 +327,26 @@ def test_a_database_restored_from_a_backup_gets_every_follower_again(
     assert client[name]["projection"].find_one()["rewrite_index"] == 2
 
 
+def test_a_rollback_of_rows_that_the_ledger_still_has_is_no_loss(
+    client: Any, server: Any, name: str, projectors: Projectors, caplog: pytest.LogCaptureFixture
+) -> None:
+    model = Model()
+    model.close_interval()
+    source = NodeSource(model)
+    projectors(source, server.uri, name).start()
+    eventually(lambda: caught_up(model), "everything is projected")
+    checkpoint = client[name]["projection"].find_one()
+
+    source.written = source.acknowledged.append  # type: ignore[method-assign]
+    model.close_interval()
+    eventually(lambda: model.index in source.acknowledged, "MongoDB has it all, the ledger does not know")
+    client[name]["projection"].replace_one({}, checkpoint)
+    del source.written
+    model.close_interval()
+    eventually(lambda: caught_up(model) and source.asked_full, "the rewrite")
+    assert not lines(caplog, logging.WARNING)
+
+
 def test_an_older_dump_that_is_restored_under_a_running_cluster_is_noticed(
     client: Any, server: Any, name: str, projectors: Projectors, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -52,4 +52,9 @@ def __getattr__(name: str) -> object:
     """Import a name on its first use, because most commands need no node."""
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(import_module(f"super_node.{_MODULES[name]}"), name)
+
+    try:
+        module = import_module(f"super_node.{_MODULES[name]}")
+    except AttributeError as error:  # such as for select.EPOLLIN; `from … import` would hide this error
+        raise ImportError(f"cannot import {name}, which requires Linux: {error}") from error
+    return getattr(module, name)

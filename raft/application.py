@@ -179,6 +179,12 @@ class Application:
     def stepped_down(self) -> None:
         """React to the end of this node's leadership."""
 
+    def leadership_given_up(self) -> None:
+        """React to a leader's long wait for its disk. stepped_down() follows once that wait has ended.
+
+        The worker is in the middle of an iteration, and another thread may call this in its place. So do not
+        use the node's parts."""
+
     def members_changed(self) -> None:
         """React to a new configuration that this node has committed as the leader."""
 

@@ -5,9 +5,9 @@ executes the effects. The *worker* is the one thread that runs this loop, and an
 it. The *machine* is the replicated state machine. The *application* is the program that supplies the machine
 and the clients (raft/application.py).
 
-The node has four helpers. `router` queues the clients' requests. `_housekeeping` does the periodic work.
-`_inbox` handles the peer messages that _receive does not handle itself. `parts` holds the remaining
-components.
+The node has five helpers. `router` queues the clients' requests. `_housekeeping` does the periodic work.
+`_inbox` handles the peer messages that _receive does not handle itself. `_life` has the state from start to
+stop (raft/life_cycle.py). `parts` holds the remaining components.
 
 The path of a write
 -------------------
@@ -28,7 +28,8 @@ The threads
     election            watch_elections       nothing: a timer that calls start_election
     heartbeat           watch_heartbeats      nothing: a timer that calls send_heartbeat
     ping                ping_nodes            nothing: a timer that calls send_ping_request
-    disk-watch          watch_disk            nothing; takes over the requests if the worker's disk hangs
+    disk-watch          watch_disk            nothing; acts for the worker while the disk blocks it
+    timeouts            AdapterServices       nothing; ends a user's late calls while the worker is blocked
     meter               measure               the node's metrics; confirmed.json (raft/storage/confirmed.py)
     raft-accept         Acceptor              the listening socket
     raft-handshake-N    Acceptor              an incoming connection, until its handshake is done
@@ -37,6 +38,7 @@ The threads
     snapshot            ThreadJob             a copy of a user's state, until its file or hash is complete
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
     unlink              Disk                  a deleted file, while its space is released
+    release             LifeCycle             the files and sockets, if a blocked thread has outlived stop()
 
 The client threads belong to the application, and pass their sockets to handle_client. Only the worker changes
 the term, vote, role, log or state machine. Other threads pass requests (submit) and events (post) to the
@@ -59,6 +61,8 @@ from functools import partial
 from threading import get_ident
 from typing import Any
 
+from msgspec.structs import replace
+
 from super_node.raft.adapter.application import Adapter
 from super_node.raft.adapter.calls import REMOVE, TRANSFER
 from super_node.raft.application import Application
@@ -77,18 +81,19 @@ from super_node.raft.core.state import Role
 from super_node.raft.failures import STOPPING
 from super_node.raft.housekeeping import Housekeeping
 from super_node.raft.inbox import Inbox
+from super_node.raft.life_cycle import LifeCycle
 from super_node.raft.meter import SAMPLE_INTERVAL_S
-from super_node.raft.opening import check_may_take_part, new_network, open_storage
+from super_node.raft.opening import check_arguments, check_may_take_part, new_network, open_storage
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import peer_addresses
 from super_node.raft.peers.messages import Forward, PeerMessage, Ping
 from super_node.raft.request import NEVER, Request
 from super_node.raft.state_machine import StateMachine
-from super_node.raft.status import NodeStatus
+from super_node.raft.status import NodeState, NodeStatus, status_before_start, without_leader
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.diverged import mark_diverged
 from super_node.raft.storage.errors import DivergedError, HungDiskError, StorageError
-from super_node.raft.threads import WORKER, NodeThreads
+from super_node.raft.threads import DISK_WATCH, WORKER
 from super_node.raft.worker.clock import Clock, SystemClock
 from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
 from super_node.raft.worker.interfaces import Network, Storage
@@ -123,8 +128,8 @@ class RaftNode:
     directory. Tests can inject `clock` and `rng`. The constructor opens no data directory and no socket.
 
     With a `machine`, the node replicates that StateMachine and nothing else. It then calls
-    `on_leadership(True)` when it becomes the leader, and `on_leadership(False)` when that ends. The hook runs
-    on the worker thread, so it must return quickly.
+    `on_leadership(True)` when it becomes the leader, and `on_leadership(False)` when that ends. The node does
+    nothing else while the hook runs, so the hook must return quickly.
     """
 
     def __init__(
@@ -137,6 +142,7 @@ class RaftNode:
         machine: StateMachine | None = None,
         on_leadership: Callable[[bool], object] | None = None,
     ) -> None:
+        check_arguments(node_id, settings)
         loaded = settings if settings is not None else load_settings("config.yaml")
         self.member: Member = loaded.member(node_id)
         check_data_dir(loaded, node_id)
@@ -149,15 +155,11 @@ class RaftNode:
         # state. open() loads the values of earlier runs.
         self.confirmations = Confirmations()
 
-        self.exit_code = 0
-        self._running = False
-        self._disk_hangs = False  # if True, the shutdown must not wait for the disk
+        self._life = LifeCycle(node_id, self.on_fatal)
+        self._stopping = self._life.threads.stopping
         self.worker_ends = threading.Event()
-        self._done = threading.Event()
-        self._fatal_lock = threading.Lock()
-        self._threads = NodeThreads(self.on_fatal)
-        self._stopping = self._threads.stopping
-        self._opened = ExitStack()
+        self._disk_hangs = False  # if True, the disk has caused the node's failure
+        self._given_up_term = -1  # the last term whose leadership this node has given up because of its disk
         self._disk = Disk()
         self._delays_elections = False  # True from start() until the application allows the first campaign
 
@@ -646,10 +648,26 @@ class RaftNode:
     # --- the published status -------------------------------------------------------------------------
 
     def status(self) -> NodeStatus:
-        """Return the node's state as the worker last published it. Any thread."""
-        if not hasattr(self, "parts"):
-            raise RuntimeError(f"node {self.node_id} has no status yet: call start() first")
-        return self._application.current_status(self.parts.board.current)
+        """Return the node's state as the worker last published it. Any thread, at any time.
+
+        Its `state` is "new", "starting", "running", "stopping", "stopped" or "failed". A node that does not
+        run reports no leader and no quorum."""
+        if hasattr(self, "parts"):
+            status = self._application.current_status(self.parts.board.current)
+        else:
+            status = status_before_start(self.settings, self.node_id, self.run_id)
+
+        state = self._life.state
+        if state is not NodeState.RUNNING:
+            status = replace(status, state=state.value)
+        return status if self._takes_part(status) else without_leader(status)
+
+    def _takes_part(self, published: NodeStatus) -> bool:
+        """Return whether the published role and leader still hold. An ended or blocked worker cannot say."""
+        if self._life.state in (NodeState.NEW, NodeState.STOPPED, NodeState.FAILED):
+            return False
+        has_given_up = published.role == "leader" and published.term == self._given_up_term
+        return not has_given_up and not self.worker_ends.is_set()
 
     def publish_status(self) -> None:
         """Publish the node's current state, for status(). Worker only."""
@@ -661,7 +679,8 @@ class RaftNode:
 
     def is_raft_leader(self, raft_member: int) -> bool:
         """Return whether this node believes that the member is the leader. Any thread."""
-        return self.parts.board.current.leader_id == raft_member
+        published = self.parts.board.current
+        return published.leader_id == raft_member and self._takes_part(published)
 
     def _peers(self) -> tuple[int, ...]:
         status = self.parts.board.current
@@ -710,8 +729,10 @@ class RaftNode:
 
     def watch_disk(self) -> None:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
-        watch = DiskWatch(self._disk.calls_in_progress, limit_ms(self.settings.raft.election_timeout_ms[1]))
-        while not self._stopping.wait(watch.sleep_ms / 1000):
+        is_library = self._adapter is not None
+        call_limit_ms = limit_ms(self.settings.raft.election_timeout_ms[1])
+        watch = DiskWatch(self._disk.calls_in_progress, call_limit_ms, is_patient=is_library)
+        while not self._life.threads.has_ended(WORKER, watch.sleep_ms / 1000):  # also during stop()
             hang_error = watch.check(time.monotonic() * 1000, self._owner, self.now)
             if hang_error is not None:
                 self._disk_hangs = True
@@ -720,6 +741,31 @@ class RaftNode:
                 else:
                     self.end_worker()  # the worker does not hang, so it fails the requests as it ends
                 raise HungDiskError(hang_error)
+
+            if is_library and self._should_give_up(self.clock.monotonic_ms() - self.now):
+                with self._disk.hold(self._owner) as is_held:  # so that no other code of the user runs
+                    # The worker may have begun another iteration before it was held.
+                    if is_held and self._should_give_up(self.clock.monotonic_ms() - self.now):
+                        self._give_up_leadership()
+
+    def _should_give_up(self, blocked_ms: float) -> bool:
+        """Return whether this node still claims to lead, although the other voters have stopped waiting."""
+        published = self.parts.board.current
+        if published.role != "leader" or published.term == self._given_up_term:
+            return False
+        return published.voters != (self.node_id,) and blocked_ms >= published.timing.election_timeout_ms[1]
+
+    def _give_up_leadership(self) -> None:
+        """End the leadership while the worker waits for the disk. status() and the application learn it now.
+
+        The core steps down in the next iteration, because the worker may be in the middle of using it."""
+        term = self.parts.board.current.term
+        self._given_up_term = term
+        log.warning("node %d gives up the leadership, because it is waiting for its disk", self.node_id)
+        # post() could drop this event, which is not repeated.
+        self._posted.append(partial(self.core.step_down, term, "the disk has blocked this node"))
+        self.parts.network.poller.wake()
+        self._application.leadership_given_up()
 
     def handle_client(self, client_socket: Stream, addr: object) -> None:
         """Serve a connected client until it disconnects. Returns at once; call it from any thread.
@@ -730,60 +776,73 @@ class RaftNode:
     # --- starting -------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Open the data directory and the ports, and start the threads. Call it once, from any thread.
+        """Open the data directory and the ports, and start the threads. Call it from any thread.
 
-        Raises StorageError if the data is unusable or not this node's, and OSError if a port is in use."""
-        self.open()
-        try:
-            check_may_take_part(self.settings, self.core.state, self._network)
-            self._network.start()
-            self._services.listen()
-        except BaseException:
-            self._opened.close()
-            raise
+        Raises StorageError if the data is unusable or not this node's, and OSError if a port is in use.
+        Nothing stays open then, and start() may be called again. A node runs only once: after a successful
+        start(), and after stop(), this method raises RuntimeError."""
+        life = self._life
+        with life.control:
+            self.open()
+            try:
+                check_may_take_part(self.settings, self.core.state, self._network)
+                self._network.start()
+                self._services.listen()
+                life.finish_start()
+            except BaseException:
+                life.undo_start()
+                raise
 
-        self._running = True
-        self._delays_elections = True
-        self._threads.start(WORKER, lambda: raft_node_worker(self))
-        self._threads.start("election", self._begin_elections)
-        self._threads.start("heartbeat", self.watch_heartbeats)
-        self._threads.start("disk-watch", self.watch_disk)
-        self._threads.start("ping", self.ping_nodes)
-        self._threads.start("meter", self.measure)
-        self._services.start(self._threads)
+            self._delays_elections = True
+            life.threads.start(WORKER, lambda: raft_node_worker(self))
+            life.threads.start("election", self._begin_elections)
+            life.threads.start("heartbeat", self.watch_heartbeats)
+            life.threads.start(DISK_WATCH, self.watch_disk)
+            life.threads.start("ping", self.ping_nodes)
+            life.threads.start("meter", self.measure)
+            self._services.start(life.threads)
 
     def open(self) -> None:
         """Open the data directory and build all parts, without starting a thread. stop() closes them."""
+        self._life.begin_start()
+        try:
+            self._open_parts(self._life.opened)
+        except BaseException:
+            self._life.undo_start()
+            raise
+        release_free_pages()  # return the memory that was used to read the log's files to the system
+
+    def _open_parts(self, opened: ExitStack) -> None:
         settings = self.settings
         certificates = self._services.prepare()
-        with ExitStack() as opened:  # if a step fails, nothing stays open
-            storage = open_storage(settings, self.node_id, self._disk, self._application.mode)
-            opened.callback(storage.close)
-            confirmed = storage.confirmed
-            self._confirmed = confirmed
-            self.confirmations = Confirmations(
-                storage.identity.identity, confirmed.marks, syncs=settings.storage.fsync
-            )
-            message_types = self._application.message_types
-            self._network = new_network(self, storage.identity, certificates, message_types, self.on_fatal)
-            opened.callback(self._network.close)
+        storage = open_storage(settings, self.node_id, self._disk, self._application.mode)
+        opened.callback(storage.close)
+        confirmed = storage.confirmed
+        self._confirmed = confirmed
+        self.confirmations = Confirmations(
+            storage.identity.identity, confirmed.marks, syncs=settings.storage.fsync
+        )
+        message_types = self._application.message_types
+        self._network = new_network(self, storage.identity, certificates, message_types, self.on_fatal)
+        opened.callback(self._network.close)
 
-            self.build(storage, self._network, founding_configuration(storage.identity))
-            opened.callback(self.parts.snapshots.close)
-            state = self.core.state
-            # After a restart, the core may not know yet that the entry with the cluster's id is committed.
-            # confirmed.json only ever gets a committed id, so a matching id can be used in handshakes now.
-            if confirmed.cluster_id == state.configuration.cluster_id:
-                self._network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
+        self.build(storage, self._network, founding_configuration(storage.identity))
+        opened.callback(self.parts.close)
+        state = self.core.state
+        # After a restart, the core may not know yet that the entry with the cluster's id is committed.
+        # confirmed.json only ever gets a committed id, so a matching id can be used in handshakes now.
+        if confirmed.cluster_id == state.configuration.cluster_id:
+            self._network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
 
-            self._services.open(self._network, opened)
-            self._opened = opened.pop_all()
-        release_free_pages()  # return the memory that was used to read the log's files to the system
+        self._services.open(self._network, opened)
 
     def build(self, storage: Storage, network: Network, founding: Configuration) -> None:
         """Build the worker's parts. The calling thread may call iterate() until raft_node_worker runs.
 
         `founding` is the cluster's configuration before the first log entry."""
+        if self._life.state is NodeState.NEW:  # the caller has its own storage and network, and skips open()
+            self._life.begin_start()
+
         self.parts = Parts(self, self._application, storage, network, founding, self._reply_while_disk_full)
         self.core = self.parts.core
         self.machine = self.parts.machine
@@ -804,21 +863,26 @@ class RaftNode:
     def stop(self) -> None:
         """Transfer leadership, stop all threads and close all files and sockets.
 
-        Idempotent. Call it from any thread except the node's own."""
-        if self._running and self.exit_code == 0:
-            self._services.prepare_stop()
-            self._hand_over()
+        If the disk or your own code blocks one of the node's threads, this method returns after some seconds.
+        The node then closes everything as soon as that thread has ended.
 
-        self._stopping.set()
-        if self._running:
-            self._running = False
-            self._stop_threads()
-        if self._adapter is not None:
-            self._adapter.calls.abandon(NEVER)  # fails the calls that a blocked worker has left pending
-        # Leave the files open if the worker is still blocked, because it would use them when it resumes.
-        if not self._disk_hangs and not self._threads.is_running(WORKER):
-            self._opened.close()
-        self._done.set()
+        Idempotent. Call it from any thread except the node's own. In a forked child it does nothing."""
+        life = self._life
+        if life.is_in_child():
+            return
+        if life.threads.is_current():
+            raise RuntimeError("stop() waits for the node's threads, so call it from a thread of your own")
+
+        with life.control:
+            if not life.begin_stop():
+                return
+            try:
+                is_blocked = not self._stop_threads()
+                life.release(self._finish_with_disk, in_background=is_blocked)
+                if self._adapter is not None:
+                    self._adapter.calls.abandon(NEVER)  # the calls that a blocked worker has left pending
+            finally:
+                life.end_waiting()
 
     def _hand_over(self) -> None:
         """Transfer leadership before a planned stop, so that clients wait for no election (thesis 3.10)."""
@@ -831,22 +895,44 @@ class RaftNode:
             if self._stopping.wait(0.005):
                 return
 
-    def _stop_threads(self) -> None:
+    def _stop_threads(self) -> bool:
+        """Stop the threads. Return False if one of them is blocked."""
+        threads = self._life.threads
+        if not threads.have_started():
+            self._stopping.set()
+            return True
+
+        if not self._stopping.is_set():
+            self._services.prepare_stop()
+            self._hand_over()
+        self._stopping.set()
         self._election.stop()
         self._heartbeat.stop()
-        if self._disk_hangs:
-            # Disconnect clients and peers, which would otherwise wait as long as the disk hangs. The exit of
-            # the process releases everything else, and a snapshot's child process dies with its parent.
+
+        if self._disk_hangs and (self._disk.calls_in_progress or not threads.has_ended(WORKER)):
+            # Disconnect clients and peers, which would otherwise wait as long as the disk hangs.
             self.end_worker()
             self._services.stop(QUICK_DRAIN_S, disk_hangs=True)
             self._network.close()
-            return
+            return False
 
         # Stop the client services first, while the worker can still reply to their requests.
         timeout_s = DRAIN_S if self.exit_code == 0 else DRAIN_AFTER_ERROR_S
         self._services.stop(timeout_s, disk_hangs=False)
         self.end_worker()
-        self._threads.join()
+        return threads.join()
+
+    def _finish_with_disk(self) -> None:
+        """Save the final committed index after a clean stop, once the threads have ended."""
+        self._disk.forget_abandoned()
+        if not self._life.threads.have_started() or self._life.had_error:
+            return
+
+        self.confirmations.note_replication(self.core.state)
+        try:
+            self._save_confirmations()
+        except StorageError as error:  # Raft does not depend on that file
+            log.error("%s", error)
 
     def end_worker(self) -> None:
         """End raft_node_worker after its current iteration. Call it from any thread."""
@@ -857,18 +943,19 @@ class RaftNode:
         """Block until the node has stopped or hit a fatal error. Returns False after `timeout` seconds.
 
         After a fatal error, the attribute `exit_code` is not 0, and stop() must still be called."""
-        return self._done.wait(timeout)
+        return self._life.wait(timeout)
+
+    @property
+    def exit_code(self) -> int:
+        """0, unless the node has stopped by itself."""
+        return self._life.exit_code
 
     def on_fatal(self, thread: str, error: BaseException) -> None:
         """Report a fatal error from any thread. wait() returns, and `exit_code` is not 0."""
-        with self._fatal_lock:
-            if self._stopping.is_set():
-                return
-            # If an incompatible release has written the data, a restart does not help. The systemd unit does
-            # not restart after exit code 2.
-            other_release = isinstance(error, OtherReleaseError)
-            self.exit_code = 2 if other_release else 1
-            self._stopping.set()
+        # If an incompatible release has written the data, a restart does not help. The systemd unit does not
+        # restart after exit code 2.
+        if not self._life.fail(2 if isinstance(error, OtherReleaseError) else 1):
+            return
 
         if isinstance(error, DivergedError):
             mark_diverged(self.settings.storage.node_dir(self.node_id), error)
@@ -877,7 +964,7 @@ class RaftNode:
         if self._adapter is not None:  # end the calls now, because the user may call stop() much later
             self._adapter.lifecycle.on_fatal(error)
             self.end_worker()
-        self._done.set()
+        self._life.end_waiting()
 
     # --- clients get replies even if the loop cannot run ----------------------------------------------
 
@@ -885,6 +972,7 @@ class RaftNode:
         """Fail every waiting request and close the clients' connections, because the node stops.
 
         Called by the worker, or by the disk-watch thread if the worker hangs."""
+        self.worker_ends.set()  # from now on, status() reports no leader
         try:
             self.router.requests.close()
             until = time.monotonic() + QUICK_DRAIN_S
@@ -898,6 +986,9 @@ class RaftNode:
 
     def _reply_while_disk_full(self, now: float, waited_ms: float) -> None:
         """Keep replying to clients while the worker waits for disk space."""
+        if self._should_give_up(waited_ms):
+            self._give_up_leadership()
+
         self.router.requests.now = now
         self.router.serve_while_disk_full(self._read_clients(), waited_ms)
         self._application.flush(now)

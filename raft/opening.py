@@ -22,6 +22,14 @@ from super_node.security.tls import Certificates
 from super_node.settings import Settings
 
 
+def check_arguments(node_id: object, settings: object) -> None:
+    """Raise TypeError if an argument of RaftNode has the wrong type."""
+    if not isinstance(node_id, int):
+        raise TypeError(f"node_id must be an int, got {node_id!r}")
+    if settings is not None and not isinstance(settings, Settings):
+        raise TypeError(f"settings must be the result of load_settings(), got {settings!r}")
+
+
 def open_storage(settings: Settings, node_id: int, disk: Disk, mode: Mode) -> NodeStorage:
     """Open the node's data directory, or create it.
 

@@ -7,6 +7,9 @@ replicated, supplies the fields marked "application". The code in raft/ does not
 
 from __future__ import annotations
 
+import time
+from enum import StrEnum
+
 import msgspec
 
 from super_node.runtime.figures import Figures
@@ -14,10 +17,21 @@ from super_node.runtime.formatting import numbered
 from super_node.runtime.node_names import node_label
 from super_node.runtime.program import VERSION
 from super_node.runtime.rules import FIRST
-from super_node.settings import Member
+from super_node.settings import Member, Settings
 
 # In a local network, a node with more than this many unapplied entries is catching up, and not merely busy.
 MAX_NORMAL_LAG = 100
+
+
+class NodeState(StrEnum):
+    """The states of a node's life cycle. raft/life_cycle.py has the transitions."""
+
+    NEW = "new"
+    STARTING = "starting"
+    RUNNING = "running"
+    STOPPING = "stopping"
+    STOPPED = "stopped"
+    FAILED = "failed"
 
 
 class Heard(msgspec.Struct, frozen=True):
@@ -51,11 +65,13 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     version: str = VERSION
     started_monotonic_s: float  # time.monotonic() at the start of this process
 
+    state: str = NodeState.RUNNING.value  # the value of a NodeState
     role: str  # "leader", "follower", "candidate", "pre-candidate", "learner" or "removed"
     term: int
     leader_id: int | None  # None if this node knows no leader in its term
     voted_for: int | None  # this node's vote in the current term
-    has_quorum: bool = True  # False only on a leader that no majority has replied to in an election timeout
+    # False on a leader that no majority has replied to in an election timeout, and in without_leader().
+    has_quorum: bool = True
 
     commit_index: int
     applied_index: int
@@ -111,6 +127,33 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     def label(self, node_id: int | None, noun: str = "node") -> str:
         """Return a node's name for messages to an operator: see node_label."""
         return node_label(self.sites, node_id, noun)
+
+
+def status_before_start(settings: Settings, node_id: int, run_id: str) -> NodeStatus:
+    """Return the status of a node that has not read its data directory yet."""
+    return NodeStatus(
+        node_id=node_id,
+        cluster_name=settings.cluster.name,
+        run_id=run_id,
+        started_monotonic_s=time.monotonic(),
+        role="follower",
+        term=0,
+        leader_id=None,
+        voted_for=None,
+        has_quorum=False,
+        commit_index=0,
+        applied_index=0,
+        last_log_index=0,
+        first_log_index=0,
+        members=settings.cluster.nodes,
+        voters=(),
+    )
+
+
+def without_leader(status: NodeStatus) -> NodeStatus:
+    """Return the status of a node that takes no part in its cluster now, given its last published status."""
+    role = status.role if status.role in ("learner", "removed") else "follower"
+    return msgspec.structs.replace(status, role=role, leader_id=None, has_quorum=False, match=())
 
 
 def describe_wait(missing_founders: tuple[int, ...]) -> str:

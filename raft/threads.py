@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import logging
 import threading
+import time
 from collections.abc import Callable
 
 log = logging.getLogger(__name__)
 
-JOIN_S = 5.0  # how long join() waits for each thread
+JOIN_S = 5.0  # how long a stopping node waits for its threads
 WORKER = "raft-worker"  # the name of the thread that runs a node's loop
+DISK_WATCH = "disk-watch"  # the name of the thread that acts for the worker while the disk blocks it
 
 
 class NodeThreads:
@@ -18,27 +20,47 @@ class NodeThreads:
     def __init__(self, on_fatal: Callable[[str, BaseException], None]) -> None:
         self.stopping = threading.Event()  # signals every thread to return
         self._on_fatal = on_fatal
-        self._joined: list[threading.Thread] = []
+        self._joined: dict[str, threading.Thread] = {}
+        self._local = threading.local()
 
     def start(self, name: str, body: Callable[[], None], *, joined: bool = True) -> None:
         """Start a thread. If `joined` is true, join() waits for the thread when the node stops."""
         thread = threading.Thread(target=self._run, args=(name, body), name=name, daemon=True)
         if joined:
-            self._joined.append(thread)
+            self._joined[name] = thread
         thread.start()
 
-    def join(self) -> None:
-        """Wait for the threads to end, and log an error for each thread that takes too long."""
-        for thread in self._joined:
-            thread.join(JOIN_S)
-            if thread.is_alive():
-                log.error("thread %s did not stop within %.0f s", thread.name, JOIN_S)
+    def have_started(self) -> bool:
+        """Return whether any thread was started."""
+        return bool(self._joined)
 
-    def is_running(self, name: str) -> bool:
-        """Return whether a thread with this name is alive. Only threads started with `joined` count."""
-        return any(thread.name == name and thread.is_alive() for thread in self._joined)
+    def is_current(self) -> bool:
+        """Return whether the calling thread is one of the node's threads."""
+        return getattr(self._local, "is_own", False)
+
+    def has_ended(self, name: str, timeout_s: float | None = 0.0) -> bool:
+        """Wait up to `timeout_s` for a thread that was started with `joined`. Return whether it has ended."""
+        thread = self._joined[name]
+        if thread.is_alive():
+            thread.join(timeout_s)
+        return not thread.is_alive()
+
+    def join(self) -> bool:
+        """Wait up to JOIN_S for the threads to end. Return False, and log an error, if any takes longer."""
+        deadline = time.monotonic() + JOIN_S
+        late = [name for name in self._joined if not self.has_ended(name, deadline - time.monotonic())]
+        for name in late:
+            text = "thread %s did not stop within %.0f s: the node releases its port and its data once it has"
+            log.error(text, name, JOIN_S)
+        return not late
+
+    def wait(self) -> None:
+        """Wait for the threads to end, however long that takes."""
+        for name in self._joined:
+            self.has_ended(name, None)
 
     def _run(self, name: str, body: Callable[[], None]) -> None:
+        self._local.is_own = True
         try:
             body()
         except BaseException as error:  # noqa: BLE001 - any exception stops the node

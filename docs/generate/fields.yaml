@@ -19,13 +19,16 @@ shared:
       cluster_id: (string) The cluster's random id; empty until the first leader has assigned it
       run_id: (string) 40 hexadecimal digits that change whenever the process starts
       version: (string) The release that this node runs
+      state: >-
+        (`new`, `starting`, `running`, `stopping`, `stopped` or `failed`) The state of this node's life cycle. `failed` means that
+        it has stopped by itself
       role: (`leader`, `follower`, `candidate`, `pre-candidate`, `learner` or `removed`) This node's Raft role
       term: (integer) The current Raft term
       leader_id: (integer or null) The leader's id, if this node knows a leader in its term
       voted_for: (integer or null) The node that this node voted for in this term, if any
       has_quorum: >-
-        (boolean) On the leader, whether a majority has responded within the last election timeout. Always true on
-        other nodes
+        (boolean) On the leader, whether a majority has responded within the last election timeout. True on other
+        nodes, except on a node that does not run, and on a former leader that still waits for its disk
       commit_index: (integer) The index of the last log entry known to be committed
       applied_index: (integer) The index of the last log entry that this node has applied
       last_log_index: (integer) The index of the last entry in this node's log
@@ -138,6 +141,9 @@ shared:
 # The attributes of NodeStatus that differ from `shared.status`.
 NodeStatus:
   started_monotonic_s: The value of `time.monotonic()` when the process started
+  state: >-
+    `new` before `start()` and after a `start()` that has raised, `starting`, `running`, `stopping` until `stop()` has released
+    everything, `stopped`, or `failed` once the node has stopped by itself
   role: "`leader`, `follower`, `candidate`, `pre-candidate`, `learner` or `removed`"
   members: All members, including this node. Each has `id`, `host`, `raft_port`, `client_port` and `http_port`. A port that is not configured is 0
   match: Pairs of a peer's id and the index of the last log entry that it has; empty unless this node is the leader
@@ -1815,8 +1821,8 @@ commands:
       leader_id: (integer) The leader's id; 0 if this node knows no leader
       voted_for: (integer) The node that this node voted for in this term; 0 if none
       has_quorum: >-
-        (integer) On the leader, 1 if a majority has responded within the last election timeout, otherwise 0. Always 1 on
-        other nodes
+        (integer) On the leader, 1 if a majority has responded within the last election timeout, otherwise 0. 1 on
+        other nodes, except on a node that does not run, and on a former leader that still waits for its disk
       commit_index:
       applied_index:
       last_log_index:

@@ -3,7 +3,8 @@
 RaftNode.propose and the other calls become requests (calls.py). The worker, the one thread that runs the Raft
 loop, routes them like any other request. It applies them to the user's state machine (machine.py), and
 completes their futures. The user's code therefore normally runs on the worker: the machine's methods, the
-leadership hook and the futures' callbacks.
+leadership hook and the futures' callbacks. While the disk blocks the worker, the disk-watch thread calls the
+hook, and keeps the worker from resuming meanwhile.
 """
 
 from __future__ import annotations
@@ -163,14 +164,21 @@ class Adapter(Application):
     def stepped_down(self) -> None:
         self._notify(leads=False)
 
+    def leadership_given_up(self) -> None:
+        self._call_hook(leads=False)
+
     def disconnect_clients(self) -> None:
         self._notify(leads=False)  # the worker is stopping
 
     def _notify(self, *, leads: bool) -> None:
+        if leads != self._leads:
+            self._parts.board.publish()  # the hook may read status()
+            self._call_hook(leads=leads)
+
+    def _call_hook(self, *, leads: bool) -> None:
         if leads == self._leads or self._on_leadership is None:
             return
         self._leads = leads
-        self._parts.board.publish()  # the hook may read status()
         try:
             self._on_leadership(leads)
         except BaseException:

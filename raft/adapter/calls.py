@@ -169,7 +169,7 @@ class Calls:
         """Fail the calls whose deadline is before `until_ms`, because the worker is blocked or has ended.
 
         With NEVER, fail all calls."""
-        reason = f"node {self._node_id} is blocked, probably by a slow method of its machine"
+        reason = f"node {self._node_id} is blocked by its disk or by a slow method of its machine"
         for call in list(self._pending):
             if call.own_deadline >= until_ms:
                 continue

@@ -7,7 +7,7 @@ from concurrent.futures import Future
 from threading import Condition, current_thread
 from typing import Any
 
-from super_node.raft.threads import WORKER
+from super_node.raft.threads import DISK_WATCH, WORKER
 
 # To use _LazyCondition, CallFuture skips Future.__init__ and sets these private attributes itself. It does so
 # only if this Python version's Future has exactly these attributes.
@@ -66,7 +66,7 @@ class CallFuture(Future[Any]):
 
 def _refuse_to_block_worker() -> None:
     """Raise RuntimeError on the thread that runs the Raft loop, which would wait for itself forever."""
-    if current_thread().name == WORKER:
+    if current_thread().name in (WORKER, DISK_WATCH):
         raise RuntimeError(
             "cannot wait for a result inside a StateMachine's method, on_leadership or a future's callback: "
             "the node does nothing else until that returns. Wait on another thread"

@@ -1,4 +1,4 @@
-"""Starts, monitors and stops a node with a user's StateMachine. It opens no port and starts no thread.
+"""Starts, monitors and stops a node with a user's StateMachine. It opens no port.
 
 The worker is the one thread that runs the Raft loop, and an iteration is one pass of that loop.
 """
@@ -9,14 +9,16 @@ import logging
 import threading
 import time
 from contextlib import ExitStack
+from functools import partial
 from weakref import WeakValueDictionary
 
 from super_node.raft.adapter.calls import Calls
 from super_node.raft.application import Services
 from super_node.raft.peers.network import PeerNetwork
+from super_node.raft.peers.reachability import why_unreachable
 from super_node.raft.request import NEVER
 from super_node.raft.state_machine import StateMachine
-from super_node.raft.threads import WORKER
+from super_node.raft.threads import NodeThreads
 from super_node.raft.worker.clock import Clock
 from super_node.runtime.quiet_log import QuietLog
 from super_node.security.tls import Certificates, certificates_of
@@ -26,6 +28,10 @@ log = logging.getLogger(__name__)
 
 DAY_S = 86_400
 EXPIRES_SOON_S = 30 * DAY_S
+BLOCKED_S = (
+    1.0  # a worker that begins no iteration for this long is blocked; an idle one wakes twice as often
+)
+TIMEOUT_CHECK_S = 0.1  # how often the calls' timeouts are checked while the worker is blocked
 
 # The StateMachine instances that a node of this process has started with, by id().
 _used_machines: WeakValueDictionary[int, StateMachine] = WeakValueDictionary()
@@ -43,7 +49,6 @@ class AdapterServices(Services):
         self._machine = machine
         self._calls = calls
         self._certificates: Certificates | None = None
-        self._iteration_ms = -NEVER  # when the worker's latest iteration began, as measure() last saw it
         self._minutely_log = QuietLog(log)
         self._daily_log = QuietLog(log, DAY_S)
 
@@ -58,7 +63,8 @@ class AdapterServices(Services):
         self._certificates = certificates_of(settings.security.tls, self._node_id, settings.cluster.name)
         return self._certificates
 
-    def open(self, network: PeerNetwork, opened: ExitStack) -> None:  # noqa: ARG002
+    def open(self, network: PeerNetwork, opened: ExitStack) -> None:
+        self._network = network
         # These callbacks fail the calls even if the port cannot be opened and the worker never runs.
         opened.callback(self._calls.abandon, NEVER)
         opened.callback(self._calls.close, "has stopped")
@@ -70,26 +76,37 @@ class AdapterServices(Services):
         """Record that the log is applied to this StateMachine, so that prepare() refuses to reuse it."""
         _used_machines[id(self._machine)] = self._machine
 
+    def start(self, threads: NodeThreads) -> None:
+        threads.start("timeouts", partial(self._watch_worker, threads.stopping))
+
+        member = self._settings.member(self._node_id)
+        reason = why_unreachable(self._settings.cluster, member, self._network.address[0])
+        if reason is not None:
+            log.warning("%s", reason)
+
     def measure(self) -> None:
-        self._watch_worker()
         if self._certificates is not None:
             self._watch_certificates(self._certificates)
 
-    def _watch_worker(self) -> None:
+    def _watch_worker(self, stopping: threading.Event) -> None:
         """Enforce the calls' timeouts while the worker is blocked.
 
-        This runs once a second. Even an idle worker wakes twice a second, so the worker is blocked if it has
-        begun no iteration since this method last ran."""
+        This needs a thread of its own, because a slow disk also blocks the meter thread, and the disk-watch
+        thread may be in the user's hook."""
         iteration_ms = self._calls.iteration_ms()
-        if iteration_ms == self._iteration_ms:
-            self._minutely_log.warning(
-                "blocked",
-                f"node {self._node_id}",
-                "has been blocked for more than a second: a method of its machine, on_leadership or a "
-                "future's callback is too slow, and delays heartbeats and all calls",
-            )
-            self._calls.abandon(self._clock.monotonic_ms())
-        self._iteration_ms = iteration_ms
+        is_blocked = False
+        while not stopping.wait(TIMEOUT_CHECK_S if is_blocked else BLOCKED_S):
+            previous_ms = iteration_ms
+            iteration_ms = self._calls.iteration_ms()
+            is_blocked = iteration_ms == previous_ms
+            if is_blocked:
+                self._minutely_log.warning(
+                    "blocked",
+                    f"node {self._node_id}",
+                    "has been blocked for more than a second: its disk, a method of its machine, "
+                    "on_leadership or a future's callback is too slow, and delays heartbeats and all calls",
+                )
+                self._calls.abandon(self._clock.monotonic_ms())
 
     def _watch_certificates(self, certificates: Certificates) -> None:
         certificates.refresh()
@@ -101,10 +118,6 @@ class AdapterServices(Services):
     def on_fatal(self, error: BaseException) -> None:
         """Fail all later calls."""
         self._calls.close(f"has stopped after a fatal error: {error}")
-
-    def prepare_stop(self) -> None:
-        if threading.current_thread().name == WORKER:
-            raise RuntimeError("stop() waits for the node's threads, so call it from a thread of your own")
 
     def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:  # noqa: ARG002
         self._calls.close("has stopped")

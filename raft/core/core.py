@@ -212,6 +212,12 @@ class RaftCore:
         node's role changes."""
         return transfer.begin_transfer(self._state_at(now), target)
 
+    def step_down(self, term: int, cause: str, now: float) -> None:
+        """Become a follower, if this node is still the leader of `term`."""
+        state = self._state_at(now)
+        if state.role is Role.LEADER and state.term == term:
+            state.become_follower(term, None, f"stepped down in term {term}: {cause}")
+
     def change_configuration(self, configuration: Configuration, now: float) -> int | str:
         """Append a new configuration to the leader's log, for example to add or remove a member.
 

@@ -15,10 +15,10 @@ import contextlib
 import errno
 import fcntl
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from io import FileIO
 from pathlib import Path
-from threading import Thread, get_ident
+from threading import Lock, Thread, get_ident
 from time import monotonic
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
@@ -46,6 +46,7 @@ class Disk:
         self.calls_in_progress: dict[int, DiskCall] = {}
         # The id of the last thread that has returned from an abandoned call.
         self._abandoned: int | None = None
+        self._holding = Lock()  # see hold()
         self._lock_files: dict[int, FileIO] = {}  # by descriptor, for keep_from_children
 
     def abandon(self, thread: int) -> bool:
@@ -60,9 +61,30 @@ class Disk:
         is atomic, so only one of them succeeds. The call is abandoned only if this method succeeds."""
         return self.calls_in_progress.pop(thread, None) is not None
 
-    def _raise_abandoned(self) -> NoReturn:
-        self._abandoned = get_ident()
-        raise HungDiskError("the disk responded too late")
+    def forget_abandoned(self) -> None:
+        """Call this once the abandoned thread has ended, because a new thread may get the same id."""
+        self._abandoned = None
+
+    @contextlib.contextmanager
+    def hold(self, thread: int) -> Iterator[bool]:
+        """Keep a thread from returning from its call until the `with` block ends.
+
+        Yield False, and change nothing, if the thread is not in a call. As in abandon(), the thread that
+        removes the call's record wins, so a call that is not held needs no lock."""
+        with self._holding:
+            call = self.calls_in_progress.pop(thread, None)
+            try:
+                yield call is not None
+            finally:
+                if call is not None:
+                    self.calls_in_progress[thread] = call
+
+    def _end_taken_call(self, thread: int) -> None:
+        """End a call whose record another thread has taken: wait for hold(), or raise after abandon()."""
+        with self._holding:
+            if self.calls_in_progress.pop(thread, None) is None or thread == self._abandoned:
+                self._abandoned = thread
+                raise HungDiskError("the disk responded too late")
 
     def watched(self, operation: str, target: Path | int, call: Callable[..., T], *arguments: object) -> T:
         """Return call(*arguments), and record the call in `calls_in_progress` while it runs.
@@ -74,7 +96,7 @@ class Disk:
             return call(*arguments)
         finally:
             if self.calls_in_progress.pop(thread, None) is None or thread == self._abandoned:
-                self._raise_abandoned()
+                self._end_taken_call(thread)
 
     def write(self, fd: int, data: bytes, offset: int, *, sync: bool = False) -> float:
         """Write `data` with one pwrite. If `sync` is true, also call fdatasync.
@@ -103,7 +125,7 @@ class Disk:
             return monotonic() - began
         finally:
             if self.calls_in_progress.pop(thread, None) is None or thread == self._abandoned:
-                self._raise_abandoned()
+                self._end_taken_call(thread)
 
     # The two system calls of write(). Subclasses override them, for example to inject faults in tests. At run
     # time they are the functions of `os` themselves, which saves a Python-level call on each write to the

@@ -4,7 +4,7 @@ A thread cannot be interrupted in a system call that never returns. While the wo
 the Raft loop, hangs in such a call, it sends no messages, so the other nodes elect a new leader. But this
 node's own clients would wait as long as the disk hangs. The disk-watch thread therefore checks the running
 disk calls. If a call takes too long, that thread takes over the clients' requests from the worker, fails them
-and closes the connections. The process then exits with code 1, and a supervisor restarts it.
+and closes the connections. The super node program then exits with code 1, and a supervisor restarts it.
 
 The limit for a single system call is LIMIT_IN_TIMEOUTS times the longest election timeout, and at least
 MIN_LIMIT_MS. By default the longest election timeout is 600 ms and the limit is 1 s, so a hanging node exits
@@ -13,6 +13,9 @@ within two election timeouts. By then the other nodes have replaced a hanging le
 A disk that is merely slow, with 400 ms for each fsync for example, does not stop the node. It causes frequent
 elections until the operator raises election_timeout_ms, which also raises this limit. An iteration (one pass
 of the loop) may make several slow calls. The limit for their sum is MAX_ITERATION_WAIT_MS.
+
+No supervisor restarts a node with a user's machine, so its limit is at least MAX_ITERATION_WAIT_MS. Such a
+leader gives up its leadership after the longest election timeout instead (RaftNode.watch_disk).
 
 Only the time in which this process was running counts. A pause of the process (SIGSTOP, a suspended host or
 no CPU time) must not be blamed on the disk. A call's duration is therefore summed up check by check. Each
@@ -54,13 +57,16 @@ def limit_ms(longest_election_timeout_ms: float) -> float:
 
 
 class DiskWatch:
-    """Detects a hanging disk call. Owned by the disk-watch thread. `calls` is Disk.calls_in_progress."""
+    """Detects a hanging disk call. Owned by the disk-watch thread. `calls` is Disk.calls_in_progress.
 
-    def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float) -> None:
+    `is_patient` raises the limit to MAX_ITERATION_WAIT_MS, without making the checks less frequent."""
+
+    def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float, is_patient: bool = False) -> None:
         self.interval_ms = call_limit_ms / CHECKS_PER_LIMIT
         self.sleep_ms = self.interval_ms  # the time until the next check
         self._calls = calls
-        self._limit_ms = call_limit_ms
+        self._idle_sleep_ms = call_limit_ms / IDLE_CHECKS_PER_LIMIT
+        self._limit_ms = max(call_limit_ms, MAX_ITERATION_WAIT_MS) if is_patient else call_limit_ms
         self._checked_ms: float | None = None  # the time of the previous check
         # By thread, for the calls that were running at that check: the start in s, and the duration in ms.
         self._running: dict[int, tuple[float, float]] = {}
@@ -107,7 +113,7 @@ class DiskWatch:
         if self._running or self._iteration_waited_ms:
             self.sleep_ms = self.interval_ms
         else:
-            self.sleep_ms = self._limit_ms / IDLE_CHECKS_PER_LIMIT
+            self.sleep_ms = self._idle_sleep_ms
         return None
 
 

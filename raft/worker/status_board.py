@@ -16,7 +16,7 @@ from super_node.raft.core.state import CoreOptions, CoreState, Role
 from super_node.raft.modes import how_to_replace
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import OUTDATED_DISK
-from super_node.raft.status import NodeStatus, Timing, describe_wait
+from super_node.raft.status import NodeStatus, Timing, describe_wait, status_before_start
 from super_node.raft.worker.clock import LogClock
 from super_node.raft.worker.digests import DigestComparison
 from super_node.raft.worker.interfaces import Network
@@ -70,7 +70,7 @@ class StatusBoard:
         self._leader: int | None = None  # the last known leader
         self._logged_founders: tuple[int, ...] = ()  # the missing founders in the latest warning
         self._members: tuple[Configuration, tuple[Member, ...]] | None = None  # the cache of _members_of
-        self.current: NodeStatus  # set by publish()
+        self.current: NodeStatus = status_before_start(settings, core.state.node_id, run_id)
 
     def publish(self) -> None:
         """Replace `current` if any of its values has changed."""

@@ -48,12 +48,13 @@ from super_node.operations.sender import mail_problems
 from super_node.raft.application import Services
 from super_node.raft.node import RaftNode, application_of
 from super_node.raft.peers.network import PeerNetwork
+from super_node.raft.peers.reachability import why_unreachable
 from super_node.raft.storage.disk import Disk
 from super_node.raft.threads import NodeThreads
 from super_node.runtime.page_file import PageFile
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import Certificates
-from super_node.server.advice import why_address_is_lost, why_unreachable
+from super_node.server.advice import why_address_is_lost
 from super_node.server.application import ServerApplication
 from super_node.server.backups import AutomaticBackups
 from super_node.server.heartbeat_url import HeartbeatUrl
@@ -242,7 +243,7 @@ class Assembly(Services):
     def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:
         self._is_running = False
         self.tester.stop()
-        if disk_hangs:  # the node then skips the cleanup callbacks that open() has registered
+        if disk_hangs:  # the cleanup callbacks that open() has registered then wait for the disk
             self.web.stop()
         self.clients.finish(timeout_s)
 

@@ -7,7 +7,8 @@ import socket
 import pytest
 
 from super_node.raft.core.configuration import Configuration, Server
-from super_node.server.advice import why_address_is_lost, why_no_election, why_unreachable
+from super_node.raft.peers.reachability import why_unreachable
+from super_node.server.advice import why_address_is_lost, why_no_election
 from super_node.settings import ClusterSettings, Member
 
 NAMES = {"debian": "127.0.1.1", "localhost": "127.0.0.1", "a": "10.0.0.1", "b": "10.0.0.2"}

@@ -73,9 +73,8 @@ def test_a_call_requires_a_machine_and_a_start(nodes: Nodes) -> None:
     with pytest.raises(RuntimeError, match="machine"):
         RaftNode(1, settings=Settings()).propose(1)
     node = RaftNode(1, settings=nodes.settings(), machine=Notes())
-    for call in (lambda: node.propose(1), node.status):
-        with pytest.raises(RuntimeError, match=r"start\(\)"):
-            call()
+    with pytest.raises(RuntimeError, match=r"start\(\)"):
+        node.propose(1)
 
 
 def test_a_port_in_use_fails_the_start_and_every_call(nodes: Nodes) -> None:

@@ -71,6 +71,14 @@ def test_a_call_that_begins_between_the_rare_looks_of_an_idle_node_is_found_as_s
     assert LIMIT <= watched.now - began + 1e-6 <= LIMIT + STEP + 2e-6
 
 
+def test_a_patient_watch_waits_for_30_seconds() -> None:
+    watched = Watched()
+    watched.watch = DiskWatch(watched.calls, LIMIT, is_patient=True)
+    watched.begin()
+    assert watched.look(int(29_000 / STEP)) is None
+    assert watched.look(int(2000 / STEP)) is not None
+
+
 def test_many_slow_calls_are_no_hanging_one() -> None:
     watched = Watched()
     for _ in range(1, 20):

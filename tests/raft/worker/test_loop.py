@@ -313,6 +313,21 @@ def test_clients_do_not_hang_while_the_disk_is_full() -> None:
     assert writing.times == arrived.times == reading.times == 1
 
 
+def test_a_leader_that_waits_for_space_steps_down() -> None:
+    bench = Bench()
+    bench.lead()
+    disk = FullDisk(bench, tries=20)
+    roles: list[str] = []
+    disk.while_waiting = lambda: roles.append(bench.node.status().role)
+    bench.submit(SET)
+    bench.turn()
+    bench.turn(after_ms=GATHER_MS)
+    assert (roles[0], roles[-1]) == ("leader", "follower")
+
+    bench.turn()
+    assert bench.state.leader_id is None
+
+
 def test_an_entry_whose_clients_were_told_still_applies() -> None:
     bench = Bench(voters=1)
     bench.win()

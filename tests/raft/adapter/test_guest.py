@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from super_node import IndeterminateError, NotAppliedError, RaftNode
+from super_node import IndeterminateError, NotAppliedError, RaftNode, StorageError
 from super_node.raft.storage.disk import Disk
 from super_node.runtime.sockets import listen
 from super_node.settings import settings_from
@@ -70,7 +70,7 @@ def test_a_child_keeps_no_lock_port_or_connection(nodes: Nodes) -> None:
     with forked_child(nodes[1]) as child:
         assert shared_files(child) <= before
         assert write(nodes[1], "a") == 1
-        with pytest.raises(Exception, match="another process"):  # the parent still has its lock
+        with pytest.raises(StorageError, match="another process"):  # the parent still has its lock
             nodes.start(1)
 
         nodes.stop(1)
@@ -204,14 +204,15 @@ def test_calls_end_while_the_disk_stalls(
     node = nodes.start_alone(on_leadership=hook.append)
     write(node, "a")
     faults.begin(node)
-    command = node.propose("b", timeout=0.3)
+    stalled = node.propose("b", timeout=PATIENT_S)
     faults.entered.wait(PATIENT_S)
-    question = node.query(None, timeout=0.5)
+    command = node.propose("c", timeout=0.1)
+    question = node.query(None, timeout=0.1)
     assert isinstance(command.exception(PATIENT_S), IndeterminateError)
     assert isinstance(question.exception(PATIENT_S), NotAppliedError)
 
     faults.ended.set()
-    assert read(node) == ["a", "b"]
+    assert stalled.result() == 2
     assert hook == [True]  # no other node can lead
 
 

@@ -159,7 +159,7 @@ RAFT_LAYERS = (
     ("raft.storage", "raft.peers"),
     ("raft.batch", "raft.failures", "raft.meter", "raft.status"),
     ("raft.request", "raft.sessions", "raft.threads"),
-    ("raft.application",),
+    ("raft.application", "raft.life_cycle"),
     ("raft.worker",),
     ("raft.adapter", "raft.housekeeping", "raft.inbox", "raft.opening"),
     ("raft.node",),

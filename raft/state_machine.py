@@ -10,8 +10,9 @@ class StateMachine(ABC):
     """The base class of a replicated state. Pass a new instance to RaftNode as `machine`.
 
     Commands, questions, results and states are *plain data*: None, bool, int, float, str, bytes, and lists
-    and dicts of these. The node never calls two of these methods at once, so they need no lock. The node does
-    nothing else during a call, so each must return quickly.
+    and dicts of these. A tuple in a result arrives as a list. The node never calls two of these methods at
+    once, so they need no lock. The node does nothing else during a call, so each must return quickly. Inside
+    them, RaftNode.propose raises RuntimeError.
     """
 
     @abstractmethod
@@ -21,8 +22,9 @@ class StateMachine(ABC):
         Every node calls it with the same commands in the same order. After a restart, a node calls it again
         with the commands since its last snapshot. It must depend only on the state and the command.
 
-        If it raises, the node keeps running, and RaftNode.propose raises CommandError. No node rolls back the
-        changes that it has made, so validate the command before you change the state."""
+        If it raises, the node logs the exception, and RaftNode.propose raises CommandError. No node rolls
+        back the changes that it has made, so validate the command before you change the state. MemoryError
+        stops the node, which applies the command again after its restart."""
 
     @abstractmethod
     def query(self, question: Any) -> Any:
@@ -30,7 +32,9 @@ class StateMachine(ABC):
 
     @abstractmethod
     def snapshot(self) -> Any:
-        """Return the whole state as plain data. The node encodes it at once, so it need not be a copy."""
+        """Return the whole state as plain data. The node encodes it at once, so it need not be a copy.
+
+        A list or dict that the state contains in several places is one object again in restore()."""
 
     @abstractmethod
     def restore(self, state: Any) -> None:
@@ -45,8 +49,12 @@ class IndeterminateError(Exception):
     """The command may have been applied, or may be applied later. A repetition could apply it twice."""
 
 
+class ResultLostError(IndeterminateError):
+    """The command was applied, but its result is too large or is not plain data. Do not repeat it."""
+
+
 class CommandError(Exception):
-    """The machine's `apply` or `query` has raised an exception, or returned something that is not plain data.
+    """The machine's `apply` or `query` has raised an exception, or `query` has not returned plain data.
 
     The message is the exception's class and text, such as "KeyError: 'job-7'". The attribute `type_name` is
     the name of that class. For a result that is not plain data, they describe the error from encoding it.

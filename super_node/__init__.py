@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from super_node.cli.main import main
     from super_node.raft.node import RaftNode, raft_node_worker
-    from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError, StateMachine
+    from super_node.raft.state_machine import (
+        CommandError,
+        IndeterminateError,
+        NotAppliedError,
+        ResultLostError,
+        StateMachine,
+    )
     from super_node.raft.status import NodeStatus
     from super_node.raft.storage.errors import StorageError
     from super_node.settings import ConfigError, Settings, load_settings
@@ -23,6 +29,7 @@ __all__ = [
     "NodeStatus",
     "NotAppliedError",
     "RaftNode",
+    "ResultLostError",
     "Settings",
     "StateMachine",
     "StorageError",
@@ -38,6 +45,7 @@ _MODULES = {
     "NodeStatus": "raft.status",
     "NotAppliedError": "raft.state_machine",
     "RaftNode": "raft.node",
+    "ResultLostError": "raft.state_machine",
     "Settings": "settings",
     "StateMachine": "raft.state_machine",
     "StorageError": "raft.storage.errors",

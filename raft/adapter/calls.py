@@ -14,7 +14,7 @@ import msgspec
 
 from super_node.raft.adapter import plain
 from super_node.raft.adapter.future import CallFuture
-from super_node.raft.adapter.machine import APPLY
+from super_node.raft.adapter.machine import APPLY, is_inside_machine
 from super_node.raft.adapter.replies import FAILED, decode_failure, encode_reply
 from super_node.raft.request import NEVER, Request, Target
 from super_node.raft.state_machine import IndeterminateError, NotAppliedError
@@ -101,10 +101,12 @@ class Calls:
     # --- beginning ------------------------------------------------------------------------------------
 
     def propose(self, command: object, timeout_s: float) -> Future[Any]:
+        _refuse_inside_machine()
         return self._submit(Call([[APPLY, self._encode(command, "command")]], True, self), timeout_s)
 
     def query(self, question: object, timeout_s: float) -> Future[Any]:
-        return self._submit(Call([[QUERY, self._encode(question, "question")]], False, self), timeout_s)
+        data = self._encode(question, "question", is_local=True)
+        return self._submit(Call([[QUERY, data]], False, self), timeout_s)
 
     def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> Future[Any]:
         if host.count(":") == 1:  # host:port; an IPv6 address has at least two colons
@@ -118,18 +120,16 @@ class Calls:
 
     def ask_leader(self, name: bytes, argument: object, timeout_s: float) -> Future[Any]:
         """Send ADD, REMOVE or TRANSFER to the leader, and return a future of the result."""
+        _refuse_inside_machine()
         call = Call([[name, self._encode(argument, "node_id")]], True, self)
         call.target = TARGETS[name]
         return self._submit(call, timeout_s)
 
-    def _encode(self, value: object, name: str) -> bytes:
-        data = plain.encode(value, name)
-        if len(data) > self._max_bytes:
-            raise ValueError(
-                f"the {name} takes {len(data)} bytes, but limits.max_request_bytes is {self._max_bytes}: "
-                "split it, or raise that limit"
-            )
-        return data
+    def _encode(self, value: object, name: str, *, is_local: bool = False) -> bytes:
+        try:
+            return plain.encode(value, name, self._max_bytes, is_local=is_local)
+        except plain.TooLargeError as error:
+            raise ValueError(f"the {error}: split it, or raise limits.max_request_bytes") from None
 
     def _submit(self, call: Call, timeout_s: float) -> Future[Any]:
         requests = self._requests
@@ -183,3 +183,13 @@ class Calls:
         if future is not None:
             future.has_ended = True
             future.set_exception(error)
+
+
+def _refuse_inside_machine() -> None:
+    """Raise RuntimeError if a method of the machine makes a call that changes something."""
+    if is_inside_machine():
+        raise RuntimeError(
+            "a StateMachine's method cannot propose a command or change the cluster, because every node runs "
+            "the method, and again after a restart. Change the state directly in apply(), or record the work "
+            "in the state for a thread on the leader"
+        )

@@ -6,7 +6,10 @@ The concatenated data of a snapshot's chunks (raft/storage/snapshot_format.py) h
 
     0  length  u32, little endian   the length of the header
     4  header  msgpack              MachineHeader
-       state   msgpack              the result of StateMachine.snapshot: see raft/adapter/plain.py
+       state   a tree or a table    the result of StateMachine.snapshot: see raft/adapter/plain.py
+
+A snapshot with a tree has format version 1, so that release 0.13.0 can load it. A snapshot with a table has
+version 2.
 
 This module is not compiled with mypyc. Compiled code would keep the GIL for a whole digest, and so block the
 thread that runs the Raft loop.
@@ -27,7 +30,8 @@ from super_node.raft.sessions import SavedSessions
 from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.raft.storage.snapshot_format import MAX_CHUNK
 
-VERSION = 1
+TREE_VERSION = 1
+VERSION = 2
 SMALL_BYTES = 16 << 10  # the digest of a state up to this size takes at most a few milliseconds
 _LENGTH_BYTES = 4
 
@@ -56,7 +60,8 @@ class FrozenMachine(ReplicatedMachine):
         self.applied_index = machine.applied_index
         self.applied_term = machine.applied_term
         sessions = machine.sessions.save()
-        header = MachineHeader(VERSION, machine.applied_index, machine.applied_term, machine.at_ms, sessions)
+        version = VERSION if state.startswith(plain.TABLE) else TREE_VERSION
+        header = MachineHeader(version, machine.applied_index, machine.applied_term, machine.at_ms, sessions)
         self._header = msgspec.msgpack.encode(header)
         self._state = state
 
@@ -69,8 +74,8 @@ class FrozenMachine(ReplicatedMachine):
         """Hash only the user's state.
 
         The sessions are left out. They store the commands' results, which may harmlessly differ between
-        nodes, for example in the file path of an exception."""
-        return _hash(plain.decode(self._state)).hex()
+        nodes, for example in the text of an exception."""
+        return _hash_state(self._state).hex()
 
     def is_small(self) -> bool:
         return len(self._state) <= SMALL_BYTES
@@ -85,42 +90,52 @@ def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, bytes]:
     encoded_header = data[_LENGTH_BYTES:end]
     try:
         version = msgspec.msgpack.decode(encoded_header, type=_Versioned).version
-        if version == VERSION:
+        if version in (TREE_VERSION, VERSION):
             header = msgspec.msgpack.decode(encoded_header, type=MachineHeader)
-            return header, plain.decode(data[end:]), bytes(data[end:])
+            state = bytes(data[end:])
+            return header, plain.decode_state(state)[-1], state
     except (msgspec.DecodeError, ValueError, TypeError, RecursionError) as error:
         raise SnapshotFormatError(f"not a snapshot of a StateMachine: {error}") from error
     raise SnapshotFormatError(
-        f"has format version {version}, this release reads version {VERSION}: install the release that "
-        "wrote it, or a newer one"
+        f"has format version {version}, this release reads up to version {VERSION}: install the release "
+        "that wrote it, or a newer one"
     )
 
 
 def are_equal(state: bytes, other: bytes) -> bool:
     """Return whether two encoded states have the same digest."""
-    return state == other or _hash(plain.decode(state)) == _hash(plain.decode(other))
+    return state == other or _hash_state(state) == _hash_state(other)
 
 
-def _hash(value: Any) -> bytes:
+def _hash_state(state: bytes) -> bytes:
+    """Return the hash of an encoded state. Like `==`, it does not depend on what is shared."""
+    parts = plain.decode_state(state)
+    known: dict[int, bytes] = {}  # the parts' hashes by id(), so that a shared part is hashed only once
+    for part in parts:
+        known[id(part)] = _hash(part, known)
+    return known[id(parts[-1])]
+
+
+def _hash(value: Any, known: dict[int, bytes]) -> bytes:
     """Return a SHA-256 that is the same for equal values. Like `==`, it ignores the order of a dict."""
     kind = type(value)
     if kind is dict:
         # Sum the items' hashes, so that their order does not matter. Sorting the items would achieve that
         # too, but would hold the GIL for too long on a large dict.
-        total = sum(int.from_bytes(_hash([key, item])) for key, item in value.items())
+        total = sum(int.from_bytes(_hash([key, item], known)) for key, item in value.items())
         return hashlib.sha256(b"dict%x" % total).digest()
     if kind is list:
-        return hashlib.sha256(b"list" + b"".join([_comparable(item) for item in value])).digest()
-    return hashlib.sha256(_comparable(value)).digest()
+        return hashlib.sha256(b"list" + b"".join([_comparable(item, known) for item in value])).digest()
+    return hashlib.sha256(_comparable(value, known)).digest()
 
 
-def _comparable(value: Any) -> bytes:
+def _comparable(value: Any, known: dict[int, bytes]) -> bytes:
     """Return a self-delimiting encoding that is the same for equal values, such as 1, 1.0 and True."""
     kind = type(value)
     if kind is dict or kind is list:
-        return b"\xc1" + _hash(value)  # no msgpack value begins with this byte
+        return b"\xc1" + (known.get(id(value)) or _hash(value, known))  # no msgpack value begins with 0xc1
     if kind is bool or (kind is float and value.is_integer()):
         value = int(value)
     elif kind is float and math.isnan(value):
         value = math.nan  # the bits of a computed NaN differ between processors
-    return plain.encode(value, "state")
+    return plain.encode_scalar(value)

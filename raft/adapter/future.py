@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import _thread
+import logging
+from collections.abc import Callable
 from concurrent.futures import Future
-from threading import Condition, current_thread
+from threading import Condition, current_thread, main_thread
 from typing import Any
 
 from super_node.raft.threads import DISK_WATCH, WORKER
+
+log = logging.getLogger(__name__)
 
 # To use _LazyCondition, CallFuture skips Future.__init__ and sets these private attributes itself. It does so
 # only if this Python version's Future has exactly these attributes.
@@ -47,7 +51,7 @@ class CallFuture(Future[Any]):
         self._result = None
         self._exception = None
         self._waiters = []
-        self._done_callbacks: list[object] = []
+        self._done_callbacks: list[Callable[[Future[Any]], object]] = []
 
     def cancel(self) -> bool:
         """Return False, because the command may be in the log already."""
@@ -62,6 +66,16 @@ class CallFuture(Future[Any]):
         if not self.has_ended:
             _refuse_to_block_worker()
         return super().exception(timeout)
+
+    def _invoke_callbacks(self) -> None:
+        """Call the callbacks. Future's own method lets SystemExit and CancelledError stop the node."""
+        for callback in self._done_callbacks:
+            try:
+                callback(self)
+            except BaseException as error:
+                if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
+                    raise  # Ctrl-C during RaftNode.stop
+                log.exception("a future's callback has raised an exception")
 
 
 def _refuse_to_block_worker() -> None:

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable
-from threading import current_thread, main_thread
+from threading import current_thread, get_ident, main_thread
 from typing import Final
 
 from super_node.raft.adapter import frozen, plain
-from super_node.raft.adapter.replies import NONE, encode_exception
+from super_node.raft.adapter.replies import NONE, encode_exception, encode_lost_result, place_of, text_of
 from super_node.raft.application import ReplicatedMachine
 from super_node.raft.batch import BatchFormatError
 from super_node.raft.modes import LIBRARY
@@ -22,6 +22,7 @@ from super_node.raft.sessions import Limits, SessionTable
 from super_node.raft.state_machine import StateMachine
 from super_node.raft.storage.errors import NoSnapshotError, StorageError
 from super_node.raft.worker.forwarded import MAX_REPLY_BYTES
+from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.replies import OK, RefusedError, Reply
 
 log = logging.getLogger(__name__)
@@ -32,6 +33,10 @@ BYTES_PER_ROW: Final = 100  # snapshots are scheduled by the state's `rows`; thi
 # forwarded command. A command that is sent again after a failover therefore gets every result that its first
 # attempt could have returned.
 SESSION_LIMITS: Final = Limits(forwarded_bytes=MAX_REPLY_BYTES)
+
+# The threads that are inside a method of a user's machine. One set serves all nodes of the process, because a
+# command that a method proposes to another cluster would be multiplied too.
+_threads_in_machine: Final[set[int]] = set()
 
 
 class AdaptedMachine(ReplicatedMachine):
@@ -47,6 +52,7 @@ class AdaptedMachine(ReplicatedMachine):
         self.entry_result_bytes = 0  # the total size of those commands' results
         self._user_machine = user_machine
         self._checks_restore = checks_restore
+        self._problems = QuietLog(log)
         self._at_ms = 0
         self._state_bytes = 0  # the size of the encoded state at the last snapshot or digest
         self._loaded: tuple[object, bytes] | None = None  # a snapshot's state, until restore_loaded()
@@ -75,7 +81,17 @@ class AdaptedMachine(ReplicatedMachine):
         self._at_ms = max(self._at_ms, at_ms)
         self.entry_commands = 0
         self.entry_result_bytes = 0
-        return [self._apply_logged(command) for command in commands]
+        thread = get_ident()
+        _threads_in_machine.add(thread)
+        try:
+            return [self._apply_logged(command) for command in commands]
+        except MemoryError as error:
+            raise MemoryError(
+                f"MemoryError in entry {index}. Start the node again with more memory, or with an apply() "
+                "that needs less: it then applies that entry again"
+            ) from error
+        finally:
+            _threads_in_machine.discard(thread)
 
     def _apply_logged(self, command: list[bytes]) -> Reply:
         if command[0] == b"~ONCE" and len(command) == 4:  # ~ONCE session number commands
@@ -89,31 +105,51 @@ class AdaptedMachine(ReplicatedMachine):
         raise self._unknown_command_error(command)
 
     def _apply_all(self, commands: list[list[bytes]]) -> list[Reply]:
-        apply = self._user_machine.apply
         replies: list[Reply] = []
         for command in commands:
             if not is_user_command(command):
                 raise self._unknown_command_error(command)
-            try:
-                reply = plain.encode(apply(plain.decode(command[1])), "result")
-            except BaseException as error:  # even SystemExit, which would otherwise stop every node
-                if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
-                    raise  # Ctrl-C during RaftNode.replay
-                reply = encode_exception(error)
+            reply = self._apply_one(command[1])
             self.entry_result_bytes += len(reply)
             replies.append(reply)
         self.entry_commands += len(commands)
         return replies
+
+    def _apply_one(self, command: bytes) -> bytes:
+        """Apply an encoded command, and return the encoded reply."""
+        try:
+            result = self._user_machine.apply(plain.decode(command))
+        except MemoryError:
+            raise  # the other nodes may apply the whole command, so this node's state must not be used
+        except BaseException as error:  # even SystemExit, which would otherwise stop every node
+            if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
+                raise  # Ctrl-C during RaftNode.replay
+            name = type(error).__name__
+            self._log_problem(name, f"has raised {name} at {place_of(error)}: {text_of(error)}")
+            return encode_exception(error)
+
+        try:
+            return plain.encode(result, "result", MAX_REPLY_BYTES, is_result=True)
+        except (TypeError, ValueError, RuntimeError) as error:  # RuntimeError: another thread has changed it
+            self._log_problem("result", f"has succeeded, but its {error}")
+            return encode_lost_result(str(error))
+
+    def _log_problem(self, cause: str, text: str) -> None:
+        self._problems.warning(cause, "the machine's apply()", f"in entry {self.applied_index}, it {text}")
 
     def _unknown_command_error(self, command: list[bytes]) -> BatchFormatError:
         return BatchFormatError(f"entry {self.applied_index} has the unknown command {command[0][:40]!r}")
 
     def query(self, question: bytes) -> bytes:
         """Return the encoded reply to an encoded question."""
+        _threads_in_machine.add(get_ident())
         try:
-            return plain.encode(self._user_machine.query(plain.decode(question)), "result")
+            result = self._user_machine.query(plain.decode(question))
+            return plain.encode(result, "result", is_result=True, is_local=True)
         except BaseException as error:  # noqa: BLE001 - the caller of query() receives the error
             return encode_exception(error)
+        finally:
+            _threads_in_machine.discard(get_ident())
 
     # --- snapshots ------------------------------------------------------------------------------------
 
@@ -121,7 +157,11 @@ class AdaptedMachine(ReplicatedMachine):
         """Return the user's encoded state.
 
         Raise TypeError if the state is not plain data. An exception of snapshot() propagates."""
-        state = plain.encode(self._user_machine.snapshot(), "snapshot()")
+        _threads_in_machine.add(get_ident())
+        try:
+            state = plain.encode_state(self._user_machine.snapshot(), "snapshot()")
+        finally:
+            _threads_in_machine.discard(get_ident())
         self._state_bytes = len(state)
         return state
 
@@ -173,16 +213,24 @@ class AdaptedMachine(ReplicatedMachine):
 
         problem = f"the machine's restore() has failed for the snapshot of entry {self.applied_index}"
         fix = "Correct the machine, and start the node again; no data is lost"
+        _threads_in_machine.add(get_ident())
         try:
             self._user_machine.restore(state)
             is_complete = not self._checks_restore or frozen.are_equal(self.encode_state(), encoded_state)
         except Exception as error:
             raise StorageError(f"{problem}: {error!r}. {fix}") from error
+        finally:
+            _threads_in_machine.discard(get_ident())
         if not is_complete:
             raise StorageError(
                 f"{problem}: snapshot() returns another state afterwards. {fix}. If restore() converts the "
                 "state on purpose, set raft.digest_interval_s to 0 until every node has a new snapshot"
             )
+
+
+def is_inside_machine() -> bool:
+    """Return whether the calling thread is inside a method of a user's machine."""
+    return bool(_threads_in_machine) and get_ident() in _threads_in_machine
 
 
 def is_user_command(command: list[bytes]) -> bool:

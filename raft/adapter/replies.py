@@ -3,16 +3,20 @@
 A reply is an encoded result (raft/adapter/plain.py), or FAILED and then a list of strings in msgpack:
 
     ["RAISED", class, text, place]    the user's StateMachine has raised an exception
+    ["ERR", "", problem]              a command was applied, but its result cannot be encoded
     [code, text]                      an error of the node: raft/failures.py
+
+Release 0.13.0 takes every ERR for a lost result, so it understands all three.
 """
 
 from __future__ import annotations
 
+import os
 import traceback
 from typing import Final
 
 from super_node.raft.adapter import plain
-from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError
+from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError, ResultLostError
 from super_node.runtime.replies import Error, Reply
 
 FAILED: Final = b"\xc1"  # no msgpack value begins with this byte
@@ -32,16 +36,31 @@ def encode_reply(reply: Reply) -> bytes:
 
 def encode_exception(error: BaseException) -> bytes:
     """Return the reply for an exception of the user's machine."""
-    try:
-        text = str(error)
-    except Exception:  # noqa: BLE001 - a faulty __str__ would stop every node at the same entry
-        text = ""
+    return _failure(["RAISED", type(error).__name__, text_of(error), place_of(error)])
 
-    place = ""  # the innermost frame in the user's code
+
+def encode_lost_result(problem: str) -> bytes:
+    """Return the reply for an applied command whose result cannot be encoded."""
+    return _failure(["ERR", "", problem])
+
+
+def text_of(error: BaseException) -> str:
+    """Return the start of the exception's message."""
+    try:
+        return str(error)[:MAX_TEXT]
+    except Exception:  # noqa: BLE001 - a faulty __str__ would stop every node at the same entry
+        return ""
+
+
+def place_of(error: BaseException) -> str:
+    """Return the exception's innermost frame in the user's code, or "" if there is none."""
+    place = ""
     for frame, line in traceback.walk_tb(error.__traceback__):
         if not frame.f_globals.get("__name__", "").startswith("super_node."):
-            place = f"{frame.f_code.co_filename}, line {line}, in {frame.f_code.co_name}"
-    return _failure(["RAISED", type(error).__name__, text, place])
+            # The directory may differ between nodes, and the replies' sizes decide which session expires.
+            file_name = os.path.basename(frame.f_code.co_filename)  # noqa: PTH119 - Path is much slower
+            place = f"{file_name}, line {line}, in {frame.f_code.co_name}"
+    return place
 
 
 def _failure(fields: list[str]) -> bytes:
@@ -65,10 +84,11 @@ def decode_failure(reply: bytes, *, is_command: bool) -> Exception:
             "no leader confirmed the call before its timeout, a failover or the node's stop; it may or may "
             "not take effect"
         )
-    # For propose(), ERR means that the command ran, but its result was too large to be stored or sent.
+    # For propose(), ERR means that the command ran, but its result could not be encoded, stored or sent.
     if code == "ERR" and is_command:
-        return IndeterminateError(
-            "the command was applied, but its result is lost, because the results of one log entry exceeded "
-            "8 MiB; do not repeat it, and read large results with query()"
+        problem = fields[2] if len(fields) > 2 else "the results of one log entry exceeded 8 MiB"
+        return ResultLostError(
+            f"the command was applied, so do not repeat it, but its result is lost: {problem}. Read the "
+            "result with query()"
         )
     return NotAppliedError(fields[1])

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from super_node.raft.adapter import plain
 from super_node.raft.adapter.machine import APPLY, AdaptedMachine
 from super_node.raft.adapter.replies import FAILED, decode_failure
 from super_node.raft.batch import encode_commands
-from super_node.raft.storage.errors import SnapshotFormatError
+from super_node.raft.storage.errors import NoSnapshotError, SnapshotFormatError
 from tests.proof.fuzz.target import Target, check
 from tests.raft.adapter.support import Notes, notes_with
 
@@ -37,6 +38,8 @@ def state(data: bytes) -> None:
     machine = AdaptedMachine(Notes())
     machine.load([data])
     machine.restore_loaded()
+    with suppress(NoSnapshotError):  # the state is None
+        machine.freeze().digest()
 
 
 def _command_seeds() -> Iterator[bytes]:
@@ -49,6 +52,8 @@ def _state_seeds() -> Iterator[bytes]:
     for data in _command_seeds():
         _apply(machine, data)
         yield b"".join(machine.freeze().dump())
+    for table in ([*VALUES, *VALUES], [[VALUES[2]]] * 2, ["\ud83d"]):
+        yield b"".join(AdaptedMachine(notes_with(snapshot=table.copy)).freeze().dump())
 
 
 TARGETS = (

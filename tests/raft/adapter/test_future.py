@@ -55,3 +55,16 @@ def test_it_works_with_asyncio_and_cannot_be_cancelled() -> None:
         return await asyncio.wrap_future(future)
 
     assert asyncio.run(main()) == 1
+
+
+@pytest.mark.parametrize("error", [SystemExit(0), asyncio.CancelledError()], ids=repr)
+def test_a_callback_that_raises_is_logged(error: BaseException, caplog: pytest.LogCaptureFixture) -> None:
+    def fail(_future: object) -> None:
+        raise error
+
+    future = CallFuture()
+    called: list[object] = []
+    future.add_done_callback(fail)
+    future.add_done_callback(called.append)
+    future.set_result(1)
+    assert called == [future] and type(error).__name__ in caplog.text

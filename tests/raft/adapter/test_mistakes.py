@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from super_node import CommandError, IndeterminateError, NotAppliedError, RaftNode
+from super_node import CommandError, IndeterminateError, NotAppliedError, RaftNode, ResultLostError
 from super_node.raft.storage.errors import StorageError
 from super_node.settings import Settings
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
@@ -112,14 +112,97 @@ def test_an_exception_reaches_the_caller(nodes: Nodes, error: BaseException) -> 
         before, failing, after = (call(number, timeout=PATIENT_S) for number in range(3))
         with pytest.raises(CommandError, match="in fail_for_one") as raised:
             failing.result()
+        assert raised.value.__notes__[0].startswith("raised at test_mistakes.py, line")
         assert raised.value.type_name == type(error).__name__
         assert (before.result(), after.result()) == (0, 2)
 
 
-def test_a_result_that_is_not_plain_is_a_command_error(nodes: Nodes) -> None:
-    node = nodes.start_alone(notes_with(apply=lambda _command: (1, 2)))
-    with pytest.raises(CommandError, match="result is of type tuple"):
+def test_exceptions_of_apply_are_logged_at_a_limited_rate(
+    nodes: Nodes, caplog: pytest.LogCaptureFixture
+) -> None:
+    node = nodes.start_alone(notes_with(apply=lambda key: {}[key]))
+    for key in "abc":
+        node.propose(key, timeout=PATIENT_S).exception()
+    (message,) = [message for message in caplog.messages if "KeyError" in message]
+    assert "test_mistakes.py" in message and "'a'" in message
+
+
+def test_a_memory_error_stops_the_node_and_loses_no_command(nodes: Nodes) -> None:
+    class Starving(Notes):
+        def apply(self, command: Any) -> Any:
+            self.notes.append("half applied")
+            raise MemoryError
+
+    nodes.sections["storage"] = {"snapshot_every_entries": 1}
+    node = nodes.start_alone(Starving())
+    assert isinstance(node.propose("a", timeout=PATIENT_S).exception(), IndeterminateError)
+    assert node.wait(PATIENT_S) and node.exit_code == 1
+    nodes.stop(1)
+    assert read(nodes.start_alone()) == ["a"]
+
+
+def test_a_result_may_contain_a_tuple(nodes: Nodes) -> None:
+    node = nodes.start_alone(notes_with(apply=lambda _command: (1, (2**70,)), query=lambda _question: ()))
+    assert write(node, None) == [1, [2**70]]
+    assert read(node) == []
+
+
+@pytest.mark.parametrize(
+    ("result", "problem"),
+    [({1}, "of type set"), (["\ud83d"], "surrogate"), ([bytes(1000)] * 10_000, "takes more than")],
+    ids=["type", "surrogate", "size"],
+)
+def test_a_result_that_cannot_be_encoded_is_no_failed_command(
+    nodes: Nodes, result: Any, problem: str
+) -> None:
+    node = nodes.start_alone(notes_with(apply=lambda _command: result, query=lambda _question: {1}))
+    with pytest.raises(ResultLostError, match=f"was applied.*{problem}"):
         write(node, None)
+    with pytest.raises(CommandError, match="of type set"):
+        read(node)
+
+
+def test_a_method_of_the_machine_cannot_change_anything(nodes: Nodes) -> None:
+    refused: set[tuple[str, int]] = set()
+
+    def try_calls(method: str) -> list[Any]:
+        calls = (
+            lambda: node.propose("multiplied"),
+            lambda: node.add_member(2, "127.0.0.1", nodes.ports[2]),
+            lambda: node.remove_member(2),
+            lambda: node.transfer_leadership(),
+        )
+        for number, call in enumerate(calls):
+            with pytest.raises(RuntimeError, match="every node runs"):
+                call()
+            refused.add((method, number))
+        return []
+
+    nodes.sections["storage"] = {"snapshot_every_entries": 1}
+    node = nodes.start_alone()
+    write(node, "a")
+    eventually(lambda: node.status().snapshot_index, "a snapshot")
+    nodes.stop(1)
+
+    nodes.sections["raft"]["digest_interval_s"] = 0
+    methods = ("apply", "query", "snapshot", "restore")
+    machine = notes_with(**{name: lambda *_, name=name: try_calls(name) for name in methods})
+    node = nodes.start_alone(machine)
+    write(node, "b")
+    read(node)
+    eventually(lambda: len(refused) == 16, "a refusal of each call in each method")
+
+
+def test_the_hook_and_a_callback_may_propose(nodes: Nodes) -> None:
+    def on_leadership(is_leader: bool) -> None:
+        if is_leader:
+            node.propose("hook").add_done_callback(lambda _future: node.propose("callback"))
+
+    nodes.size = 1
+    node = RaftNode(1, settings=nodes.settings(), machine=Notes(), on_leadership=on_leadership)
+    nodes.running[1] = node
+    node.start()
+    eventually(lambda: read(node) == ["hook", "callback"], "both commands")
 
 
 def test_later_changes_to_a_command_or_a_result_do_not_reach_the_state(nodes: Nodes) -> None:

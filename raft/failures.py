@@ -27,6 +27,10 @@ NOT_A_MEMBER = Error("CLUSTERDOWN this node is not a member of the cluster; the 
 NO_SPACE = Error(
     "CLUSTERDOWN the disk of the leader, or of a majority of the nodes, is full; the command was not executed"
 )
+DISPUTED = Error(
+    "CLUSTERDOWN the nodes' states differ, and no majority agrees with this node yet: see its log; the "
+    "command was not executed"
+)
 STOPPING = Error("CLUSTERDOWN this node is shutting down; the command was not executed")
 # The rules version is the version of the state machine's behavior that all members apply (runtime/rules.py).
 RULES_PENDING = Error(

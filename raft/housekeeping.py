@@ -51,6 +51,7 @@ class Housekeeping:
             state.founded = True
 
         parts.digests.poll(now)
+        self._router.requests.is_disputed = parts.digests.is_disputed
         parts.snapshot_sender.advance(now)
         parts.snapshot_receiver.advance(now)
         parts.full_disk.advance(now)

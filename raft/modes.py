@@ -27,7 +27,7 @@ class Mode(NamedTuple):
     other_cluster: str  # what to do about a peer from another cluster of the same name
     # The members compare hashes of their replicated state (raft/worker/digests.py).
     diverged: str  # what to do if the hash of node {id} differs from that of a majority
-    no_verdict: str  # what to do if the hashes differ and no majority has the same hash
+    no_verdict: str  # how to continue with a chosen node's data if no majority has the same hash
 
 
 _REPLACE_MEMBER = (
@@ -51,7 +51,8 @@ PRODUCT = Mode(
     other_cluster="Correct the addresses; a node changes clusters with an empty data directory and RAFT ADD",
     diverged=f"`{PROGRAM} replace --id {{id}}` keeps it for analysis, and has the others give this node "
     "everything again",
-    no_verdict=f"compare their data, then `{PROGRAM} restore` a snapshot of the node that is right",
+    no_verdict="Stop all nodes, and move their data directories away. Type "
+    f"`{PROGRAM} restore DIRECTORY` with the moved directory of the chosen node, and follow its steps",
 )
 LIBRARY = Mode(
     prefix="machine:",
@@ -64,7 +65,9 @@ LIBRARY = Mode(
     other_cluster="Correct the addresses. If empty nodes have founded a new cluster, stop them, and keep "
     f"the old data: {_HOW_TO_READ_OLD_DATA}",
     diverged=f"{_FIND_CAUSE}. Then {_REPLACE_MEMBER}",
-    no_verdict=_FIND_CAUSE,
+    no_verdict=f"Stop all nodes, and correct the machine: {_FIND_CAUSE}. Call RaftNode.replay() on the "
+    "chosen node, and keep the machine's snapshot(). Then move all data directories away, start the nodes, "
+    'and propose a command that loads that state: see "Back up and restore" in the guide',
 )
 
 

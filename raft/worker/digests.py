@@ -5,14 +5,16 @@ memory is not corrupted. The comparison detects a failure of either assumption.
 
 The leader periodically proposes the internal command ~DIGEST. Each member computes the digest of its state
 directly after that entry, unless the member is catching up. The member sends its digest to all peers, and
-repeats it with some of its replies to pings. Each member compares its own latest digest with the peers'
-digests of the same entry:
+repeats it with some of its replies to pings. An idle cluster logs no further ~DIGEST. A member that has
+restarted or caught up there is still at the index of its peers' digests, so it computes its own without a new
+entry. Each member compares its own latest digest with the peers' digests of the same entry:
 
 * If a majority of the voters share a digest that differs from this node's digest, this node has *diverged*.
   It raises DivergedError and exits, because it must not serve clients, vote, lead or send its state.
-* If no majority shares a digest, there is no verdict. This can happen in a cluster of two nodes, if all
-  digests differ, or if a voter is unreachable or has computed no digest. Each member logs the difference and
-  continues. The leader's digest has no precedence, because the leader's data is equally likely to be damaged.
+* If so many digests differ that no majority can agree, every member raises DivergedError. The leader's digest
+  has no precedence, because the leader's data is equally likely to be damaged.
+* If a voter's digest differs, and the verdict depends on missing digests, this node's state is *disputed*.
+  The node remains a member, but its clients' reads and writes wait until a majority has its digest.
 
 Learners send and check their digests too, but do not count towards a majority.
 """
@@ -41,6 +43,7 @@ log = logging.getLogger(__name__)
 # that took 2 s is followed by 200 s without one, so digests use at most 1% of a core.
 COST_FACTOR = 100
 _DIGEST = re.compile(r"[0-9a-f]{64}")
+RETRY_MS = 60_000.0  # the time between two attempts to compute the digest of one index
 TIMEOUT_S = 120.0  # the time limit of a child process
 _POLL_INTERVAL_S = 0.005
 
@@ -79,10 +82,12 @@ class DigestComparison:
         self._own = DigestReport(0, "")  # this node's latest digest; its index is 0 before the first digest
         self._peer_reports: dict[int, DigestReport] = {}  # each peer's latest digest
         # This set prevents repeated log messages for the index of `_own`. It has each peer whose differing
-        # digest has been logged. It has this node's own id once "no verdict" has been logged.
+        # digest has been logged. It has this node's own id once the dispute has been logged.
         self._logged_nodes: set[int] = set()
-        self._undecided_since = 0  # the first index without a verdict since the last verdict, or 0
+        self._attempted_index = 0  # the last index at which this node has begun a digest
+        self._retry_ms = 0.0  # when that attempt may be repeated
         self._needs_comparison = False
+        self.is_disputed = False
         self.agreed_index = 0  # the last index at which a majority of the voters had this node's digest
 
     @property
@@ -120,9 +125,7 @@ class DigestComparison:
 
         # Every member restarts the interval, so that a new leader does not propose the next comparison early.
         self._next_ms = max(self._next_ms, self._now + self._interval_ms)
-        computed = self._digester.begin()
-        if computed is not None:
-            self._record_own(computed)
+        self._begin()
 
     def send_latest(self, peer: int) -> None:
         """Send the peer this node's latest digest, if there is one."""
@@ -130,12 +133,11 @@ class DigestComparison:
             self._network.send(peer, self._own)
 
     def on_report(self, sender: int, report: DigestReport) -> None:
-        """Store a peer's latest digest for poll(). Only the peer's first report for an index counts."""
-        if report.index < self._own.index or not _DIGEST.fullmatch(report.digest):
+        """Store a peer's latest digest for poll(). After a restart, it may differ for the same index."""
+        if report.index < max(self._own.index, 1) or not _DIGEST.fullmatch(report.digest):
             return
 
-        previous = self._peer_reports.get(sender)
-        if self._state.configuration.has(sender) and (previous is None or previous.index != report.index):
+        if self._state.configuration.has(sender) and self._peer_reports.get(sender) != report:
             self._peer_reports[sender] = report
             self._needs_comparison = True
 
@@ -148,8 +150,11 @@ class DigestComparison:
         computed = self._digester.poll()
         if computed is not None:
             self._record_own(computed)
+        if self._has_missed_comparison():
+            self._begin()
 
-        if self._needs_comparison and self._own.index:
+        # A change of the members can end a dispute too.
+        if (self._needs_comparison or self.is_disputed) and self._own.index:
             self._needs_comparison = False
             self._compare(self._own)
 
@@ -158,6 +163,23 @@ class DigestComparison:
         self._digester.close()
 
     # --- comparing ---
+
+    def _has_missed_comparison(self) -> bool:
+        """Return whether this node lacks a digest of its current index, although a peer has sent one."""
+        index = self._machine.applied_index
+        if index == self._own.index or self._digester.running is not None:
+            return False
+        if index == self._attempted_index and self._now < self._retry_ms:
+            return False
+        return any(report.index == index for report in self._peer_reports.values())
+
+    def _begin(self) -> None:
+        if self._digester.running is None:
+            self._attempted_index = self._machine.applied_index
+            self._retry_ms = self._now + RETRY_MS
+        computed = self._digester.begin()
+        if computed is not None:
+            self._record_own(computed)
 
     def _record_own(self, computed: ComputedDigest) -> None:
         """Store this node's new digest, and send it to all peers."""
@@ -174,9 +196,10 @@ class DigestComparison:
 
         for peer in self._state.configuration.peers(self._state.node_id):
             self.send_latest(peer)
+        self._network.flush()  # the comparison may stop this node, and the peers need its digest for theirs
 
     def _compare(self, own: DigestReport) -> None:
-        """Compare this node's digest with the peers' digests. Raise DivergedError if a majority differs."""
+        """Compare this node's digest with the peers' digests. Raise DivergedError if it must stop."""
         own_id = self._state.node_id
         configuration = self._state.configuration
         digest_by_node: dict[int, str] = {}
@@ -193,9 +216,9 @@ class DigestComparison:
             (digest for digest, nodes in nodes_by_digest.items() if configuration.has_quorum(nodes)), None
         )
         if majority is None:
-            if len(nodes_by_digest) > 1:
+            if any(digest_by_node.get(voter, own.digest) != own.digest for voter in configuration.voters):
                 missing_voters = [voter for voter in configuration.voters if voter not in digest_by_node]
-                self._log_no_verdict(own.index, nodes_by_digest, missing_voters)
+                self._dispute(own.index, nodes_by_digest, missing_voters)
             return
 
         if majority != own.digest:
@@ -207,7 +230,9 @@ class DigestComparison:
             )
 
         self.agreed_index = own.index
-        self._undecided_since = 0
+        if self.is_disputed:
+            self.is_disputed = False
+            log.warning("a majority has this node's state at index %d, so it serves clients again", own.index)
         for peer, digest in digest_by_node.items():
             if digest != majority and peer not in self._logged_nodes:
                 self._logged_nodes.add(peer)
@@ -216,27 +241,38 @@ class DigestComparison:
                     "node exits, and its log has the fix", peer, own.index, digest, majority,
                 )  # fmt: skip
 
-    def _log_no_verdict(
-        self, index: int, nodes_by_digest: dict[str, list[int]], missing_voters: list[int]
-    ) -> None:
-        """Log that the digests differ without a majority, once for each index.
-
-        A voter whose digest is missing may only be slow. If a digest is missing, the error is therefore
-        logged only once a second comparison has no verdict either."""
-        if not self._undecided_since:
-            self._undecided_since = index
-        if self._state.node_id in self._logged_nodes:
-            return
-        if missing_voters and index == self._undecided_since:
-            return
-
-        self._logged_nodes.add(self._state.node_id)
+    def _dispute(self, index: int, nodes_by_digest: dict[str, list[int]], missing_voters: list[int]) -> None:
+        """React to digests that differ without a majority. Raise DivergedError if there can be none."""
+        state = self._state
         groups = ", ".join(f"nodes {nodes}: {digest[:12]}…" for digest, nodes in nodes_by_digest.items())
-        fix = self._mode.no_verdict
-        log.error(
-            "the members' states differ at index %d (%s), and there is no verdict without a majority: %s",
-            index, groups, f"the next comparison needs nodes {missing_voters}" if missing_voters else fix,
-        )  # fmt: skip
+        problem = f"the members' states differ at index {index} ({groups})"
+        possible_groups = [nodes + missing_voters for nodes in nodes_by_digest.values()]
+        if not any(state.configuration.has_quorum(nodes) for nodes in possible_groups):
+            raise DivergedError(
+                f"{problem}, and no majority agrees. Node {state.node_id} stops, so that nobody is served "
+                f"from its state. {self._way_back()}"
+            )
+
+        # A peer's digest of a later index replaces its earlier one, which does not revoke an agreement.
+        if index == self.agreed_index:
+            return
+        self.is_disputed = True
+        if state.node_id not in self._logged_nodes:
+            self._logged_nodes.add(state.node_id)
+            log.error(
+                "%s. This node serves no reads or writes until a majority agrees with it, which requires the "
+                "digests of nodes %s. Start those nodes if they are down. If they cannot return, there is no "
+                "verdict. %s", problem, missing_voters, self._way_back(),
+            )  # fmt: skip
+
+    def _way_back(self) -> str:
+        """Return how to continue without a verdict. The most up-to-date log has every committed entry."""
+        index = self._state.durable_index
+        return (
+            "To lose no logged command, choose the node whose log ends with the highest term, and then the "
+            f"highest index. The log of node {self._state.node_id} ends with term "
+            f"{self._state.log.term(index)}, index {index}. {self._mode.no_verdict}"
+        )
 
 
 def fork(compute: Callable[[], bytes]) -> Job:

@@ -81,6 +81,9 @@ class Reads:
 
     def serve(self, at_ms: int) -> bool:
         """Serve the reads whose index is applied. Return whether some are left for the next iteration."""
+        if self._requests.is_disputed:
+            return False
+
         budget = READS_PER_ITERATION
         for _ in range(len(self.confirmed)):
             read_index, requests = self.confirmed.popleft()

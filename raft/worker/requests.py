@@ -20,6 +20,7 @@ from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.state import CoreState
 from super_node.raft.failures import (
     BUSY,
+    DISPUTED,
     NO_LEADER,
     NOT_A_MEMBER,
     NOT_APPLIED,
@@ -51,6 +52,7 @@ class Requests:
         self.now = state.now  # the monotonic time of this iteration, in ms
         self.submitted: list[Request] = []  # requests from other threads that the worker has not accepted yet
         self.late_index = 0  # the highest read index for which a read has waited too long: see `behind`
+        self.is_disputed = False  # reads and writes wait, because the state may be wrong: see digests.py
         self._state = state
         self._machine = machine
         self._versions = versions
@@ -211,6 +213,8 @@ class Requests:
         """Return why the request was not executed in time."""
         if not self.is_member():
             return NOT_A_MEMBER
+        if self.is_disputed:
+            return DISPUTED
         if self._state.leader_id is None:
             return NOT_FOUNDED if self._state.awaits_founders() else NO_LEADER
         if request.lacking_rules:  # the rules version was too old for the request's commands

@@ -26,7 +26,7 @@ from functools import partial
 from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.state import Role
-from super_node.raft.failures import BUSY, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
+from super_node.raft.failures import BUSY, DISPUTED, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.request import NEVER, Request, Target
 from super_node.raft.worker.clock import Clock
@@ -85,6 +85,8 @@ class RequestRouter:
         if request.target is Target.NODE:
             request.deadline = NEVER
             self._application.execute(request, self.requests.now)
+        elif self.requests.is_disputed and request.target is Target.MACHINE:
+            self.requests.hold(request)
         elif self._state.role is Role.LEADER:
             self._route_on_leader(request)
         elif leader_id is None:
@@ -149,6 +151,8 @@ class RequestRouter:
         # Commands for the state machine come with a session, and go through the log, even if they only read.
         # A command without a session is for the leader itself, such as a membership change.
         needs_log = bool(message.session)
+        if needs_log and self.requests.is_disputed:
+            return DISPUTED  # the replies would come from this node's state
         if needs_log and self.refusal is not None:
             # This leader appends nothing at present, because disks are full (NO_SPACE). It can still serve a
             # valid request that only reads, by using a read index instead of the log. It refuses all others.

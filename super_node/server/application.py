@@ -215,7 +215,8 @@ class ServerApplication(Application):
 
         Return False if this leader's earlier commands were not applied yet."""
         was_established = self.intervals.established
-        has_quorum = self._state.has_recent_quorum()
+        # A leader whose state is disputed refuses reports, and must not pass that state to MongoDB.
+        has_quorum = self._state.has_recent_quorum() and not self._parts.digests.is_disputed
         if self._parts.full_disk.blocked or not has_quorum:
             self.intervals.excuse()
         if not self._may_propose():

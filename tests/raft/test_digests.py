@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import logging
 import random
+import re
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from super_node.cli.main import main
 from super_node.machine.machine import Machine
 from super_node.raft import RaftNode
 from tests.support.asking import word
@@ -23,8 +26,8 @@ TIMES = {"election_timeout_ms": [600, 1200], "ping_interval_ms": 200, "digest_in
 
 
 @contextmanager
-def nodes_of(directory: Path) -> Iterator[Nodes]:
-    made = Nodes(directory, raft=TIMES)
+def nodes_of(directory: Path, count: int = 3) -> Iterator[Nodes]:
+    made = Nodes(directory, count, raft=TIMES)
     made.start()
     try:
         yield made
@@ -147,3 +150,35 @@ def test_exactly_the_altered_node_ends_and_the_others_serve(
         told = [record.getMessage() for record in caplog.records if record.levelno == logging.ERROR]
         assert any(f"node {altered.node_id} differs" in line for line in told)
     assert [node.exit_code for node in others] == [0, 0]
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_without_a_majority_all_nodes_end_and_restore_loses_nothing(
+    tmp_path: Path, count: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    with nodes_of(tmp_path, count) as made:
+        assert through(made.leader(), ("SET", "kept", "safe")) == [b"OK"]
+        nodes = list(made.by_id.values())
+        compared(nodes)
+        for node in nodes[1:]:  # right after a comparison, so that the next one sees every change
+            alter(node, partial(set_stray_key, b"%d" % node.node_id))
+        assert all(node.wait(30) and node.exit_code == 1 for node in nodes)
+
+    assert "restore DIRECTORY" in caplog.text
+    ends = re.findall(r"node (\d) ends with term (\d+), index (\d+)", caplog.text)
+    chosen = max((int(term), int(index), int(node_id)) for node_id, term, index in ends)[2]
+    for node in nodes:
+        node.settings.storage.node_dir(node.node_id).rename(tmp_path / f"old-{node.node_id}")
+    assert main(["restore", str(tmp_path / f"old-{chosen}"), "--config", str(made.cluster.config)]) == 0
+
+    made.by_id = {node.node_id: RaftNode(node.node_id, settings=node.settings) for node in nodes}
+    made.start()
+    try:
+        assert through(made.leader(), ("GET", "kept")) == [b"safe"]
+        compared(list(made.by_id.values()))
+    finally:
+        made.stop()
+
+
+def set_stray_key(value: bytes, machine: Machine) -> None:
+    machine.kv.values[b"stray"] = value

@@ -5822,3 +5822,19 @@ a user's state in a snapshot 1:
   - last_ms int
   - size int
   - answers dict[int, bytes]
+a user's state in a snapshot 2:
+  MachineHeader:
+    version: int
+    applied_index: int
+    applied_term: int
+    at_ms: int
+    sessions: SavedSessions
+  SavedSessions:
+    by_name: dict[bytes, Session]
+    taken_bytes: int
+    tombstones: list[int]
+    hours: list[list[int]]
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import os
 import random
+import re
 import shutil
 import threading
 import time
@@ -202,16 +203,107 @@ def test_the_hook_follows_the_leadership(nodes: Nodes) -> None:
         assert received == [True, False] * (len(received) // 2)
 
 
-@pytest.mark.parametrize("padding", [0, SMALL_BYTES], ids=["on the worker", "on a thread"])
-def test_a_random_state_is_reported(nodes: Nodes, caplog: pytest.LogCaptureFixture, padding: int) -> None:
-    class Gambling(Notes):
-        def apply(self, command: Any) -> Any:
-            self.notes = [random.random(), bytes(padding)]
+class Gambling(Notes):
+    """Stores a random number with each command."""
 
+    padding = 0
+
+    def apply(self, command: Any) -> Any:
+        self.notes.append([command, random.random(), bytes(self.padding)])
+
+
+@pytest.mark.parametrize(
+    ("size", "padding"),
+    [(3, 0), (3, SMALL_BYTES), (2, 0)],
+    ids=["on the worker", "on a thread", "two voters"],
+)
+def test_differing_nodes_stop_and_name_a_way_back(
+    nodes: Nodes, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch, size: int, padding: int
+) -> None:
+    class Corrected(Notes):
+        def apply(self, command: Any) -> Any:
+            match command:
+                case ["load", state]:
+                    self.restore(state)
+                case _:
+                    self.notes.append([command, 0.5, b""])
+
+    monkeypatch.setattr(Gambling, "padding", padding)
+    nodes.size = size
     nodes.sections["raft"] = QUICK_DIGESTS
     nodes.start_all(Gambling)
-    write_until(nodes, lambda: "states differ at index" in caplog.text)
-    assert "nodes [1]" in caplog.text and "random number" in caplog.text
+    write(nodes[1], "acknowledged")
+    for node in nodes.running.values():
+        assert node.wait(PATIENT_S) and node.exit_code == 1
+        assert isinstance(node.query(None).exception(), NotAppliedError)
+    nodes.stop(*nodes.running)
+    with pytest.raises(StorageError, match=r"no majority agrees.*random number.*replay"):
+        nodes.start(1)
+
+    ends = re.findall(r"node (\d) ends with term (\d+), index (\d+)", caplog.text)
+    chosen = max((int(term), int(index), int(node_id)) for node_id, term, index in ends)[2]
+    rescued = Corrected()
+    RaftNode(chosen, settings=nodes.settings(), machine=rescued).replay()
+    for directory in list(nodes.directory.glob("node-*")):
+        directory.rename(nodes.directory / f"old-{directory.name}")
+    nodes.start_all(Corrected)
+    write(nodes[1], ["load", rescued.snapshot()])
+    assert [note[0] for note in read(nodes[2])] == ["acknowledged"]
+
+
+def test_two_differing_nodes_wait_for_the_third(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:
+    nodes.sections["raft"] = QUICK_DIGESTS | {"ping_interval_ms": 100}
+    nodes.start(1)
+    nodes.start(2, Gambling())
+    nodes.start(3)
+    eventually(
+        lambda: all(node.status().last_digest_index for node in nodes.running.values()), "a comparison"
+    )
+    nodes.stop(3)
+    write(nodes[1], "a")
+    eventually(lambda: caplog.text.count("serves no reads or writes") >= 2, "both nodes' errors")
+    for node in nodes.running.values():
+        for call in (node.query, node.propose):
+            with pytest.raises(NotAppliedError, match="states differ"):
+                call("b", timeout=0.1).result()
+
+    nodes.start(3)
+    assert read(nodes[1]) == ["a"]
+    assert nodes[2].wait(PATIENT_S)
+
+
+def test_a_restarted_node_is_compared_in_an_idle_cluster(nodes: Nodes) -> None:
+    nodes.sections["raft"] = QUICK_DIGESTS | {"ping_interval_ms": 100}
+    nodes.start_all()
+    write(nodes[1], "a")
+    index = nodes.leader().core.state.log.last_index
+    eventually(lambda: all(node.status().last_digest_index > index for node in nodes.running.values()))
+    node_id = nodes.follower().node_id
+    nodes.stop(node_id)
+    assert nodes.start(node_id, Gambling()).wait(PATIENT_S)
+
+
+def test_a_snapshot_from_the_leader_keeps_a_shared_object(nodes: Nodes) -> None:
+    class Sharing(Notes):
+        def apply(self, command: Any) -> Any:
+            if not self.notes:
+                self.notes = [[]] * 2
+            self.notes[0].append(len(command))
+
+    nodes.sections["storage"] = {"snapshot_every_entries": 5}
+    nodes.start_all(Sharing)
+    nodes.stop(3)
+    missed = nodes.leader().core.state.log.last_index + 2
+
+    def is_compacted() -> bool:
+        write(nodes[1], bytes(30_000))
+        return all(node.core.state.log.first_index > missed for node in nodes.running.values())
+
+    eventually(is_compacted, "the compaction")
+    read(nodes.start(3, Sharing()))
+    write(nodes[3], "a")
+    first, second = read(nodes[3])
+    assert first == second and first[-1] == 1
 
 
 def test_a_node_that_differs_from_the_majority_stops(nodes: Nodes, caplog: pytest.LogCaptureFixture) -> None:

@@ -12,13 +12,15 @@ import pytest
 
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.state import Role
+from super_node.raft.failures import DISPUTED
 from super_node.raft.peers.frames import MessageCodec
-from super_node.raft.peers.messages import DigestReport, Ping
+from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, Ping
 from super_node.raft.storage.errors import DivergedError
 from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome
 from super_node.raft.worker.digests import (
     COST_FACTOR,
+    RETRY_MS,
     ComputedDigest,
     DigestComparison,
     Digester,
@@ -38,12 +40,14 @@ class Stub(Digester):
     def __init__(self) -> None:
         self.next: ComputedDigest | None = None
         self.later: int | None = None
+        self.begun = 0
 
     @property
     def running(self) -> int | None:
         return self.later
 
     def begin(self) -> ComputedDigest | None:
+        self.begun += 1
         return self.next
 
     def poll(self) -> ComputedDigest | None:
@@ -69,19 +73,25 @@ class One:
         self.state = SimpleNamespace(
             node_id=ME, configuration=Configuration(voters, learners), leader_id=leader, term=7, now=0.0
         )
+        self.state.durable_index = 12
+        self.state.log = SimpleNamespace(term=lambda _index: 7)
+        self.flushed = 0  # how many of the sent messages have left
         self.machine = SimpleNamespace(applied_index=0, applied_term=7)
         self.sent: list[tuple[int, DigestReport]] = []
         self.stub = Stub()
         self.now = 0.0
         core: Any = SimpleNamespace(state=self.state)
         machine: Any = self.machine
-        network: Any = SimpleNamespace(send=self._send)
+        network: Any = SimpleNamespace(send=self._send, flush=self._flush)
         self.digests = DigestComparison(core, machine, network, interval_s=interval_s, digester=self.stub)
 
     def _send(self, peer: int, message: Any) -> bool:
         MessageCodec().encode(message)
         self.sent.append((peer, message))
         return True
+
+    def _flush(self) -> None:
+        self.flushed = len(self.sent)
 
     def poll(self, after_ms: float = 1.0) -> None:
         self.now += after_ms
@@ -200,48 +210,68 @@ def test_who_is_no_member_any_more_is_not_named(caplog: pytest.LogCaptureFixture
 
 @pytest.mark.parametrize("leader", [ME, 2])
 @pytest.mark.parametrize("others", [(B,), (B, C), (B, B, A)])
-def test_without_a_majority_nobody_ends(
-    leader: int, others: tuple[str, ...], caplog: pytest.LogCaptureFixture
-) -> None:
+def test_if_no_majority_can_agree_everybody_ends(leader: int, others: tuple[str, ...]) -> None:
     one = One(voters=tuple(range(1, len(others) + 2)), leader=leader)
-    one.apply(10, A)
     for peer, digest in enumerate(others, start=2):
         one.hear(peer, 10, digest)
-    one.poll()
-    one.hear(2, 11, B)
-    one.poll()
-    (record,) = caplog.records
-    assert "index 10" in record.getMessage() and "no verdict" in record.getMessage()
-    assert one.digests.agreed_index == 0
+    one.apply(10, A)
+    said = one.diverged()
+    for part in ("index 10", "no majority", "term 7, index 12", "restore"):
+        assert part in said
+    assert one.flushed == len(others), "the others need this node's digest to end too"
 
 
-def test_a_silent_voter_has_time_until_the_next_comparison_and_nobody_ends_without_it(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
+def test_nobody_ends_without_the_silent_voter(caplog: pytest.LogCaptureFixture) -> None:
     """The leader may be the one with damaged data."""
     one = One()
-    for index in (10, 20):
-        assert caplog.records == []
-        one.apply(index, A)
-        one.hear(2, index, B)
-        one.poll()
+    one.apply(10, A)
+    one.hear(2, 10, B)
+    one.poll()
+    one.poll()
     (record,) = caplog.records
-    assert "no verdict" in record.getMessage() and "[3]" in record.getMessage()
-    one.hear(3, 20, B)  # and yet: now there is a majority
+    assert one.digests.is_disputed and "nodes [3]" in record.getMessage()
+    one.hear(3, 10, B)  # and yet: now there is a majority
     one.diverged()
 
 
-def test_a_voter_that_needs_longer_is_waited_for(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_voter_that_needs_longer_is_waited_for() -> None:
     """It may be the one that makes this node's digest the majority's."""
     one = One()
     for index in (10, 20):
         one.apply(index, A)
         one.hear(2, index, B)
         one.poll(50_000)
+        assert one.digests.is_disputed
         one.hear(3, index, A)
         one.poll()
-        assert one.digests.agreed_index == index
-    assert "no verdict" not in caplog.text
+        assert one.digests.agreed_index == index and not one.digests.is_disputed
+
+
+def test_a_dispute_lasts_until_a_majority_agrees() -> None:
+    one = One()
+    one.apply(10, A)
+    one.hear(2, 10, B)
+    one.poll()
+    one.apply(20, A)
+    one.poll()
+    assert one.digests.is_disputed
+    one.state.configuration = Configuration((1,))
+    one.poll()
+    assert not one.digests.is_disputed
+
+
+def test_neither_a_learner_nor_a_later_report_begins_a_dispute() -> None:
+    one = One(learners=(4,))
+    one.apply(10, A)
+    one.hear(4, 10, B)
+    one.poll()
+    assert not one.digests.is_disputed
+    one.hear(2, 10, A)
+    one.hear(3, 10, B)
+    one.poll()
+    one.hear(2, 20, A)
+    one.poll()
+    assert not one.digests.is_disputed
 
 
 def test_alone_with_its_digest_nobody_is_blamed(caplog: pytest.LogCaptureFixture) -> None:
@@ -249,7 +279,7 @@ def test_alone_with_its_digest_nobody_is_blamed(caplog: pytest.LogCaptureFixture
     for index in (10, 20, 30):
         one.apply(index, A)
         one.poll(60_000)
-    assert caplog.records == [] and one.digests.agreed_index == 0
+    assert caplog.records == [] and one.digests.agreed_index == 0 and not one.digests.is_disputed
 
 
 # --- what a peer cannot do ----------------------------------------------------------------------------
@@ -279,18 +309,20 @@ def test_no_single_peer_ends_anyone_by_rubbish(liar: int) -> None:
         one.hear(honest, index, A)
         one.poll()
         assert one.digests.agreed_index == index
-    assert one.digests._peer_reports == {liar: DigestReport(190, B), honest: DigestReport(190, A)}
+    assert one.digests._peer_reports == {liar: DigestReport(190, C), honest: DigestReport(190, A)}
 
 
-def test_a_peer_has_one_say_an_index() -> None:
+def test_restarted_peers_may_report_another_digest() -> None:
     one = One()
     one.apply(10, A)
     one.hear(2, 10, A)
     one.hear(3, 10, A)
-    one.hear(2, 10, B)
-    one.hear(3, 10, B)
     one.poll()
-    assert one.digests.agreed_index == 10
+    one.hear(2, 10, B)
+    one.poll()
+    assert not one.digests.is_disputed
+    one.hear(3, 10, B)
+    one.diverged()
 
 
 # --- when ---------------------------------------------------------------------------------------------
@@ -355,6 +387,25 @@ def test_who_catches_up_takes_none() -> None:
     assert one.sent == []
 
 
+def test_a_missed_comparison_is_made_up_without_an_entry() -> None:
+    one = One()
+    one.apply(5, A, live=False)
+    one.hear(2, 5, A)
+    one.poll()
+    assert one.digests.agreed_index == 5
+    one.poll(10 * RETRY_MS)
+    assert one.stub.begun == 1 and not one.digests.due(one.now)
+
+
+def test_a_digest_that_fails_is_repeated_rarely() -> None:
+    one = One()
+    one.machine.applied_index = 5
+    one.hear(2, 5, A)
+    for _ in range(15):
+        one.poll(RETRY_MS / 10)
+    assert one.stub.begun == 2
+
+
 # --- in the node's worker -----------------------------------------------------------------------------
 
 
@@ -401,6 +452,24 @@ def test_the_worker_that_differs_ends_before_it_serves_anything() -> None:
     with pytest.raises(DivergedError):
         bench.turn((2, wrong), (3, wrong))
     assert waiter.answer is None and [b"SET", b"a", b"1"] not in commands(bench)
+
+
+def test_a_disputed_leader_serves_nothing_until_a_majority_agrees() -> None:
+    bench = leading(digest_interval_s=2)
+    pass_time(bench, 1800)
+    (report,) = bench.network.take(DigestReport, 3)
+    waiters = [bench.submit([b"GET", b"a"])]  # it already waits for its read index
+    bench.turn((3, DigestReport(report.index, B)), after_ms=10)
+    waiters.append(bench.submit([b"SET", b"b", b"1"]))
+    bench.turn((3, Forward(1, 2, [[b"SET", b"b", b"1"]], b"~3", 1)))
+    bench.ack()
+    (reply,) = bench.network.take(ForwardReply, 3)
+    assert reply.error == DISPUTED and [waiter.answer for waiter in waiters] == [None, None]
+    assert [b"SET", b"b", b"1"] not in commands(bench)
+
+    bench.turn((2, report), after_ms=30)
+    bench.ack()
+    assert [waiter.answer for waiter in waiters] == [b"$-1\r\n", b"+OK\r\n"]
 
 
 def test_not_without_a_quorum() -> None:

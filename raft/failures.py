@@ -18,6 +18,10 @@ NOT_FOUNDED = Error(
     "CLUSTERDOWN no leader is known: a new cluster starts once all nodes in cluster.nodes are running; the "
     "command was not executed"
 )
+NEW_DIRECTORY = Error(
+    "CLUSTERDOWN no leader is known, and this node cannot vote: its data directory is new, but the cluster "
+    "is not. Give the node its data back, or replace it; the command was not executed"
+)
 NOT_TAKEN = Error("CLUSTERDOWN the leader did not take the command in time; it was not executed")
 NOT_APPLIED = Error(
     "CLUSTERDOWN this node still has to apply its log, ask another one; the command was not executed"

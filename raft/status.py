@@ -81,6 +81,7 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     snapshotting: bool = False  # a snapshot is being written
     refusal: str = ""  # why the other nodes permanently reject this node, and the fix; normally empty
     last_digest_index: int = 0  # the last index at which a majority had the same hash of the state
+    disputed: bool = False  # a voter's state differs, and no majority agrees with this node's yet
     rules: int = FIRST  # the rules version: the version of the state machine's behavior that members apply
     newest_rules: int = FIRST  # the newest rules version that this release supports
 

@@ -37,6 +37,7 @@ shared:
       snapshotting: (boolean) Whether a snapshot is being written
       refusal: (string) Why the other nodes permanently reject this node, and the fix; normally empty
       last_digest_index: (integer) The last log index at which a majority had the same digest as this node; 0 if none
+      disputed: (boolean) Whether this node serves no reads or writes, because another voter's state differs and no majority agrees with its own
       rules: (integer) The rules version in force, which determines how log entries are applied
       newest_rules: (integer) The highest rules version that this node's release supports
       members: (array) The addresses of all members, including this node

@@ -21,6 +21,7 @@ from super_node.raft.core.state import CoreState
 from super_node.raft.failures import (
     BUSY,
     DISPUTED,
+    NEW_DIRECTORY,
     NO_LEADER,
     NOT_A_MEMBER,
     NOT_APPLIED,
@@ -215,8 +216,10 @@ class Requests:
             return NOT_A_MEMBER
         if self.is_disputed:
             return DISPUTED
+        if self._state.awaits_founders():
+            return NOT_FOUNDED
         if self._state.leader_id is None:
-            return NOT_FOUNDED if self._state.awaits_founders() else NO_LEADER
+            return NEW_DIRECTORY if self._state.founded and self._state.is_founding() else NO_LEADER
         if request.lacking_rules:  # the rules version was too old for the request's commands
             # RULES_PENDING means that a retry will help. UNKNOWN_COMMAND means that nodes need an upgrade.
             has_risen = self._machine.rules > request.lacking_rules

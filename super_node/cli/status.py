@@ -41,7 +41,7 @@ from super_node.status.problems import Code
 
 _URGENT = (
     *(Code.SUPERSEDED, Code.NO_LEADER, Code.NODE_UNREACHABLE, Code.NODE_REJECTED),
-    *(Code.DISK_FULL, Code.DATABASE_BLOCKED, Code.UNMEASURED),
+    *(Code.STATES_DIFFER, Code.DISK_FULL, Code.DATABASE_BLOCKED, Code.UNMEASURED),
 )
 _NOTES = (
     *(Code.NODE_CERTIFICATE, Code.USERS_DIFFER, Code.UPGRADE_PENDING),

@@ -104,6 +104,17 @@ def removed(sites: Sites, node: int) -> Problem:
     )
 
 
+def states_differ(sites: Sites, node: int) -> Problem:
+    """Return the problem of a node whose state is disputed (raft/worker/digests.py)."""
+    return Problem(
+        code=Code.STATES_DIFFER,
+        subject=str(node),
+        text=f"The state of {node_label(sites, node)} differs from that of another voter",
+        detail="the node serves no reads or writes until a majority agrees with it",
+        fix="Start the voters that are down. If they cannot return, follow the steps in the node's log",
+    )
+
+
 def disk_full(sites: Sites, node: int) -> Problem:
     """Return the problem of a node that has no space for its log."""
     return Problem(

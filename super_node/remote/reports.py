@@ -110,8 +110,9 @@ class ClusterReport(msgspec.Struct, frozen=True):
 
     @property
     def sound(self) -> bool:
-        """Whether it is healthy and not superseded, rejects none of its nodes and may write to MongoDB."""
-        return not self.having(Code.SUPERSEDED, Code.NO_LEADER, Code.NODE_REJECTED, Code.DATABASE_BLOCKED)
+        """Whether it serves clients, is not superseded, rejects no node and may write to MongoDB."""
+        is_down = self.having(Code.NO_LEADER, Code.STATES_DIFFER)
+        return not (is_down or self.having(Code.SUPERSEDED, Code.NODE_REJECTED, Code.DATABASE_BLOCKED))
 
     def having(self, *codes: Code) -> list[Problem]:
         """Return the problems with one of these codes."""

@@ -8,7 +8,7 @@ import time
 
 from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
-from super_node.operations.diagnosis import disk_full, expiring_certificates
+from super_node.operations.diagnosis import disk_full, expiring_certificates, states_differ
 from super_node.raft.meter import SAMPLE_INTERVAL_S
 from super_node.raft.node import RaftNode
 from super_node.server.advice import why_no_election
@@ -123,9 +123,11 @@ class Monitor:
 
         is_disk_full = self._parts.core.state.log.is_nearly_full
         disk_problems = [disk_full(status.sites, status.node_id)] if is_disk_full else []
+        state_problems = [states_differ(status.sites, status.node_id)] if status.disputed else []
         watch_problems = (problem for watch in self._watches for problem in watch.problems())
         caddy_problems = self._managed_files.problems(status)
         return (
+            *state_problems,
             *disk_problems,
             *self._certificate_watch.problems(status.sites),
             *watch_problems,

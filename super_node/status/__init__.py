@@ -49,6 +49,8 @@ def why_not_ready(status: NodeStatus) -> str | None:
     reason = why_no_quorum(status)
     if reason is not None:
         return reason
+    if status.disputed:
+        return f"the state of {status.label(status.node_id)} differs from that of another voter"
     if is_recovering(status):  # if it came to lead now, all clients would have to wait
         left = status.last_log_index - status.applied_index
         return f"{status.label(status.node_id)} has {left} entries of its log to apply"

@@ -19,6 +19,7 @@ class Code(StrEnum):
 
     SUPERSEDED = auto()
     NO_LEADER = auto()
+    STATES_DIFFER = auto()
     NODE_UNREACHABLE = auto()
     NODE_REJECTED = auto()
     NODE_REMOVED = auto()

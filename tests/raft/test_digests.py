@@ -16,6 +16,7 @@ import pytest
 from super_node.cli.main import main
 from super_node.machine.machine import Machine
 from super_node.raft import RaftNode
+from super_node.status import why_not_ready
 from tests.support.asking import word
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
@@ -178,6 +179,26 @@ def test_without_a_majority_all_nodes_end_and_restore_loses_nothing(
         compared(list(made.by_id.values()))
     finally:
         made.stop()
+
+
+def test_a_disputed_node_is_not_ready_and_status_says_why(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with nodes_of(tmp_path) as made:
+        compared(list(made.by_id.values()))
+        leader = made.leader()
+        altered, stopped = made.others()
+        stopped.stop()
+        alter(altered, partial(set_stray_key, b"stray"))
+        eventually(lambda: leader.status().disputed and altered.status().disputed, "the dispute")
+        assert why_not_ready(leader.status()) is not None
+        assert word(through(leader, ("SET", "refused", "1"))[0]) == "CLUSTERDOWN"
+
+        def is_reported() -> bool:
+            code = main(["status", "--json", "--config", str(made.cluster.config)])
+            return code == 1 and "states_differ" in capsys.readouterr().out
+
+        eventually(is_reported, "the problem")
 
 
 def set_stray_key(value: bytes, machine: Machine) -> None:

@@ -51,6 +51,25 @@ def test_a_new_cluster_waits_for_all_founders_and_names_them(
     assert survivor.status().missing_founders == ()
 
 
+def test_a_majority_of_empty_nodes_serves_nothing_and_says_why(nodes: Nodes) -> None:
+    nodes.start_all()
+    write(nodes[3], "kept")
+    eventually(lambda: ConfirmedFile(directory_of(nodes, 3)).cluster_id)
+    nodes.stop(1, 2, 3)
+    for node_id in (1, 2):
+        directory_of(nodes, node_id).rename(nodes.directory / f"volume-{node_id}")
+        nodes.start(node_id)
+    eventually(lambda: nodes[1].status().missing_founders == (3,))
+
+    nodes.start(3)
+    eventually(lambda: "data directory is new" in str(nodes[1].propose("lost", timeout=0.2).exception()))
+
+    nodes.stop(1, 2)
+    shutil.rmtree(directory_of(nodes, 1))
+    (nodes.directory / "volume-1").rename(directory_of(nodes, 1))
+    assert read(nodes.start(1)) == ["kept"]
+
+
 def test_a_lone_founder_stops_for_good_when_its_cluster_reaches_it(nodes: Nodes) -> None:
     nodes.start_all()
     write(nodes[2], "kept")

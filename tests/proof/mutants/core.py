@@ -255,7 +255,7 @@ MUTANTS = (
     Mutant(
         36,
         "raft/core/reconfiguration.py",
-        "    if state.commit_index < state.term_first_index:\n",
+        "    if state.commit_index < state.term_first_index and not only_founds:\n",
         "    if False:\n",
         "a change before the term's first commit",
     ),

@@ -92,7 +92,7 @@ MUTANTS = (
         49,
         "raft/storage/recovery.py",
         "                self._raise_if_corrupt(fault)\n",
-        "",
+        "                pass\n",
         "a damaged record is taken for the end of the log",
     ),
     Mutant(

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NoReturn
 
+from super_node.raft.batch import decode_batch
 from super_node.raft.core.configuration import Configuration, decode_configuration
 from super_node.raft.core.effects import LogOperation, ResetLog, TruncateLog
 from super_node.raft.core.messages import (
@@ -78,6 +79,7 @@ class Checker:
         self.committed: list[Committed] = []
         self.configurations: list[Entry] = []  # the CONFIGURATION entries among them
         self.installs = 0
+        self.records_identities = False  # a whole node does so unasked, and a bare core does not
         self.founding: set[bytes] = set()  # how snapshots from before the first of them say it
         self.out_of_use: set[int] = set()  # their disks are damaged beyond use
         self.wiped: dict[int, int] = {}  # lost their disks, and with them what they had acknowledged: up to
@@ -291,7 +293,18 @@ class Checker:
             self.committed.append(Committed(entry, state.term))
             if entry.kind == EntryKind.CONFIGURATION:
                 self.configurations.append(entry)
+            elif entry.kind == EntryKind.COMMANDS and self.records_identities and state.identity:
+                self._check_founded(entry)
             self._check_quorum_holds(entry, state.configuration, "is committed, durable only")
+
+    def _check_founded(self, entry: Entry) -> None:
+        """The identities are committed before any client's write, after which a majority must suffice."""
+        configuration = self.configuration()
+        if configuration is not None and configuration.is_founded():
+            return
+        # The product's leader appends its own first commands together with its no-op.
+        if decode_batch(entry.data).commands[0][0] != b"~TERM":
+            violated(f"the commands of entry {entry.index} are committed before the founders' identities")
 
     def _check_quorum_holds(self, entry: Entry, configuration: Configuration, what: str) -> None:
         """A quorum has the entry; a disk that was lost since has had it, for all that can be known."""

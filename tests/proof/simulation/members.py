@@ -67,11 +67,19 @@ class Members:
 
     def is_available(self, nodes: set[int]) -> bool:
         """Whether these nodes alone can elect and commit, whatever configuration turns out to hold."""
+        if self._is_founding() and not nodes.issuperset(self.founding.voters):
+            return False
         return all(
             each.has_quorum(n for n in nodes & set(each.voters) if self._may_vote(n, each))
             for now in self.possible()
             for each in self._promoted(now)
         )
+
+    def _is_founding(self) -> bool:
+        """Whether an election may still need all founding voters. The checker verifies that no command is
+        committed until then."""
+        has_identities = any(node.identity for node in self.nodes.values())
+        return has_identities and not self.committed().is_founded()
 
     def _promoted(self, configuration: Configuration) -> list[Configuration]:
         """The configuration, and all that it becomes if some of its learners are promoted, one by one."""
@@ -95,7 +103,7 @@ class Members:
         node = self.nodes[node_id]
         unknown = bool(node.identity) and not configuration.identity_of(node_id)
         joining = unknown and not node.founding.has(node_id) and not self._is_settled(node_id)
-        founded = any(configuration.identity_of(voter) for voter in configuration.voters)
+        founded = configuration.is_founded()
         return not joining and not (unknown and founded) and not self.is_lost(node_id, configuration)
 
     def _knows(self, node_id: int, other: int) -> bool:
@@ -129,11 +137,11 @@ class Members:
     def wipe(self, node: Node) -> None:
         """The node, which is down, gets an empty disk with another identity.
 
-        It begins as a founding member does, unless so many have lost their disks by now that they could found
-        another cluster among themselves: then it knows that it is to join one."""
+        It begins as a founding member does, unless all founding voters have lost their disks by now, so that
+        they could found another cluster: then it knows that it is to join one."""
         self.checker.forget(node)
         fresh = {*self.lives, node.node_id} | {n for n in self.nodes if not self._knows(n, node.node_id)}
-        joins = self.founding.has_quorum(fresh)
+        joins = fresh.issuperset(self.founding.voters)
         node.founding = self.founding.without(node.node_id) if joins else self.founding
         self.checker.founding.add(encode_configuration(node.founding))
         self.lives[node.node_id] = self.lives.get(node.node_id, 1) + 1

@@ -533,6 +533,7 @@ class Connections:
         self.lost: list[int] = []
         self.refused: list[int] = []
         self.receiving: set[int] = set()
+        self.presented: dict[int, str] = {}  # the identities of the peers whose messages have arrived
         self.batches = False
         self.woken = False
 
@@ -567,8 +568,9 @@ class Connections:
         return []
 
     def presented_identities(self) -> dict[int, str]:
-        """An operator does it (tests/proof/simulation/members.py)."""
-        return {}
+        """The first leader records the founders. The operator records later members (members.py), so that
+        they stay unrecorded for longer."""
+        return self.presented if self.node.running.state.is_founding() else {}
 
     def set_members(self, members: Mapping[int, object], cluster_id: str) -> None:
         """Everybody is connected with everybody."""

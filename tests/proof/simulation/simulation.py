@@ -119,6 +119,7 @@ class Simulation(FaultEvents, Aftermath):
         self.hosts: dict[int, Host] = {}
         self.nodes: dict[int, SimulatedNode] = {}
         self.checker = self._new_checker()
+        self.checker.records_identities = True
         self.checker.founding.add(encode_configuration(self.scenario.configuration))
         self.members = Members(self.nodes, self.checker, self.scenario.configuration)
         self.library = Library()

@@ -124,6 +124,7 @@ class Turns:
                 books.verdicts.ponged.add((receiver, sender))
             elif isinstance(message, FindingsReport) and not books.terms.in_force:
                 violated(f"{sender} tells its findings before all nodes can read them")
+            host.node.connections.presented[sender] = self.nodes[sender].identity
             host.inbox.append((sender, message))
             self.wake(host)
 

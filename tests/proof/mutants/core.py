@@ -1,4 +1,4 @@
-"""Bugs put back into raft/core, by file."""
+"""Bugs put back into raft/core, by file, and into the worker's part of founding a cluster."""
 
 from __future__ import annotations
 
@@ -144,6 +144,14 @@ MUTANTS = (
     Mutant(
         0,
         "raft/core/election.py",
+        "        return granted.issuperset(configuration.voters)\n",
+        "        return configuration.has_quorum(granted)\n",
+        "a majority founds a cluster, although it may only have lost its disks",
+        test="test_election.py",
+    ),
+    Mutant(
+        0,
+        "raft/core/election.py",
         "    if state.identity in (recorded_identity, request.voter_identity):\n",
         "    if state.identity == recorded_identity:\n",
         "a member that was away since the founding never votes, though its disk is recorded",
@@ -258,6 +266,13 @@ MUTANTS = (
         "    if state.commit_index < state.term_first_index and not only_founds:\n",
         "    if False:\n",
         "a change before the term's first commit",
+    ),
+    Mutant(
+        0,
+        "raft/core/reconfiguration.py",
+        "    if state.commit_index < state.term_first_index and not only_founds:\n",
+        "    if state.commit_index < state.term_first_index:\n",
+        "the founders' identities are refused until the first commit",
     ),
     Mutant(
         36,
@@ -627,5 +642,12 @@ MUTANTS = (
         "    if False:\n",
         "a learner that is told to campaigns",
         test="test_configuration.py::test_a_learner_does_not_campaign_even_when_told_to_bugs_42",
+    ),
+    Mutant(
+        0,
+        "raft/worker/membership.py",
+        "        if state.is_founding():\n            self._record_identities(now)\n",
+        "",
+        "the founders' identities are recorded after the first writes",
     ),
 )

@@ -1,10 +1,17 @@
-"""Bugs put back into raft/storage, by file."""
+"""Bugs put back into raft/storage, by file, and into the worker's handling of a damaged snapshot."""
 
 from __future__ import annotations
 
 from tests.proof.mutants.catalogue import Mutant
 
 MUTANTS = (
+    Mutant(
+        50,
+        "raft/storage/confirmed.py",
+        "_with_checksum(marks | {OWN: (0, committed_index)}, cluster_id)",
+        "_with_checksum(marks, cluster_id)",
+        "the committed index is not saved, so a shortened log goes unnoticed",
+    ),
     Mutant(
         1,
         "raft/storage/disk.py",
@@ -98,6 +105,13 @@ MUTANTS = (
     Mutant(
         50,
         "raft/storage/recovery.py",
+        "            self._raise_if_shortened(committed_index)\n",
+        "",
+        "a shortened log opens without its committed entries",
+    ),
+    Mutant(
+        50,
+        "raft/storage/recovery.py",
         "            if fsync:\n                self._make_durable()\n",
         "",
         "what was found is taken for durable",
@@ -162,5 +176,26 @@ MUTANTS = (
         "            self._disk.fsync_dir(path.parent)\n",
         "",
         "a snapshot's name is not made durable",
+    ),
+    Mutant(
+        0,
+        "raft/worker/snapshot_sender.py",
+        "            self.was_discarded = True\n",
+        "            pass\n",
+        "a damaged snapshot is never verified, and is sent forever",
+    ),
+    Mutant(
+        0,
+        "raft/worker/snapshot_sender.py",
+        '.ljust(size, b"\\0")',
+        "",
+        "a damaged snapshot that has shrunk is never sent to its end",
+    ),
+    Mutant(
+        0,
+        "raft/worker/snapshots.py",
+        "        if self._is_damaged or self._is_purge_due():\n",
+        "        if self._is_purge_due():\n",
+        "a damaged snapshot is given up, but never replaced",
     ),
 )

@@ -13,6 +13,8 @@ from tests.proof.simulation import sites
 from tests.proof.simulation.cashier import Cashier
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.cold_starts import ColdStarts
+from tests.proof.simulation.damaged_snapshots import DamagedSnapshots
+from tests.proof.simulation.empty_majority import EmptyMajority
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import has_small_windows, has_time_to_test
 from tests.proof.simulation.machines import Machines
@@ -35,6 +37,8 @@ class Aftermath(Turns):
     services: Services
     cashier: Cashier
     cold_starts: ColdStarts
+    empty_majority: EmptyMajority
+    damaged_snapshots: DamagedSnapshots
     step: Callable[[], None]
     describe: Callable[[], str]
 
@@ -43,7 +47,10 @@ class Aftermath(Turns):
 
         In half of the schedules the minority stays away, cut off as it is.
         """
+        if self.damaged_snapshots.is_enabled:  # from now on, no change of leader hides the damage
+            self.damaged_snapshots.damage()
         self.calm = self.network.calm = True
+        self.empty_majority.return_volumes()
         healthy = self._draw_healthy()
         cut_off = set(self.hosts) - healthy
         self.network.heal(healthy)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from super_node.raft.storage import segments, snapshot_format
 from super_node.raft.storage.hard_state import NAME as HARD_STATE
+from super_node.raft.storage.record import scan_segment
 from super_node.raft.worker.disk_trouble import limit_ms
 from tests.proof.simulation.members import Members
 from tests.proof.simulation.platter import Place
@@ -15,6 +16,8 @@ from tests.proof.simulation.platter import Place
 if TYPE_CHECKING:
     from tests.proof.simulation.hosts import Host
     from tests.proof.simulation.stored import StoredDisk
+
+Damage = Callable[["Host", random.Random, Members], str]  # returns what it has done, or "" for nothing
 
 FAILING = (
     ("fdatasync",),
@@ -69,6 +72,42 @@ def damage(host: Host, rng: random.Random, members: Members) -> str:
     disk.damaged = told
     members.damaged.add(node_id)
     return f"node {node_id}: {told}"
+
+
+def shorten_log(host: Host, rng: random.Random, members: Members) -> str:
+    """End the log of a node that is down before an entry that its confirmed.json vouches for.
+
+    No later record is left as evidence, so the log looks as if it had a torn tail or no damage at all."""
+    node_id = host.node.node_id
+    disk = host.node.disk
+    files = disk.platter.names
+    snapshot_index = max(snapshot_format.index_of(path.name) or 0 for path in files)
+    if disk.confirmed_index <= snapshot_index:
+        return ""
+
+    index = max(disk.confirmed_index - rng.choice((0, 0, 1, 5)), snapshot_index + 1)
+    first_indexes = {path: segments.first_index_of(path.name) or 0 for path in files if _kind(path) == "log"}
+    for path, first_index in first_indexes.items():
+        if first_index > index:
+            disk.platter.lose(path)
+
+    path = max(path for path, first_index in first_indexes.items() if first_index <= index)
+    content = files[path].content
+    scan = scan_segment(bytes(content), first_indexes[path], 0)
+    start, end, *_ = [*scan.offsets, scan.end][index - first_indexes[path] :]
+    how = rng.choice(("truncated", "zeroed", "flipped"))
+    if how == "truncated":
+        del content[rng.choice((start, rng.randrange(start, end))) :]
+    elif how == "zeroed":
+        content[start:] = bytes(len(content) - start)
+    else:
+        content[end:] = bytes(len(content) - end)
+        content[rng.randrange(start, end)] ^= 1 << rng.randrange(8)
+    disk.platter.keep_damage(path)
+
+    disk.damaged = f"{path.name} is {how} at entry {index}"
+    members.damaged.add(node_id)
+    return f"node {node_id}: {disk.damaged}"
 
 
 def _kind(path: Place) -> str:

@@ -11,6 +11,9 @@ import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
+# Faults, changes of members, faults of checkers, cold starts, empty majorities and damaged snapshots.
+SERIES = ("f", "c", "t", "w", "e", "s")
+
 
 @dataclass(frozen=True, slots=True)
 class Event:
@@ -40,7 +43,7 @@ class Plan:
         return random.Random(f"{self.seed}/0/{name}")
 
     def schedule(self, series: str) -> random.Random:
-        """For the times of a series of events: "f", "c", "t" or "w"."""
+        """For the times of a series of events: one of SERIES."""
         return random.Random(f"{self.seed}/{series}")
 
     def next_event(self, series: str, weights: Mapping[str, float]) -> tuple[str, str, random.Random] | None:
@@ -70,6 +73,6 @@ class Plan:
 def split_name(name: str) -> tuple[str, str]:
     """("f7", "crash") of "f7-crash". ValueError: it is no event's name."""
     number, dash, kind = name.partition("-")
-    if not dash or number[:1] not in ("f", "c", "t", "w") or not number[1:].isdigit():
+    if not dash or number[:1] not in SERIES or not number[1:].isdigit():
         raise ValueError(f"{name} is not the name of an event, such as f7-crash")
     return number, kind

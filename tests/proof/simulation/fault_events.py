@@ -48,6 +48,7 @@ class FaultEvents(Turns):
             "disk_error": disk.error,
             "disk_full": disk.full,
             "damage": disk.damage,
+            "shorten_log": disk.damage,
             "race": faults.race,
             "update": 1.5 if self.scenario.updates else 0.0,
             "reroute": 1.0 if self.scenario.sites else 0.0,
@@ -142,6 +143,14 @@ class FaultEvents(Turns):
         host.node.disk.platter.free = None
 
     def _fault_damage(self, rng: random.Random) -> str:
+        return self._damage(rng, disk_faults.damage)
+
+    def _fault_shorten_log(self, rng: random.Random) -> str:
+        for host in self.hosts.values():  # or a snapshot would mostly cover the saved index
+            self._save_confirmed_of(host)
+        return self._damage(rng, disk_faults.shorten_log)
+
+    def _damage(self, rng: random.Random, damage: disk_faults.Damage) -> str:
         """A node is down, or goes down, and comes back to a file that is not as it was."""
         host = self._any_host(rng)
         if host.crash_in is not None or not disk_faults.may_be_damaged(host.node.node_id, self.members):
@@ -149,7 +158,7 @@ class FaultEvents(Turns):
         if host.up:
             host.crash_rng = rng
             self._crash(host)
-        return disk_faults.damage(host, rng, self.members)
+        return damage(host, rng, self.members)
 
     def _fault_partition(self, rng: random.Random) -> str:
         leaders = [n for n, host in self.hosts.items() if host.node.role is Role.LEADER]

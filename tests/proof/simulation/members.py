@@ -76,8 +76,8 @@ class Members:
         )
 
     def _is_founding(self) -> bool:
-        """Whether an election may still need all founding voters. The checker verifies that no command is
-        committed until then."""
+        """Whether an election may still need all founding voters. The checker verifies that no client's
+        write is committed until then."""
         has_identities = any(node.identity for node in self.nodes.values())
         return has_identities and not self.committed().is_founded()
 
@@ -133,6 +133,15 @@ class Members:
             return False  # who has not heard of the record would take the new disk for a founding member's
         settled = {n for n in self.nodes if self._is_settled(n)}
         return self.is_available(settled - {node_id})
+
+    def may_be_emptied(self, node_ids: list[int]) -> bool:
+        """Whether these voters can be told from a new cluster if they all return empty: another voter has
+        their identities. No disk may be lost already."""
+        committed = self.committed()
+        if not committed.is_founded() or any(self.is_lost(n, committed) for n in self.nodes):
+            return False
+        others = set(committed.voters) - set(node_ids)
+        return any(self._knows(other, node_ids[0]) for other in others)
 
     def wipe(self, node: Node) -> None:
         """The node, which is down, gets an empty disk with another identity.

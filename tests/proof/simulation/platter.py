@@ -62,6 +62,7 @@ class Platter(MemoryDisk):
         self.before_log_sync: Callable[[], None] | None = None  # called once, between write and sync
         self._off = False
         self._failed: set[Inode] = set()
+        self._intact: dict[Inode, bytearray] = {}  # the content of the files that are damaged in the cache
 
     # --- what the simulation does to it
 
@@ -71,6 +72,9 @@ class Platter(MemoryDisk):
         self._open.clear()
         self._locks.clear()
         self._failed.clear()
+        for inode, content in self._intact.items():
+            inode.content = content
+        self._intact.clear()
         self.dies_in, self.failing, self.injected = None, (), 0
 
     def cut_power(self, rng: random.Random) -> None:
@@ -91,16 +95,37 @@ class Platter(MemoryDisk):
 
     def damage(self, rng: random.Random, path: Path) -> str:
         """A bit flips, or the file is cut, for good. Returns what was done."""
+        told = self._flip_or_cut(rng, path)
+        self.keep_damage(path)
+        return told
+
+    def damage_cached(self, rng: random.Random, path: Path) -> str:
+        """The same, but only in the cache, and until the process ends. Returns what was done."""
+        inode = self.names[path]
+        self._intact.setdefault(inode, bytearray(inode.content))
+        return self._flip_or_cut(rng, path)
+
+    def is_damaged_in_cache(self, path: Path) -> bool:
+        return self.names.get(path) in self._intact
+
+    def keep_damage(self, path: Path) -> None:
+        """What was done to the file's content is durable."""
+        content = self.names[path].content
+        self.names[path] = self.durable_names[path] = Inode(content, bytearray(content))
+
+    def lose(self, path: Path) -> None:
+        """The file is gone for good."""
+        self._rename_now(path.parent, [(path, None)])
+        self.durable_names.pop(path, None)
+
+    def _flip_or_cut(self, rng: random.Random, path: Path) -> str:
         content = self.names[path].content
         at = rng.randrange(len(content))
         if rng.random() < 0.3:
             del content[at:]
-            told = f"{path.name} is cut at byte {at}"
-        else:
-            content[at] ^= 1 << rng.randrange(8)
-            told = f"{path.name} has another byte {at}"
-        self.names[path] = self.durable_names[path] = Inode(content, bytearray(content))
-        return told
+            return f"{path.name} is cut at byte {at}"
+        content[at] ^= 1 << rng.randrange(8)
+        return f"{path.name} has another byte {at}"
 
     # --- Disk
 

@@ -192,6 +192,7 @@ class SimulatedNode:
         self.loaded: Snapshot | None = None
         self.child: Iterator[None] | None = None  # writes a snapshot
         self.compact_to = 0
+        self.replaced_snapshots = 0  # because they were damaged
 
     @property
     def running(self) -> RaftCore:
@@ -372,6 +373,20 @@ class SimulatedNode:
             if self.process is process:  # waking the worker runs a turn, in which the process may die
                 process.post(partial(send, member))
 
+    def save_confirmed(self) -> None:
+        """Do what the meter thread does in one pass."""
+        process = self.process
+        assert process is not None
+        confirmations = process.confirmations
+        file = self.disk.running.confirmed
+        cluster_id = process.parts.board.current.cluster_id
+        file.save(confirmations.marks, cluster_id, confirmations.committed_index, self.disk.platter)
+
+        if file.committed_index >= confirmations.committed_index:  # else the disk is full
+            # The witness relies on what the node has applied, not on the index that the node has chosen.
+            applied_index = process._housekeeping._last_run_index
+            self.disk.confirmed_index = max(self.disk.confirmed_index, applied_index)
+
     def transfer(self, target: int | None) -> str | None:
         return self.running.transfer(target, self.outside.monotonic_ms())
 
@@ -380,14 +395,25 @@ class SimulatedNode:
 
     # --- snapshots --------------------------------------------------------------------------------------
 
+    @property
+    def wants_to_replace_snapshot(self) -> bool:
+        """Whether the node has found its snapshot damaged, and would fork a child if it were allowed to."""
+        assert self.process is not None
+        snapshots = self.process.parts.snapshots
+        return snapshots._is_damaged and snapshots._is_due(math.inf)
+
     def begin_snapshot(self) -> bool:
-        """Fork a child that writes what is applied now, if that is news."""
+        """Fork a child that writes what is applied now, if that is news or replaces a damaged snapshot."""
         process = self.process
         assert process is not None
         if self.child is not None or process.parts.snapshot_receiver.loading or not self.applied:
             return False
         last = self.applied[-1]
-        if last.index <= self.disk.snapshot.index:
+        if self.disk.has_damaged_snapshot:
+            # A routine snapshot would hide a node that never notices the damage.
+            if not self.wants_to_replace_snapshot:
+                return False
+        elif last.index <= self.disk.snapshot.index:
             return False
         configuration = self.applied_configuration or encode_configuration(self.founding)
         frozen = process.machine.freeze() or process.machine
@@ -406,6 +432,11 @@ class SimulatedNode:
             return False
         except (StopIteration, DiskFullError):
             self.child = None
+
+        if self.wants_to_replace_snapshot and not self.disk.has_damaged_snapshot:
+            assert self.process is not None
+            self.process.parts.snapshots._is_damaged = False  # as Snapshots._adopt does
+            self.replaced_snapshots += 1
         return True
 
     def compact(self) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pprint import pformat
 
+from super_node.raft.storage.errors import DamageError
 from super_node.runtime.rules import NEWEST
 from tests.proof.simulation.adapter.simulation import AdapterSimulation
 from tests.proof.simulation.checker import SafetyViolation
@@ -101,6 +102,9 @@ def figures_of(simulation: Simulation) -> Counter[str]:
             "torn tails": sum(disk.torn_tails for disk in disks),
             "disk errors": sum(disk.platter.failures for disk in disks),
             "damaged disks refused": len(simulation.refusals),
+            # All other damage raises a subclass, which names a file.
+            "shortened logs refused": sum(type(error) is DamageError for error in simulation.refusals),
+            "damaged snapshots replaced": sum(node.replaced_snapshots for node in simulation.nodes.values()),
             "commands under ONCE": len(simulation.machines.model.numbers),
             "reports acknowledged": len(books.acknowledged),
             "intervals": len(books.opened),

@@ -21,12 +21,15 @@ from super_node.ledger.money.period_commands import PlannedPeriod
 from super_node.ledger.turns import interval_commands
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.state import Role
+from super_node.raft.storage.errors import StorageError
 from super_node.raft.worker import link_history, pings, placement
 from tests.proof.simulation import sites
 from tests.proof.simulation.aftermath import Aftermath
 from tests.proof.simulation.cashier import Cashier
 from tests.proof.simulation.checker import Checker, violated
 from tests.proof.simulation.cold_starts import ColdStarts
+from tests.proof.simulation.damaged_snapshots import DamagedSnapshots
+from tests.proof.simulation.empty_majority import EmptyMajority
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.fault_events import FaultEvents
 from tests.proof.simulation.faults import Scenario, draw_checks, draw_distance, draw_read_race, draw_scenario
@@ -49,6 +52,7 @@ from tests.support.zones import short_days
 TURNS_A_PIECE = (2, 3, 100)  # so that a few followers make intervals of several pieces
 BOOKED_A_COMMAND = (1, 1000)  # entries, so that the leader has to continue the booking
 FEW_PERIODS = 3  # are planned and kept, so that a schedule outlasts the plan and periods expire
+SAVE_EVERY_MS = 80.0  # the mean time until the next node saves confirmed.json
 
 
 def is_read_race(seed: int) -> bool:
@@ -123,7 +127,7 @@ class Simulation(FaultEvents, Aftermath):
         self.checker.founding.add(encode_configuration(self.scenario.configuration))
         self.members = Members(self.nodes, self.checker, self.scenario.configuration)
         self.library = Library()
-        self.refusals: list[str] = []  # of damaged disks
+        self.refusals: list[StorageError] = []  # of damaged disks
         self.too_old = 0  # how often a node of the release before met rules that it does not know
         self.machines = Machines(self.scenario.service)
         self.workload = Workload(self, self.scenario, self.machines)
@@ -146,6 +150,11 @@ class Simulation(FaultEvents, Aftermath):
         self.operator = Operator(self)
         self.cashier = Cashier(self)
         self.cold_starts = ColdStarts(self)
+        self.empty_majority = EmptyMajority(self)
+        self.damaged_snapshots = DamagedSnapshots(self)
+        changes = self.scenario.changes
+        self.has_identities = self.empty_majority.is_enabled or (changes is not None and changes.identities)
+        self.loses_disks = self.empty_majority.is_enabled or (changes is not None and changes.wipe > 0)
         self._populate()
 
     def _populate(self) -> None:
@@ -162,6 +171,11 @@ class Simulation(FaultEvents, Aftermath):
             self._begin(self._change_members, self.plan.schedule("c"), 100, 600)
         if self.cold_starts.faulty:
             self._begin(self.cold_starts.strike, self.plan.schedule("w"), 300, 1200)
+        if self.empty_majority.is_enabled:
+            self._begin(self.empty_majority.strike, self.plan.schedule("e"), 300, 1200)
+        if self.damaged_snapshots.is_enabled:
+            self._begin(self.damaged_snapshots.strike, self.plan.schedule("s"), 300, 600)
+        self._begin(self._save_confirmed, self.plan.stream("meters"), 100, 300)
         if self.mongo is not None:
             self.machines.vouched_for = lambda: 0 if self.mongo is None else self.mongo.checkpoint
             self._begin(self._project, self.plan.stream("projectors"), 0, 50)
@@ -194,7 +208,7 @@ class Simulation(FaultEvents, Aftermath):
     def _add_host(self, node_id: int) -> None:
         scenario = self.scenario
         disk = StoredDisk(node_id, scenario.storage, self.library)
-        identity = f"{node_id}.1" if scenario.changes is not None and scenario.changes.identities else ""
+        identity = f"{node_id}.1" if self.has_identities else ""
         node = self._new_node(node_id, disk, identity)
         self.nodes[node_id] = node
         self.hosts[node_id] = Host(
@@ -220,6 +234,7 @@ class Simulation(FaultEvents, Aftermath):
         if self.steps_at_once > 1000:
             violated(f"a node is busy without end: time stands still; {self.describe()}")
         action()
+        self.empty_majority.check()
         if self.cold_starts.faulty:
             self.cold_starts.check()
 
@@ -256,6 +271,10 @@ class Simulation(FaultEvents, Aftermath):
             host.node.ping()
         measured = {each.running.state.options.round_trip_ms for each in self.nodes.values() if each.process}
         self.machines.books.verdicts.cases["pings with different timeouts in force"] += len(measured) > 1
+
+    def _save_confirmed(self, rng: random.Random) -> None:
+        self.at(self.now + rng.uniform(0, 2 * SAVE_EVERY_MS), lambda: self._save_confirmed(rng))
+        self._save_confirmed_of(rng.choice(list(self.hosts.values())))
 
     # --- clients ----------------------------------------------------------------------------------------
 

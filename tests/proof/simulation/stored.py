@@ -177,6 +177,7 @@ class StoredDisk(Witness):
         """Write a snapshot as a forked child does, which has a copy of the store; pauses between its steps.
         The last one is the parent's again: it adopts the file. Raises DiskFullError, StorageError."""
         store = self.running.snapshots
+        replaces_damaged = self.has_damaged_snapshot
         child = copy.copy(store)
         child._damaged = dict(store._damaged)
         self.candidates[snapshot.index] = snapshot
@@ -193,8 +194,27 @@ class StoredDisk(Witness):
             raise
         yield
         store.adopt(snapshot.index)
+        if replaces_damaged and snapshot.index == self.snapshot.index:
+            self._keep(snapshot)
         store.prune()
         self.note_newest()
+
+    @property
+    def has_damaged_snapshot(self) -> bool:
+        """Whether the newest snapshot is damaged, or the storage has given it up."""
+        info = self.running.snapshots.latest()
+        if info is None:
+            return self.snapshot.index > 0
+        return self.platter.is_damaged_in_cache(info.path)
+
+    def damage_snapshot(self, rng: random.Random) -> str:
+        """Damage the newest snapshot under the running process. Returns what was done.
+
+        The damage ends with the process. A restart would be refused otherwise, and the cluster might not be
+        able to spare this node by then."""
+        info = self.running.snapshots.latest()
+        assert info is not None
+        return self.platter.damage_cached(rng, info.path)
 
     def note_newest(self) -> None:
         """Tell the witness which snapshot counts now."""

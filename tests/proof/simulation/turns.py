@@ -28,6 +28,7 @@ class Turns:
 
     now: float
     calm: bool
+    loses_disks: bool  # a node may return with another identity
     scenario: Scenario
     faults: Faults
     hosts: dict[int, Host]
@@ -36,7 +37,7 @@ class Turns:
     members: Members
     network: Network
     workload: Workload
-    refusals: list[str]
+    refusals: list[StorageError]
     too_old: int
     mongo: Mongo | None
     at: Callable[[float, Callable[[], None]], None]
@@ -59,7 +60,7 @@ class Turns:
                 return
             if disk.platter.injected or not was_damaged:
                 raise
-            self.refusals.append(f"{was_damaged}: {error}")
+            self.refusals.append(error)
             raise Refused from error
         except DiskFullError:
             if disk.platter.free is None:
@@ -90,7 +91,7 @@ class Turns:
         return False
 
     def _deliver_at(self, at: float, link: Link, message: PeerMessage) -> None:
-        if self.scenario.changes is None or not self.scenario.changes.wipe:
+        if not self.loses_disks:
             self.at(at, lambda: self._deliver(link, message))
             return
         # A connection knows both ends' identities, and ends with either process.
@@ -250,6 +251,12 @@ class Turns:
         self.at(self.now + delay, end)
         return float("inf")
 
+    def _save_confirmed_of(self, host: Host) -> None:
+        """The meter thread saves confirmed.json. It waits for the worker, because a Disk takes all greenlets
+        for one thread."""
+        if host.up and host.turn is None and self.now >= host.paused_until:
+            self._guard(host, lambda host: host.node.save_confirmed())
+
     def _maintain_snapshots(self, host: Host) -> None:
         """Between turns: take a snapshot, compact the log, begin to load what arrived."""
         plan, node, rng = self.scenario.snapshots, host.node, host.snapshot_rng
@@ -259,7 +266,8 @@ class Turns:
             node.process.parts.snapshot_sender.chunk_bytes = max(plan.chunk_bytes, 1000)
         before = node.disk.snapshot.index
         if node.child is None:
-            if len(node.applied) - before >= host.next_snapshot and node.begin_snapshot():
+            is_due = len(node.applied) - before >= host.next_snapshot or node.wants_to_replace_snapshot
+            if is_due and node.begin_snapshot():
                 host.next_snapshot = rng.randint(*plan.every)
                 host.snapshot_step_at = self.now
         elif self.now >= (host.snapshot_step_at or 0.0):

@@ -48,6 +48,7 @@ class Witness(Disk):
         self.compactable = 0  # entries up to here may be gone
         self.sync_points: list[int] = []  # where the log ended at each sync
         self.power_was_cut = False
+        self.confirmed_index = 0  # confirmed.json vouches for the entries up to here
         self.lost_from = 0
         self.has_lost = False
         self.snapshot_damaged = False
@@ -112,6 +113,8 @@ class Witness(Disk):
         """Raise SafetyViolation unless what was found is what must be; go on from there."""
         if found.hard_state not in (self.hard_state, self.attempted_hard_state):
             violated(f"the disk has {found.hard_state}, written was {self.hard_state}")
+        if found.last_index < self.confirmed_index:
+            violated(f"a log that is shortened to {found.last_index} opens: {self.confirmed_index} was saved")
         self._compare_snapshot(found.snapshot)
         if not self._is_explained(found):
             begin = self.synced.base_index + 1
@@ -125,7 +128,7 @@ class Witness(Disk):
     def _compare_snapshot(self, snapshot: Snapshot) -> None:
         if snapshot == self.snapshot:
             return
-        newer = self.candidates.get(snapshot.index) == snapshot and snapshot.index > self.snapshot.index
+        newer = self.candidates.get(snapshot.index) == snapshot and snapshot.index >= self.snapshot.index
         older = self.snapshot_damaged and snapshot in self.kept
         if not newer and not older:
             violated(

@@ -17,6 +17,7 @@ from super_node.raft.peers.messages import DigestReport, Forward, PeerMessage
 from super_node.raft.worker import digests
 from tests.proof.simulation.adapter.callers import ADD, REMOVE, RESULT, TRANSFER, Call, Callers
 from tests.proof.simulation.adapter.replicas import AdapterNode, Replicas
+from tests.proof.simulation.disk_faults import Damage
 from tests.proof.simulation.faults import Scenario, ServicePlan, draw_read_race, draw_scenario, policy_of
 from tests.proof.simulation.hosts import Host
 from tests.proof.simulation.members import Members
@@ -111,8 +112,8 @@ class AdapterSimulation(Simulation):
     def _fault_wipe(self, rng: random.Random) -> str:
         return "" if self.workload.may_still_remove() else super()._fault_wipe(rng)
 
-    def _fault_damage(self, rng: random.Random) -> str:
-        return "" if self.workload.may_still_remove() else super()._fault_damage(rng)
+    def _damage(self, rng: random.Random, damage: Damage) -> str:
+        return "" if self.workload.may_still_remove() else super()._damage(rng, damage)
 
     def _draw_healthy(self) -> set[int]:
         healthy = super()._draw_healthy()

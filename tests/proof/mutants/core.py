@@ -147,7 +147,6 @@ MUTANTS = (
         "        return granted.issuperset(configuration.voters)\n",
         "        return configuration.has_quorum(granted)\n",
         "a majority founds a cluster, although it may only have lost its disks",
-        test="test_election.py",
     ),
     Mutant(
         0,

@@ -50,6 +50,7 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "distant clusters that settled": 4, "distant clusters with leases": 1.2,
     "leaders chosen by priority": 0.8, "leaders moved to a better site": 0.2, "retransmissions": 25,
     "fault: reroute": 10, "fault: cold_start": 8, "pings with different timeouts in force": 300,
+    "fault: empty_majority": 6, "shortened logs refused": 4, "damaged snapshots replaced": 2.5,
 }  # fmt: skip
 MANY_WITH_ADAPTER = 200
 LEAST_WITH_ADAPTER = {  # the same for a user's StateMachine
@@ -58,7 +59,8 @@ LEAST_WITH_ADAPTER = {  # the same for a user's StateMachine
     "indeterminate commands applied": 200, "snapshots taken": 800,
     "snapshots restored at a start": 100, "snapshots installed": 15, "members added": 20,
     "members removed": 20, "transfer_leadership: result": 3, "digests sent": 2000, "fault: stop": 50,
-    "fault: race": 10,
+    "fault: race": 10, "fault: empty_majority": 5, "shortened logs refused": 1.5,
+    "damaged snapshots replaced": 4,
 }  # fmt: skip
 
 

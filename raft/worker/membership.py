@@ -110,8 +110,8 @@ class Membership:
         if state.role is not Role.LEADER:
             return
 
-        # The identities precede every command in the log. Once a write is acknowledged, a majority therefore
-        # has them, and no election needs all founding nodes any more.
+        # The identities precede every client's write in the log. Once a write is acknowledged, a majority
+        # therefore has them, and no election needs all founding nodes any more.
         if state.is_founding():
             self._record_identities(now)
 

@@ -165,7 +165,10 @@ class IntervalKeeper:
         if closing := due_closing(self._machine.ledger, at_ms):
             self._proposals.add_system([b"~FINISH", b"%d" % closing.number])
             proposed = True
-        if self._machine.ledger.intervals.unfinished or (now >= self._due_ms and not self._holds_close(now)):
+        # Scoring waits for the first pay period. Only a period records excused downtime, so an earlier excuse
+        # could not be withdrawn.
+        is_due = now >= self._due_ms and not self._config_files.awaits_founders()
+        if self._machine.ledger.intervals.unfinished or (is_due and not self._holds_close(now)):
             self._propose_interval(now, at_ms)
             proposed = True
 

@@ -132,12 +132,14 @@ def test_closing_waits_while_turns_are_scored_but_not_while_they_are_assigned(bo
 def test_the_leader_plans_the_majoritys_calendar_once_in_each_period_and_closes_what_has_ended() -> None:
     bench = leading(newest_rules=NEWEST)
     bench.network.releases = {2: NEWEST, 3: NEWEST}
-    run_interval(bench)
     for peer in (2, 3):
+        with pytest.raises(AssertionError, match="not closed"):
+            run_interval(bench)
         assert not bench.machine.ledger.periods.in_order, "the leader's own file has the default calendar"
+        assert bench.machine.ledger.intervals.open is None, "nothing is scored before the first period"
         file = SettingsFile("", {"payouts.period": '"week"'})
         bench.turn((peer, Configured(msgspec.json.encode(file))))
-        run_interval(bench)
+    run_interval(bench)
     assert "W" in bench.machine.ledger.periods.in_order[0].name
     for jump in (False, True):
         if jump:

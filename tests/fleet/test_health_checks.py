@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 from collections import deque
 
+import msgspec
 import pytest
 
 from super_node.checks.rounds import Round
 from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
-from super_node.fleet.messages import FindingsReport
+from super_node.fleet.messages import Configured, FindingsReport
 from super_node.ledger.measurement.findings import FindingCode, pack
+from super_node.ledger.settings import SettingsFile
 from super_node.raft.batch import encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind
@@ -42,6 +44,7 @@ def leader(rounds: Rounds, rules: Rules = Rules.HEALTH_CHECKS) -> ProductBench:
     bench.lead()
     bench.turn()
     bench.settle()
+    bench.turn((2, Configured(msgspec.json.encode(SettingsFile("", {})))))  # a majority for the calendar
     bench.ask(CHECK)
     run_interval(bench)
     bench.turn()

@@ -232,10 +232,13 @@ def lose_a_majority(old: Cluster) -> None:
 def test_an_old_member_cannot_mix_into_a_cluster_that_was_founded_anew(old: Cluster) -> None:
     """After a start only confirmed.json tells the two clusters apart."""
     lose_a_majority(old)
-    old.start(1, 2)
-    old.ready(1, 2)
+    kept = old.data(3).rename(old.data(3).with_name("kept"))
+    old.start()
+    old.ready()
     eventually(lambda: ConfirmedFile(old.data(1)).cluster_id, "node 1 has noted the new one", 30)
-    old.kill(1, 2)
+    old.kill(*old.ids)
+    shutil.rmtree(old.data(3))
+    kept.rename(old.data(3))
     old.start(1, 3)
     old.ready(1, 3)
     eventually(lambda: "belong to different clusters" in old.log_of(3), "it is refused", 15)

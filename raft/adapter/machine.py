@@ -14,7 +14,14 @@ from threading import current_thread, get_ident, main_thread
 from typing import Final
 
 from super_node.raft.adapter import frozen, plain
-from super_node.raft.adapter.replies import NONE, encode_exception, encode_lost_result, place_of, text_of
+from super_node.raft.adapter.replies import (
+    NONE,
+    encode_exception,
+    encode_lost_result,
+    escaped,
+    place_of,
+    text_of,
+)
 from super_node.raft.application import ReplicatedMachine
 from super_node.raft.batch import BatchFormatError
 from super_node.raft.modes import LIBRARY
@@ -135,7 +142,8 @@ class AdaptedMachine(ReplicatedMachine):
             return encode_lost_result(str(error))
 
     def _log_problem(self, cause: str, text: str) -> None:
-        self._problems.warning(cause, "the machine's apply()", f"in entry {self.applied_index}, it {text}")
+        line = escaped(f"in entry {self.applied_index}, it {text}")
+        self._problems.warning(cause, "the machine's apply()", line)
 
     def _unknown_command_error(self, command: list[bytes]) -> BatchFormatError:
         return BatchFormatError(f"entry {self.applied_index} has the unknown command {command[0][:40]!r}")

@@ -63,8 +63,13 @@ def place_of(error: BaseException) -> str:
     return place
 
 
+def escaped(text: str) -> str:
+    """Return the text with each lone surrogate escaped, because neither msgpack nor a log file takes one."""
+    return text.encode("utf-8", "backslashreplace").decode()
+
+
 def _failure(fields: list[str]) -> bytes:
-    texts = [field[:MAX_TEXT].encode("utf-8", "backslashreplace").decode() for field in fields]
+    texts = [escaped(field[:MAX_TEXT]) for field in fields]
     return FAILED + plain.encode(texts, "failure")
 
 

@@ -20,7 +20,7 @@ NOT_FOUNDED = Error(
 )
 NEW_DIRECTORY = Error(
     "CLUSTERDOWN no leader is known, and this node cannot vote: its data directory is new, but the cluster "
-    "is not. Give the node its data back, or replace it; the command was not executed"
+    "is not. See its log; the command was not executed"
 )
 NOT_TAKEN = Error("CLUSTERDOWN the leader did not take the command in time; it was not executed")
 NOT_APPLIED = Error(

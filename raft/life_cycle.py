@@ -49,7 +49,7 @@ class LifeCycle:
         return self._pid not in (None, os.getpid())
 
     def wait(self, timeout_s: float | None) -> bool:
-        """Block until stop() returns or the node fails. Return False after `timeout_s`."""
+        """Block until the node has stopped or failed. Return False after `timeout_s`."""
         return self.is_in_child() or self._ended.wait(timeout_s)
 
     # --- starting -------------------------------------------------------------------------------------
@@ -127,6 +127,7 @@ class LifeCycle:
                 last_step()
         finally:
             self._change(NodeState.STOPPED, NodeState.STOPPING)
+            self.end_waiting()
 
     def _change(self, new_state: NodeState, *old_states: NodeState) -> bool:
         """Enter `new_state` if the state is one of `old_states`. Return whether it was."""

@@ -24,6 +24,7 @@ class Mode(NamedTuple):
     remove: str  # how to remove a member
     members: str  # how to list the members
     replace: str  # how to give node {id} a fresh copy of all data
+    lost_majority: str  # what to do if most nodes have lost their data directories
     other_cluster: str  # what to do about a peer from another cluster of the same name
     # The members compare hashes of their replicated state (raft/worker/digests.py).
     diverged: str  # what to do if the hash of node {id} differs from that of a majority
@@ -48,6 +49,7 @@ PRODUCT = Mode(
     remove="RAFT REMOVE",
     members="RAFT MEMBERS",
     replace=f"type `{PROGRAM} replace --id {{id}}` on its machine",
+    lost_majority=f"`{PROGRAM} restore` the data directory of a node that has kept it, or else a backup",
     other_cluster="Correct the addresses; a node changes clusters with an empty data directory and RAFT ADD",
     diverged=f"`{PROGRAM} replace --id {{id}}` keeps it for analysis, and has the others give this node "
     "everything again",
@@ -62,8 +64,8 @@ LIBRARY = Mode(
     remove="remove_member()",
     members="status().members",
     replace=f"{_REPLACE_MEMBER}. If the others have no majority, keep their data: {_HOW_TO_READ_OLD_DATA}",
-    other_cluster="Correct the addresses. If empty nodes have founded a new cluster, stop them, and keep "
-    f"the old data: {_HOW_TO_READ_OLD_DATA}",
+    lost_majority=f"restore the state of a node that has kept its data: {_HOW_TO_READ_OLD_DATA}",
+    other_cluster="Correct the addresses, or stop the wrong cluster and keep its data",
     diverged=f"{_FIND_CAUSE}. Then {_REPLACE_MEMBER}",
     no_verdict=f"Stop all nodes, and correct the machine: {_FIND_CAUSE}. Call RaftNode.replay() on the "
     "chosen node, and keep the machine's snapshot(). Then move all data directories away, start the nodes, "

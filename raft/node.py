@@ -724,8 +724,10 @@ class RaftNode:
 
     def _save_confirmations(self) -> None:
         confirmations = self.confirmations
-        cluster_id = self.parts.board.current.cluster_id
-        self._confirmed.save(confirmations.marks, cluster_id, confirmations.committed_index)
+        status = self.parts.board.current
+        self._confirmed.save(
+            confirmations.marks, status.cluster_id, confirmations.committed_index, is_disputed=status.disputed
+        )
 
     def watch_disk(self) -> None:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
@@ -828,6 +830,10 @@ class RaftNode:
 
         self.build(storage, self._network, founding_configuration(storage.identity))
         opened.callback(self.parts.close)
+        if confirmed.is_disputed:
+            self.parts.digests.resume_dispute()
+            self.publish_status()
+
         state = self.core.state
         # After a restart, the core may not know yet that the entry with the cluster's id is committed.
         # confirmed.json only ever gets a committed id, so a matching id can be used in handshakes now.
@@ -864,7 +870,7 @@ class RaftNode:
         """Transfer leadership, stop all threads and close all files and sockets.
 
         If the disk or your own code blocks one of the node's threads, this method returns after some seconds.
-        The node then closes everything as soon as that thread has ended.
+        The node then closes everything as soon as that thread has ended, and wait() returns.
 
         Idempotent. Call it from any thread except the node's own. In a forked child it does nothing."""
         life = self._life
@@ -876,13 +882,10 @@ class RaftNode:
         with life.control:
             if not life.begin_stop():
                 return
-            try:
-                is_blocked = not self._stop_threads()
-                life.release(self._finish_with_disk, in_background=is_blocked)
-                if self._adapter is not None:
-                    self._adapter.calls.abandon(NEVER)  # the calls that a blocked worker has left pending
-            finally:
-                life.end_waiting()
+            is_blocked = not self._stop_threads()
+            life.release(self._finish_with_disk, in_background=is_blocked)
+            if self._adapter is not None:
+                self._adapter.calls.abandon(NEVER)  # the calls that a blocked worker has left pending
 
     def _hand_over(self) -> None:
         """Transfer leadership before a planned stop, so that clients wait for no election (thesis 3.10)."""

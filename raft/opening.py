@@ -7,7 +7,7 @@ from functools import partial
 from threading import current_thread
 
 from super_node.raft.core.state import CoreState
-from super_node.raft.modes import Mode, how_to_replace, mode_of
+from super_node.raft.modes import Mode, mode_of
 from super_node.raft.peers.handshake import Hello
 from super_node.raft.peers.messages import ApplicationMessage
 from super_node.raft.peers.network import PeerNetwork
@@ -100,10 +100,10 @@ def new_network(
 
 def _stop_second_cluster(on_fatal: Callable[[str, BaseException], None], hello: Hello) -> None:
     """Stop a node that has founded a cluster instead of joining one, because it lists only itself."""
-    fix = how_to_replace(mode_of(hello.cluster), hello.to_id)
+    fix = mode_of(hello.cluster).replace.replace("{id}", str(hello.to_id))
     error = DivergedError(
         f"node {hello.to_id} has founded a cluster alone, but it belongs to the cluster of node "
         f"{hello.from_id} at {hello.host}:{hello.raft_port}, which lacks every write that this node has "
-        f"accepted. List all members in its cluster.nodes, and {fix}"
+        f"accepted. List all members in its cluster.nodes, and then {fix}"
     )
     on_fatal(current_thread().name, error)

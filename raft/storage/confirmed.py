@@ -4,11 +4,13 @@ A *mark* is the term and the index that a peer has confirmed to this node. If a 
 a shorter log than its mark, its disk was restored to an older state (raft/peers/confirmations.py). The marks
 are stored by *identity*, the random id of a node's data directory.
 
-    {"marks": {"identity of a data directory": [term, index], …, "own": [0, index]},
+    {"marks": {"identity of a data directory": [term, index], …, "own": [0, index], "disputed": [0, 0 or 1]},
      "cluster_id": "…", "crc": CRC32C}
 
 The index under "own" is the last entry that this node knew to be both committed and on its own disk. No crash
-shortens the log below that entry, so a shorter log is damaged (raft/storage/recovery.py).
+shortens the log below that entry, so a shorter log is damaged (raft/storage/recovery.py). "disputed" is 1
+while no majority agrees with this node's state (raft/worker/digests.py). Both are among the marks so that the
+checksum covers them in every release.
 
 `cluster_id` is the cluster's random id, or "" until that id is committed. The Raft log also contains the id,
 but a starting node cannot tell from its log whether that entry is committed. `crc` covers the JSON of
@@ -31,7 +33,8 @@ from super_node.raft.storage.errors import DiskFullError
 
 NAME = "confirmed.json"
 MAX_BYTES = 1 << 20
-OWN = "own"  # the key of this node's index among the marks
+OWN = "own"
+DISPUTED = "disputed"
 Marks = dict[str, tuple[int, int]]  # (term, index) by the identity of a data directory
 
 log = logging.getLogger(__name__)
@@ -58,6 +61,7 @@ class ConfirmedFile:
         self.marks: Marks = {}
         self.cluster_id = ""
         self.committed_index = 0  # the index under OWN
+        self.is_disputed = False
 
         content = sync_and_read_file(disk or Disk(), self._path, MAX_BYTES)
         if content is None:
@@ -68,22 +72,35 @@ class ConfirmedFile:
             if stored == _with_checksum(stored.marks, stored.cluster_id):
                 self.marks = stored.marks
                 _, self.committed_index = self.marks.pop(OWN, (0, 0))
+                self.is_disputed = self.marks.pop(DISPUTED, (0, 0)) != (0, 0)
                 self.cluster_id = stored.cluster_id
                 return
         log.warning("%s: damaged, and rewritten: check the disk", self._path)
 
-    def save(self, marks: Marks, cluster_id: str, committed_index: int = 0, disk: Disk | None = None) -> None:
+    def save(
+        self,
+        marks: Marks,
+        cluster_id: str,
+        committed_index: int = 0,
+        disk: Disk | None = None,
+        *,
+        is_disputed: bool = False,
+    ) -> None:
         """Write the file if its content has changed. If the disk is full, the old file stays.
 
         An empty `cluster_id` keeps the saved id, and a lower `committed_index` keeps the saved index."""
         cluster_id = cluster_id or self.cluster_id
         committed_index = max(committed_index, self.committed_index)
-        if (marks, cluster_id, committed_index) == (self.marks, self.cluster_id, self.committed_index):
+        saved = (self.marks, self.cluster_id, self.committed_index, self.is_disputed)
+        if (marks, cluster_id, committed_index, is_disputed) == saved:
             return
 
-        content = _with_checksum(marks | {OWN: (0, committed_index)}, cluster_id)
+        content = _with_checksum(
+            marks | {OWN: (0, committed_index), DISPUTED: (0, int(is_disputed))}, cluster_id
+        )
         with suppress(DiskFullError):
             replace_file(disk or Disk(), self._path, msgspec.json.encode(content))
             self.marks = marks
             self.cluster_id = cluster_id
             self.committed_index = committed_index
+            self.is_disputed = is_disputed

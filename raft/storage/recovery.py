@@ -219,9 +219,9 @@ class Recovery:
         if last_index < committed_index:
             raise DamageError(
                 f"{self._directory}: the log ends at entry {last_index}, but {confirmed.NAME} shows that it "
-                f"had the committed entries up to {committed_index}. The files were left as they are. Only "
-                f"if no other node or backup has those writes, delete {confirmed.NAME} to continue without "
-                "them. Otherwise replace this node"
+                f"had the committed entries up to {committed_index}. The files were left as they are, and "
+                "the node must be replaced. Only if no other node or backup has those writes, delete "
+                f"{confirmed.NAME} to continue without them"
             )
 
     def _truncate_torn_tail(self, fault: _Fault) -> None:

@@ -14,7 +14,8 @@ entry. Each member compares its own latest digest with the peers' digests of the
 * If so many digests differ that no majority can agree, every member raises DivergedError. The leader's digest
   has no precedence, because the leader's data is equally likely to be damaged.
 * If a voter's digest differs, and the verdict depends on missing digests, this node's state is *disputed*.
-  The node remains a member, but its clients' reads and writes wait until a majority has its digest.
+  The node remains a member, but its clients' reads and writes wait until a majority has its digest,
+  also after a restart. A disputed leader refuses changes of the members, which would alter the verdict.
 
 Learners send and check their digests too, but do not count towards a majority.
 """
@@ -127,6 +128,17 @@ class DigestComparison:
         self._next_ms = max(self._next_ms, self._now + self._interval_ms)
         self._begin()
 
+    def resume_dispute(self) -> None:
+        """Serve no clients until the next agreement, because the state was disputed before this start."""
+        if not self._interval_ms:  # no comparison might ever follow
+            return
+        self.is_disputed = True
+        self._next_ms = self._now
+        log.error(
+            "the members' states differed before this start. Node %d serves no reads or writes until a "
+            "majority agrees with it", self._state.node_id,
+        )  # fmt: skip
+
     def send_latest(self, peer: int) -> None:
         """Send the peer this node's latest digest, if there is one."""
         if self._own.index:
@@ -153,7 +165,7 @@ class DigestComparison:
         if self._has_missed_comparison():
             self._begin()
 
-        # A change of the members can end a dispute too.
+        # A change of the members that was already under way can end a dispute too.
         if (self._needs_comparison or self.is_disputed) and self._own.index:
             self._needs_comparison = False
             self._compare(self._own)

@@ -30,6 +30,10 @@ log = logging.getLogger(__name__)
 
 MAX_MEMBERS = 32
 MAX_WAITING = 16  # the most requested changes in the queue
+DISPUTE_IS_OPEN = Error(
+    "ERR the nodes' states differ, and the voters that are down must decide which is right: start them. If "
+    "they cannot return, follow the steps in the leader's log"
+)
 
 
 class _NotYetError(RefusedError):
@@ -164,6 +168,10 @@ class Membership:
     # --- requested changes ----------------------------------------------------------------------------
 
     def _queue(self, change: _Change, now: float) -> None:
+        if self._requests.is_disputed:
+            change.request.fail(DISPUTE_IS_OPEN)
+            return
+
         self._waiting = deque([earlier for earlier in self._waiting if not earlier.request.done])
         if len(self._waiting) >= MAX_WAITING:
             change.request.fail(Error("BUSY too many changes of the members are waiting"))

@@ -12,7 +12,7 @@ from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.reconfiguration import is_promotion_due
-from super_node.raft.core.state import CoreOptions, CoreState, Role
+from super_node.raft.core.state import NEVER, CoreOptions, CoreState, Role
 from super_node.raft.modes import how_to_replace
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import OUTDATED_DISK
@@ -26,6 +26,8 @@ from super_node.raft.worker.snapshots import Snapshots
 from super_node.settings import Member, Settings
 
 _logger = logging.getLogger(__name__)
+
+STRANDED_TIMEOUTS = 5  # after this many election timeouts, the lack of a leader is no ordinary election
 
 
 class StatusBoard:
@@ -69,6 +71,7 @@ class StatusBoard:
         self._inputs: object = None  # the values from which `current` was built
         self._leader: int | None = None  # the last known leader
         self._logged_founders: tuple[int, ...] = ()  # the missing founders in the latest warning
+        self._stranded_ms = core.state.now  # since when _is_stranded() holds; NEVER once that is logged
         self._members: tuple[Configuration, tuple[Member, ...]] | None = None  # the cache of _members_of
         self.current: NodeStatus = status_before_start(settings, core.state.node_id, run_id)
 
@@ -87,10 +90,7 @@ class StatusBoard:
         clocks = self._log_clock.ahead_s()
         application_fields = self._application.status_fields()
 
-        # Before its first election timeout, a new node may still learn that it joins an existing cluster.
-        if state.role is Role.PRE_CANDIDATE and missing_founders not in ((), self._logged_founders):
-            self._logged_founders = missing_founders
-            _logger.warning("node %d %s", state.node_id, describe_wait(missing_founders))
+        self._explain_wait(missing_founders)
 
         # Stop if nothing has changed since the last call.
         inputs = (
@@ -180,6 +180,32 @@ class StatusBoard:
             return ()
         peers = state.configuration.peers(state.node_id)
         return tuple(peer for peer in peers if not self._network.connected(peer))
+
+    def _explain_wait(self, missing_founders: tuple[int, ...]) -> None:
+        """Log once why a node with a new data directory finds no leader."""
+        state = self._state
+        # Before its first election timeout, a new node may still learn that it joins an existing cluster.
+        if state.role is Role.PRE_CANDIDATE and missing_founders not in ((), self._logged_founders):
+            self._logged_founders = missing_founders
+            _logger.warning("node %d %s", state.node_id, describe_wait(missing_founders))
+
+        if not self._is_stranded():
+            self._stranded_ms = state.now
+        elif state.now - self._stranded_ms >= STRANDED_TIMEOUTS * state.options.election_timeout_max_ms:
+            self._stranded_ms = NEVER
+            _logger.error(
+                "node %d cannot vote: its data directory is new, but the cluster is not. If most nodes have "
+                "lost their data for good, stop all nodes, and %s",
+                state.node_id, self._application.mode.lost_majority,
+            )  # fmt: skip
+
+    def _is_stranded(self) -> bool:
+        """Return whether this empty node reaches a majority of an existing cluster, but no leader."""
+        state = self._state
+        if state.leader_id is not None or not (state.founded and state.is_founding()):
+            return False
+        connected = filter(self._network.connected, state.configuration.voters)
+        return state.configuration.has_quorum((state.node_id, *connected))
 
     def _refusal(self) -> str:
         """Return why the other nodes permanently reject this node, and the fix. Normally return "".

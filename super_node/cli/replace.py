@@ -166,7 +166,7 @@ def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:
         raise ReplaceError(
             f"there is no quorum without node {node_id} (tried {_named(others)}): {cluster.problem}. Start "
             f"the nodes that are down. If too many are permanently lost, `{PROGRAM} restore` creates a new "
-            "cluster from a backup"
+            "cluster from the data directory of a surviving node, or else from a backup"
         )
     me = settings.member(node_id)
     for other in others:

@@ -70,6 +70,8 @@ def summary_line(cluster: ClusterReport, overview: FleetOverview, now_s: float) 
         if any(report.denies_login for report in cluster.nodes):
             return "Unknown: this login may not read the state of the cluster.", "bold red"
         return f"Unavailable: {nodes} up.", "bold red"
+    if cluster.having(Code.STATES_DIFFER):
+        return f"Unavailable: {nodes} up, but their states differ.", "bold red"
 
     health = overview.health
     counts = f"{nodes} up"

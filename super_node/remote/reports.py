@@ -27,6 +27,7 @@ from super_node.remote.link import (
 )
 from super_node.remote.nearest import nearest
 from super_node.runtime.asking import parse_info
+from super_node.runtime.formatting import numbered
 from super_node.runtime.node_names import Sites, node_label
 from super_node.runtime.rules import FIRST
 from super_node.runtime.threads import DaemonThreads
@@ -277,7 +278,11 @@ def _find_leader(reports: tuple[NodeReport, ...]) -> ClusterReport:
     """Whether the reachable nodes agree on a leader that is one of them, and are a majority of the voters."""
     leaders = [report for report in reports if report.info.get("role") == "leader"]
     if not leaders:
-        return ClusterReport(reports, None, None, "no node reports that it is the leader")
+        problem = "no node reports that it is the leader"
+        empty = [report.member.id for report in reports if report.number("last_log_index") == 0]
+        if empty and any(report.number("last_log_index") for report in reports):
+            problem += f", and the data directory of {numbered('node', empty)} is empty"
+        return ClusterReport(reports, None, None, problem)
     # A deposed leader that has not noticed yet may say so too: the highest term counts.
     leader = max(leaders, key=lambda report: report.number("term") or 0)
     term = leader.number("term")

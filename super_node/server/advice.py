@@ -7,7 +7,6 @@ from collections.abc import Container
 from super_node.operations.joining import unreachable_ports
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers.reachability import addresses_of
-from super_node.runtime.program import PROGRAM
 from super_node.runtime.sockets import is_own_address
 from super_node.settings import ClusterSettings, Member
 
@@ -49,11 +48,6 @@ def why_no_election(
     # which other nodes may vote.
     if not any(configuration.identity_of(voter) for voter in voters):
         unrecorded = [node_id] if founded else []
-        if founded and not unreachable and node_id in voters:
-            return (
-                f"node {node_id} cannot vote: its data directory is new, but the cluster is not. If most "
-                f"nodes have lost their data, stop all nodes and `{PROGRAM} restore` a backup"
-            )
 
     # Give advice only if the running voters are a majority, but those that may vote are not.
     if not unreachable or not configuration.has_quorum(set(running)):

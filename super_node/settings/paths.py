@@ -64,9 +64,8 @@ def check_data_dir(settings: Settings, node_id: int) -> None:
         return
 
     config = origin.working_directory / origin.config
-    config_folders = (config.parent, config.resolve().parent)
     problem = f"node {node_id} would start empty in {directory}"
-    for base in (origin.working_directory, *config_folders):
+    for base in (origin.working_directory, config.parent, config.resolve().parent):
         for name in (configured, Path(meant_path(settings.storage.data_dir), configured.name)):
             other = base / name
             if has_files(other):
@@ -76,11 +75,12 @@ def check_data_dir(settings: Settings, node_id: int) -> None:
                 )
                 raise ConfigError("storage.data_dir", problem, str(origin.config))
 
-    is_beside_config = origin.working_directory in [folder.resolve() for folder in config_folders]
+    home = config.resolve().parent  # several folders may have a link to one file
+    is_beside_config = origin.working_directory == home
     if not configured.is_absolute() and not is_beside_config:
         problem += (
             ", which depends on the working directory. Set data_dir to the absolute path of the cluster's "
-            f"data, or for a new node, start the program in {config.parent}"
+            f"data, or for a new node, start the program in {home}"
         )
         raise ConfigError("storage.data_dir", problem, str(origin.config))
 

@@ -8,8 +8,8 @@ MUTANTS = (
     Mutant(
         50,
         "raft/storage/confirmed.py",
-        "_with_checksum(marks | {OWN: (0, committed_index)}, cluster_id)",
-        "_with_checksum(marks, cluster_id)",
+        "{OWN: (0, committed_index),",
+        "{OWN: (0, 0),",
         "the committed index is not saved, so a shortened log goes unnoticed",
     ),
     Mutant(

@@ -249,7 +249,9 @@ def test_emptied_nodes_found_no_cluster_beside_an_old_member_and_ask_for_a_resto
     for node in (3, 1, 2):
         old.start(node)
         old.ready(node)
-    eventually(lambda: "`super_node.py restore` a backup" in old.log_of(2), "it says what to do", 30)
+    eventually(
+        lambda: "`super_node.py restore` the data directory" in old.log_of(2), "it says what to do", 30
+    )
     assert [old.info(node)["leader_id"] for node in old.ids] == ["0"] * 3
 
 

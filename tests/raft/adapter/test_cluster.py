@@ -266,6 +266,15 @@ def test_two_differing_nodes_wait_for_the_third(nodes: Nodes, caplog: pytest.Log
         for call in (node.query, node.propose):
             with pytest.raises(NotAppliedError, match="states differ"):
                 call("b", timeout=0.1).result()
+    eventually(lambda: "must decide" in str(nodes[1].remove_member(3).exception()), "the refusal")
+
+    nodes.stop(1, 2)
+    nodes.start(1)
+    nodes.start(2, Gambling())
+    nodes.leader()
+    for node in nodes.running.values():
+        with pytest.raises(NotAppliedError, match="states differ"):
+            node.query("b", timeout=0.1).result()
 
     nodes.start(3)
     assert read(nodes[1]) == ["a"]

@@ -86,6 +86,7 @@ def test_a_worker_that_outlives_stop_leaves_nothing(nodes: Nodes, monkeypatch: p
     try:
         node.stop()
         assert summary(node.status()) == ("stopping", "follower", None, False)
+        assert not node.wait(0)
     finally:
         released.set()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -51,7 +52,9 @@ def test_a_new_cluster_waits_for_all_founders_and_names_them(
     assert survivor.status().missing_founders == ()
 
 
-def test_a_majority_of_empty_nodes_serves_nothing_and_says_why(nodes: Nodes) -> None:
+def test_a_majority_of_empty_nodes_serves_nothing_and_says_why(
+    nodes: Nodes, caplog: pytest.LogCaptureFixture
+) -> None:
     nodes.start_all()
     write(nodes[3], "kept")
     eventually(lambda: ConfirmedFile(directory_of(nodes, 3)).cluster_id)
@@ -63,6 +66,7 @@ def test_a_majority_of_empty_nodes_serves_nothing_and_says_why(nodes: Nodes) -> 
 
     nodes.start(3)
     eventually(lambda: "data directory is new" in str(nodes[1].propose("lost", timeout=0.2).exception()))
+    eventually(lambda: re.search(r"node 1 cannot vote.*replay", caplog.text), "the advice")
 
     nodes.stop(1, 2)
     shutil.rmtree(directory_of(nodes, 1))
@@ -219,6 +223,15 @@ def test_a_node_does_not_begin_empty_in_another_folder(
         RaftNode(1, settings=load_settings(config, {}), machine=Notes()).start()
     assert refusal.value.key == "storage.data_dir"
     assert not list(Path().iterdir())
+
+
+def test_a_link_to_the_file_does_not_make_another_folder_its_home(
+    config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(config.parent.with_name("elsewhere"))
+    Path("config.yaml").symlink_to(config)
+    with pytest.raises(ConfigError, match=str(config.parent)):
+        RaftNode(1, machine=Notes())
 
 
 def test_data_below_the_working_directory_stays_in_use(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -144,14 +144,21 @@ class FailingSync(Fault):
 
 
 class HangingSync(FailingSync):
-    """fdatasync takes long. The node may end, or hold out; it may not go on as if all were well."""
+    """fdatasync takes long. The product may end or hold out, but not go on as if all were well.
+
+    A node with a user's machine must hold out."""
 
     lasts = (2.0, 6.0)
 
     def begin(self) -> str | None:
         self._seconds = self.rng.choice((0.05, 0.5, 2.0, 2.0))
-        self.fatal = self._seconds > 2 * ELECTION_S
+        self.fatal = self._seconds > 2 * ELECTION_S and not self.cluster.outlasts_hangs
         return super().begin()
+
+    def end(self) -> None:
+        if self.cluster.outlasts_hangs and self._is_ending():
+            self.scene.wrong.append(f"node {self.node} stops with {self._inject()}")
+        super().end()
 
     def _inject(self) -> str:
         return f"fdatasync:delay_enter={int(self._seconds * 1e6)}"

@@ -53,6 +53,7 @@ class MachineCluster(ChaosCluster):
     """Each node has a config.yaml with only what this mode requires. `client_port` is the program's own."""
 
     threads = RAFT_THREADS | {"server"}
+    outlasts_hangs = True
     replace_advice = "call remove_member({id})"
 
     def protect(self, secure: bool, settings: dict[str, Any]) -> None:

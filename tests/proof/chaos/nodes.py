@@ -69,6 +69,7 @@ class ChaosCluster(Cluster):
     checkout of another release, which the nodes with odd ids run."""
 
     threads = RAFT_THREADS | PRODUCT_THREADS
+    outlasts_hangs = False  # whether a node keeps running when its disk stalls for seconds
     replace_advice = "replace --id {id}"  # in the log of a node that the others refuse
 
     def __init__(

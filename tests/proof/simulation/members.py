@@ -15,6 +15,7 @@ from super_node.raft.core.configuration import (
     decode_configuration,
     encode_configuration,
 )
+from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.core.state import Role
 from tests.proof.simulation.checker import Checker
 from tests.proof.simulation.faults import Changes
@@ -44,9 +45,15 @@ class Members:
         last, last_term = len(committed), committed[-1].entry.term if committed else 0
         found = [self.committed()]
         for node in self.nodes.values():
+            # An entry whose write a crash has interrupted may be in the log after the restart.
+            interrupted = [
+                record
+                for record in node.disk.attempt
+                if isinstance(record, Entry) and record.kind == EntryKind.CONFIGURATION
+            ]
             found.extend(
                 decode_configuration(entry.data)
-                for entry in node.disk.log.configurations
+                for entry in (*node.disk.log.configurations, *interrupted)
                 if entry.index > last and entry.term >= last_term
             )
             if node.core is not None:

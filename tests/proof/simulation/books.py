@@ -107,7 +107,7 @@ class Books:
             self.terms.take(words, at_ms)
             self.roster.take(words, at_ms, self.terms.rules)
             self.times.take(words, at_ms, machine.ledger.timeline.began)
-            self.periods.take(words, at_ms)
+            self.periods.take(words, at_ms, is_unused=machine.ledger.is_unused)
             self.money.take(words)
             self.revisions.take(words)
         self.settings.take(machine, commands, at_ms, len(configuration.servers))

@@ -60,11 +60,15 @@ class Periods:
         """Return how many periods have ended."""
         return sum(until <= at_ms for until in self.ends.values())
 
-    def take(self, words: Arguments, at_ms: int) -> None:
-        """A command is carried out, and the terms are up to date."""
+    def take(self, words: Arguments, at_ms: int, *, is_unused: bool) -> None:
+        """A command is carried out, and the terms are up to date.
+
+        is_unused: there is no service and no plan yet, so a new calendar replaces the running period."""
         if words[0] == b"~PERIODS":
             planned = {each["name"]: each["until"] for each in json.loads(words[2])}
             if int(words[1]) == self.ended(at_ms) and min(planned.values()) > at_ms:
+                if is_unused:
+                    self.ends = {name: until for name, until in self.ends.items() if until <= at_ms}
                 self.ends |= planned
                 self.points_after = min(self.points_after, at_ms)
         elif words[:2] in ([b"FOLLOWER", b"SET"], [b"FOLLOWER", b"WEIGHT"]):

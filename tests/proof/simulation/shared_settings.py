@@ -13,7 +13,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from super_node.commands import Arguments
 from super_node.fleet.shared_settings import due_update, values_of
@@ -51,6 +51,9 @@ class SharedValues:
         self.rules = rules
         asked = [(it[2].decode(), it[3].decode()) for it in commands if it[:2] == [b"SETTINGS", b"SET"]]
         has_files = any(each[0] == b"~SETTINGS" for each in commands)
+        for command in commands:
+            if command[0] == b"~SETTINGS":
+                self._forget_lapsed(json.loads(command[1])["files"], members)
         expected = self.values | {key: value for key, value in asked if key in KEYS}
         found = _values_of(ledger)
         for key in KEYS:
@@ -67,6 +70,12 @@ class SharedValues:
             if money[0] != self.money[0] or (self.money[1] > money[1] and not is_dated):
                 violated(f"the files, which have no plan, change {self.money} to {money} in {index}")
         self.money = money
+
+    def _forget_lapsed(self, files: dict[str, Any], members: int) -> None:
+        """A key's values may take effect again once most members' files lack the key, as after a join."""
+        for key, value in self.edited:
+            if 2 * sum(key not in file["values"] for file in files.values()) > members:
+                self.used.discard(value)
 
     def _check_edit(self, key: str, value: str, members: int) -> None:
         if 2 * len(self.edited[key, value]) <= members:

@@ -193,7 +193,7 @@ class StatusBoard:
             self._stranded_ms = state.now
         elif state.now - self._stranded_ms >= STRANDED_TIMEOUTS * state.options.election_timeout_max_ms:
             self._stranded_ms = NEVER
-            _logger.error(
+            _logger.warning(
                 "node %d cannot vote: its data directory is new, but the cluster is not. If most nodes have "
                 "lost their data for good, stop all nodes, and %s",
                 state.node_id, self._application.mode.lost_majority,

@@ -62,6 +62,7 @@ class AdapterNode(SimulatedNode):
         self.newest_rules = LIBRARY.newest_rules
         self.registers = Registers()
         self.has_run = False
+        self._had_given_up = False
         self.notices = []
         process = RaftNode(
             self.node_id,
@@ -102,7 +103,15 @@ class AdapterNode(SimulatedNode):
 
     def end_turn(self) -> float:
         self.has_run = True
-        self.check_notices(leads=self.role is Role.LEADER)
+        assert self.process is not None
+        # A leader that has waited for disk space tells the hook at once, and steps down in its next turn.
+        is_leader = self.role is Role.LEADER
+        has_given_up = is_leader and self.process.status().role != "leader"
+        if has_given_up and self._had_given_up:
+            violated(f"node {self.node_id} has given up the leadership, but does not step down")
+        self._had_given_up = has_given_up
+
+        self.check_notices(leads=is_leader and not has_given_up)
         return super().end_turn()
 
     def check_notices(self, *, leads: bool) -> None:

@@ -28,7 +28,7 @@ def _read_at_once(reads: Reads, request: Request) -> None:
     reads.confirmed.append((0, deque([request])))
 
 
-def _hash_in_order(value: object) -> bytes:
+def _hash_in_order(value: object, _known: object) -> bytes:
     return hashlib.sha256(repr(value).encode()).digest()
 
 

@@ -110,30 +110,31 @@ def are_equal(state: bytes, other: bytes) -> bool:
 def _hash_state(state: bytes) -> bytes:
     """Return the hash of an encoded state. Like `==`, it does not depend on what is shared."""
     parts = plain.decode_state(state)
-    known: dict[int, bytes] = {}  # the parts' hashes by id(), so that a shared part is hashed only once
+    part_hashes: dict[int, bytes] = {}  # by id(), so that a shared part is hashed only once
     for part in parts:
-        known[id(part)] = _hash(part, known)
-    return known[id(parts[-1])]
+        part_hashes[id(part)] = _hash(part, part_hashes)
+    return part_hashes[id(parts[-1])]
 
 
-def _hash(value: Any, known: dict[int, bytes]) -> bytes:
+def _hash(value: Any, part_hashes: dict[int, bytes]) -> bytes:
     """Return a SHA-256 that is the same for equal values. Like `==`, it ignores the order of a dict."""
     kind = type(value)
     if kind is dict:
         # Sum the items' hashes, so that their order does not matter. Sorting the items would achieve that
         # too, but would hold the GIL for too long on a large dict.
-        total = sum(int.from_bytes(_hash([key, item], known)) for key, item in value.items())
+        total = sum(int.from_bytes(_hash([key, item], part_hashes)) for key, item in value.items())
         return hashlib.sha256(b"dict%x" % total).digest()
     if kind is list:
-        return hashlib.sha256(b"list" + b"".join([_comparable(item, known) for item in value])).digest()
-    return hashlib.sha256(_comparable(value, known)).digest()
+        return hashlib.sha256(b"list" + b"".join([_comparable(item, part_hashes) for item in value])).digest()
+    return hashlib.sha256(_comparable(value, part_hashes)).digest()
 
 
-def _comparable(value: Any, known: dict[int, bytes]) -> bytes:
+def _comparable(value: Any, part_hashes: dict[int, bytes]) -> bytes:
     """Return a self-delimiting encoding that is the same for equal values, such as 1, 1.0 and True."""
     kind = type(value)
     if kind is dict or kind is list:
-        return b"\xc1" + (known.get(id(value)) or _hash(value, known))  # no msgpack value begins with 0xc1
+        value_hash = part_hashes.get(id(value)) or _hash(value, part_hashes)
+        return b"\xc1" + value_hash  # no msgpack value begins with this byte
     if kind is bool or (kind is float and value.is_integer()):
         value = int(value)
     elif kind is float and math.isnan(value):

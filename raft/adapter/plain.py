@@ -144,13 +144,13 @@ def decode_state(data: bytes) -> list[Any]:
 class _Check:
     """One pass over a value, which checks its types and estimates its size.
 
-    If `seen` is a set, each list or dict is visited only once. Otherwise the pass ends once `room` is
-    negative, so its duration is bounded too."""
+    If `visited_ids` is a set, each list or dict is visited only once. Otherwise the pass ends once `room`
+    is negative, so its duration is bounded too."""
 
-    def __init__(self, room: int, allows_tuples: bool, seen: set[int] | None) -> None:
+    def __init__(self, room: int, allows_tuples: bool, visited_ids: set[int] | None) -> None:
         self.room = room  # the limit, minus a lower bound of the encoded size
         self._allows_tuples = allows_tuples
-        self._seen = seen
+        self._visited_ids = visited_ids
 
     def find_flaw(self, value: Any, depth: int) -> str | None:
         """Describe the first part of the value that is not plain data, or return None if there is none.
@@ -175,10 +175,10 @@ class _Check:
             return " is too large"
         if depth == MAX_DEPTH:
             return _TOO_DEEP
-        if self._seen is not None:
-            if id(value) in self._seen:
+        if self._visited_ids is not None:
+            if id(value) in self._visited_ids:
                 return None
-            self._seen.add(id(value))
+            self._visited_ids.add(id(value))
 
         if kind is dict:
             return self._find_flaw_in_dict(value, depth)
@@ -207,7 +207,7 @@ def _find_shared(state: object) -> dict[int, int] | None:
     The node pauses meanwhile, and a set of all containers' ids would triple that pause. Only a container with
     several references can be shared, so only those are recorded. The references are counted for a whole level
     by map(), because the count in a Python loop depends on the interpreter's optimizations."""
-    seen: set[int] = set()
+    visited_ids: set[int] = set()
     shared: dict[int, int] = {}
     level: list[Any] = [[state]]
     for _ in range(MAX_DEPTH + 1):
@@ -221,10 +221,10 @@ def _find_shared(state: object) -> dict[int, int] | None:
         level = []
         for child, count in zip(children, counts):  # noqa: B905 - mypyc optimizes zip only without `strict`
             if count > _SINGLE_REFERENCE:
-                if id(child) in seen:
+                if id(child) in visited_ids:
                     shared[id(child)] = _NO_PART
                     continue
-                seen.add(id(child))
+                visited_ids.add(id(child))
             level.append(child)
     return None
 

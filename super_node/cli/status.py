@@ -77,7 +77,7 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[Se
     running += [report for report in cluster.nodes if report.denies_login]
     voters = cluster.voters
     needed = len(voters) // 2 + 1
-    has_majority = sum(each.member.id in voters for each in running) >= needed
+    has_majority = sum(report.member.id in voters for report in running) >= needed
     if not cluster.healthy and not has_majority and not cluster.missing_founders:
         noun = "voters" if len(voters) < len(cluster.nodes) else "nodes"
         majority = f"no majority yet: {needed} of {len(voters)} {noun} must be running and reachable"

@@ -160,7 +160,7 @@ class ConfigFiles:
 
         if rules < Rules.SHARED_SETTINGS:
             commands = self._commands_of_rules_10(at_ms)
-        elif self.awaits_founders():
+        elif self.awaits_calendar():
             return []
         else:
             commands = self._commands(at_ms)
@@ -194,7 +194,7 @@ class ConfigFiles:
         random = self._rng.randbytes(32) + self._file.identity.encode()
         return hashlib.sha256(random).hexdigest().encode()
 
-    def awaits_founders(self) -> bool:
+    def awaits_calendar(self) -> bool:
         """Return whether a new cluster must wait for more members' files before it plans its first period.
 
         A period's name, such as 2026-03 or 2026-W10, depends on the calendar, and is permanent once it is in

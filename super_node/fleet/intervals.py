@@ -167,7 +167,7 @@ class IntervalKeeper:
             proposed = True
         # Scoring waits for the first pay period. Only a period records excused downtime, so an earlier excuse
         # could not be withdrawn.
-        is_due = now >= self._due_ms and not self._config_files.awaits_founders()
+        is_due = now >= self._due_ms and not self._config_files.awaits_calendar()
         if self._machine.ledger.intervals.unfinished or (is_due and not self._holds_close(now)):
             self._propose_interval(now, at_ms)
             proposed = True

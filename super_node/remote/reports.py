@@ -122,9 +122,13 @@ class ClusterReport(msgspec.Struct, frozen=True):
     @property
     def missing_founders(self) -> list[int]:
         """The nodes for which a new cluster waits. Empty if any node has been part of a cluster."""
-        if any(each.number("last_log_index") and not each.ids("missing_founders") for each in self.nodes):
-            return []
-        return sorted({node for each in self.nodes for node in each.ids("missing_founders")})
+        missing: set[int] = set()
+        for report in self.nodes:
+            awaited = report.ids("missing_founders")
+            if report.number("last_log_index") and not awaited:
+                return []
+            missing |= awaited
+        return sorted(missing)
 
     @property
     def leader_report(self) -> NodeReport | None:

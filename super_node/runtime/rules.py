@@ -152,6 +152,8 @@ class Rules(IntEnum):
     UNDONE_CHANGES = 13  # FLEET CORRECT has UNDO, and divides retired time among its owners
     AUDITED_POLICY = 13  # the audit trail records a change of the reward policy
 
+    SOLD_LOGINS = 14  # a transfer ends the login of the service's access file
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

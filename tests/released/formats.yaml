@@ -4949,7 +4949,7 @@ state in a snapshot 14:
     kept: tuple[tuple[int, int], ...]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
-state in a snapshot 15:
+state in a snapshot 15: &id001
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -5838,3 +5838,4 @@ a user's state in a snapshot 2:
   - last_ms int
   - size int
   - answers dict[int, bytes]
+state in a snapshot 16: *id001

@@ -18,6 +18,7 @@ class StoredLedger(NamedTuple):
     cluster_id: str = ""  # the id of the cluster that has written the ledger; "" if unknown
     retention_days: int = 0  # for how long the database keeps the services' results in each interval
     history: StoredHistory | None = None  # up to which Raft log index the database is complete
+    is_read: bool = True  # False if the database has not answered
 
 
 def stored_ledger(settings: DatabaseSettings, cluster_name: str) -> StoredLedger:
@@ -33,4 +34,4 @@ def stored_ledger(settings: DatabaseSettings, cluster_name: str) -> StoredLedger
             checkpoint = Checkpoint.of(document)
             return StoredLedger(str(checkpoint.cluster_id), retention_days(database), checkpoint.history())
     except (DatabaseConfigError, RefusedDocumentError, driver.errors.PyMongoError):
-        return StoredLedger()
+        return StoredLedger(is_read=False)

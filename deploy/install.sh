@@ -137,6 +137,17 @@ install_files() {
   systemctl daemon-reload
 }
 
+# A node that boots with a wrong clock can close pay periods for good. time-sync.target delays the node only if a
+# wait service is enabled. That service may wait for ever, so it requires a time service that is seen to work.
+wait_for_clock_at_boot() {
+  [ "$(timedatectl show --value --property NTPSynchronized 2>/dev/null)" = yes ] || return 0
+  for pair in systemd-timesyncd:systemd-time-wait-sync chronyd:chrony-wait ntpsec:ntpsec-wait; do
+    if systemctl is-active --quiet "${pair%:*}.service" && systemctl cat "${pair#*:}.service" >/dev/null 2>&1; then
+      systemctl enable --quiet "${pair#*:}.service"
+    fi
+  done
+}
+
 property() { systemctl show --value --property "$1" "$service"; }
 
 # Whether the node listens on its three ports: 0A is the state LISTEN.
@@ -195,6 +206,7 @@ differs=
 for_each_file check_same
 [ -z "$differs" ] || fail "nothing was changed. Of each pair, copy the right file over the other with cp, and run this again."
 install_files
+wait_for_clock_at_boot
 
 if [ -n "$starts" ]; then
   start

@@ -272,7 +272,7 @@ outputs:
       unmatched: >-
         (array) The bank's reports that are in no balance, each with `why` and `difference`: how much more than the books
         the bank may have paid, or empty
-      warnings: (array) A text for each debit of a payment that was already paid, returned or cancelled, and if a restore has lost `payouts.own_ids`
+      warnings: (array) A text for each debit of a payment that was already paid, returned or cancelled
       known: (integer) How many payments already had the reported state, and how many reports are settled
       ignored: (integer) How many reports are about pending transfers or other income
       dry_run: (boolean) Whether `--dry-run` was given
@@ -1235,7 +1235,7 @@ commands:
     fields:
       scheme: >-
         (string) JSON with the `seed` of the cluster's [own ids](../guides/payment-files.md#payment-ids), `is_own`, which is
-        true if new payouts get such ids, and `set_at`, the time at which `payouts.own_ids` was set, or 0
+        true if new payouts get such ids, and `set_at`, the time since which they do, or 0 if they always have
   MONEY REJECTIONS:
     sent by: program
     arguments:

@@ -36,7 +36,7 @@ from super_node.runtime.asking import TRY_AGAIN, is_unknown_command
 from super_node.runtime.formatting import counted, printable, shown_address
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl, read_certificates
-from super_node.security.rights import hash_of
+from super_node.security.rights import hash_of, user_of
 from super_node.settings import Settings
 from super_node.settings.shared import keys_in
 
@@ -101,11 +101,6 @@ def _names(text: str) -> list[str]:
             "`default` is the user of clients without a login: choose another id"
         )
     return names
-
-
-def user_of(follower: str) -> str:
-    """A user's name has no colon, and a follower's id no @."""
-    return follower.replace(":", "@")
 
 
 def _ask_all(cluster: ClusterClient, commands: Sequence[Sequence[str]]) -> list[Any]:

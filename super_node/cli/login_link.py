@@ -62,8 +62,6 @@ def run(options: argparse.Namespace) -> int:
             url = people.make_link(cluster, people.site_url(settings, node), user, options.valid)
     except ClusterError as error:
         return failed(_COMMAND, error)
-    if warning := people.open_pages_warning(settings):
-        print(f"warning: {warning}", file=sys.stderr)
     if options.json:
         print_json({"user": user, "url": url, "valid_s": options.valid})
     else:

@@ -94,6 +94,8 @@ def run(options: argparse.Namespace) -> int:
         given_by = f"environment variable {variable}" if variable in os.environ else source
         raise ConfigError("", str(error), given_by) from None
     check_data_dir(settings, node_id)
+    with suppress(TimeoutError):  # a look at backup.dir blocks while its mount hangs
+        DaemonThreads().submit(_refuse_private_tmp, settings, source).result(_MOUNT_PATIENCE_S)
     require_managed_data(settings, node_id, options.config)
     if not os.access(settings.storage.node_dir(node_id), os.F_OK):  # its first start
         check_address(settings, node_id, source)
@@ -103,8 +105,6 @@ def run(options: argparse.Namespace) -> int:
     _warn_of_plan(settings, source)
     gc.set_threshold(*COLLECTOR)
     share_one_heap()
-    with suppress(TimeoutError):  # a look at backup.dir blocks while its mount hangs
-        DaemonThreads().submit(_warn_of_private_tmp, settings, source).result(_MOUNT_PATIENCE_S)
     signals = NodeSignals()
     if options.die_with_parent is not None:
         end_with_parent(options.die_with_parent, signal.SIGTERM)
@@ -235,15 +235,13 @@ def _warn_of_plan(settings: Settings, source: str) -> None:
             )
 
 
-def _warn_of_private_tmp(settings: Settings, source: str) -> None:
-    """The node can write to such a directory, so nothing else would reveal the loss."""
+def _refuse_private_tmp(settings: Settings, source: str) -> None:
+    """Raise ConfigError for a directory that would be lost when the node stops."""
     for key, path in (("storage.data_dir", settings.storage.data_dir), ("backup.dir", settings.backup.dir)):
         if path and is_in_private_tmp(path):
-            log.warning(
-                "%s: %s: systemd hides %s from other programs, and deletes its files when this service stops "
-                "(PrivateTmp=). Copy the files to a directory outside /tmp and /var/tmp before the service "
-                "stops, and use that directory: see docs/operating/cluster.md",
-                source,
+            raise ConfigError(
                 key,
-                path,
+                f"systemd would delete the files in {path} when this service stops (PrivateTmp=). Use a "
+                "directory outside /tmp and /var/tmp",
+                source,
             )

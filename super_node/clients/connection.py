@@ -288,6 +288,9 @@ class Backend(Protocol):
     def rules_in_force(self) -> int:
         """Return the rules version that is active as of the last entry that this node has applied."""
 
+    def why_not_paying(self) -> Error | None:
+        """Return the error for a command that pays, while the cluster may have a later history."""
+
     def is_member(self) -> bool:
         """Return whether this node is a member of the cluster, according to its own state."""
 

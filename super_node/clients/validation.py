@@ -24,6 +24,7 @@ from super_node.ledger import arguments as ledger_arguments
 from super_node.ledger.enrollment import roster
 from super_node.ledger.enrollment.account_syntax import OTHER, parse_account
 from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS, OwnerField, parse_details
+from super_node.ledger.lineage import PAYING_COMMANDS
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_parser import MAX_WORDS_8, SCHEMES_9, parse_check, parse_check_8
 from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
@@ -34,6 +35,7 @@ from super_node.ledger.versioned import rules_needed
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 from super_node.security.acl_rules import checked_rule
+from super_node.security.rights import user_of
 from super_node.settings import ConfigError
 from super_node.settings.shared import to_json, valid_value
 
@@ -55,6 +57,9 @@ def why_not_logged(connection: Connection, command: Command, arguments: Argument
             return None
         command = inner
         arguments = arguments[3:]
+
+    if command.name in PAYING_COMMANDS and (error := connection.server.backend.why_not_paying()):
+        return error
 
     verify = _VERIFIERS.get(command.name)
     try:
@@ -105,6 +110,9 @@ def _fits_version_8(arguments: Arguments) -> bool:
 
 def _follower_set(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify the health check in `FOLLOWER SET name [option ...] [CHECK url [option ...]]`."""
+    if error := _why_not_transferred(connection, arguments):
+        return error
+
     # The options JSON, FRESH and AGE can have a JSONPath. Rules.TLS_TEXT is the newest feature that
     # _why_unusable tests. Without those options, and with that feature on all members, it would find no
     # error.
@@ -115,6 +123,23 @@ def _follower_set(connection: Connection, arguments: Arguments) -> Error | None:
     settings = roster.parse_settings(arguments[3:])
     has_url = settings.check and b"/" in settings.check[0]  # CHECK may be missing, or OFF
     return _why_unusable(connection, settings.parse_check()[0]) if has_url else None
+
+
+def _why_not_transferred(connection: Connection, arguments: Arguments) -> Error | None:
+    """Return an error if the seller would keep a login from the users file, which the ledger cannot end."""
+    service_id = arguments[2].decode("latin-1")
+    user = connection.server.users.by_name.get(user_of(service_id))
+    if user is None or not user.active or user.describe()["keys"] != f"~follower:{service_id}":
+        return None
+
+    terms = connection.server.backend.machine.ledger.terms.of(service_id)
+    buyer = roster.parse_settings(arguments[3:]).options.get("owner")
+    if buyer is None or not (terms.owner or terms.former_owners) or buyer.decode("latin-1") == terms.owner:
+        return None
+    return Error(
+        f"ERR the former owner of {service_id} would keep the login {user.name}: remove that user from each "
+        "node's users file, run ACL LOAD there, and repeat the transfer"
+    )
 
 
 def _why_unusable(connection: Connection, check: Check) -> Error | None:

@@ -137,7 +137,7 @@ def due_update(
     agreed = _agreed(before, files, len(identities))
     for key, value in agreed.items():
         if value != before.get(key):
-            changes[key] = DEFAULTS[key] if value == REMOVED else value
+            changes[key] = DEFAULTS.get(key, "null") if value == REMOVED else value  # a key may be obsolete
 
     # `configured` is the pay plan according to the files alone. If their agreed keys are not a valid plan, it
     # keeps its previous value. `plan` is the plan in force with the changes applied, or None if unchanged.

@@ -34,6 +34,7 @@ class Events:
         self._pending: list[tuple[str, str]] = []
         # Followers: one for each command, and all of a piece. ServerApplication reads and resets it.
         self.worked_on = 0
+        self.transferred: list[str] = []  # the services whose logins the machine ends after this command
         self.forget_counts()
 
     def forget_counts(self) -> None:

@@ -5,8 +5,9 @@ If two clusters know the secret, the cluster that was restored later is authorit
 superseded: it keeps measuring, but it must not pay or mail anybody. server/successor_watch.py looks for a
 successor.
 
-A cluster is also superseded by its own later history. If its machines return to a VM snapshot, MongoDB has
-changes that the log lacks, and these may be payouts. Such a cluster is *behind*, and a restore recovers them.
+A cluster is also superseded by its own later history. If its machines return to a VM snapshot, MongoDB or a
+backup has changes that the log lacks, and these may be payouts. Such a cluster is *behind*, and a restore
+recovers them.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ from super_node.commands import RefusedError
 AT_WEB_URL = "web.url"
 IN_MONGODB = "MongoDB"
 LATER_HISTORY = "later history in MongoDB"
+LATER_BACKUP = "later history in a backup"  # from Rules.LATER_BACKUPS on
 
-# These two texts are replicated state.
+# These three texts are replicated state.
 _RESTORED_ELSEWHERE = (
     "this cluster is superseded: it has been restored elsewhere, so it pays and notifies nobody. Use the "
     "restored cluster; `status` has the details"
@@ -28,10 +30,14 @@ _BEHIND = (
     "this cluster has returned to an older state: MongoDB has later changes, which may include payouts. It "
     "pays and notifies nobody until it is restored; `status` has the steps"
 )
+_BEHIND_BACKUP = (
+    "this cluster has returned to an older state: a backup has later changes, which may include payouts. It "
+    "pays and notifies nobody until that backup is restored; `status` has the steps"
+)
 # For programs, which know only that the cluster is superseded.
 REFUSAL = (
-    "this cluster is superseded: newer books exist in a restored cluster or in MongoDB, so it pays and "
-    "notifies nobody. `status` has the details"
+    "this cluster is superseded: newer books exist in a restored cluster, in MongoDB or in a backup, so it "
+    "pays and notifies nobody. `status` has the details"
 )
 # A superseded cluster refuses these commands. Without NOTICE LIST, a notifier of any release only alerts.
 # The commands that also return an existing payout or claim refuse only where they would change something.
@@ -41,10 +47,15 @@ REFUSED_COMMANDS = frozenset((
     b"REWARD PAID", b"REWARD SETTLE", b"NODE INVITE", b"NOTICE LIST",
     b"MONEY SENT", b"REWARD SENT",
 ))  # fmt: skip
+# A node that has started refuses these commands until it has searched for a later history.
+PAYING_COMMANDS = frozenset((
+    b"REWARD START", b"REWARD PAYOUT", b"REWARD CLAIM", b"PERIOD START", b"PERIOD OVERRIDE", b"PERIOD COMMIT",
+    b"MONEY OWED", b"MONEY PREPARE", b"MONEY EXPORT", b"MONEY REPEAT",
+))  # fmt: skip
 
 
 class Successor(msgspec.Struct, frozen=True):
-    """restored_at: as in Lineage; 0 if it is not known. place: AT_WEB_URL, IN_MONGODB or LATER_HISTORY."""
+    """restored_at: as in Lineage; 0 if it is not known. place: where it was found, such as AT_WEB_URL."""
 
     cluster_id: str
     restored_at: int
@@ -85,7 +96,7 @@ class Lineage(msgspec.Struct, frozen=True):
     @property
     def is_behind(self) -> bool:
         """Whether the successor is this cluster's own later history."""
-        return self.successor is not None and self.successor.place == LATER_HISTORY
+        return self.successor is not None and self.successor.place in (LATER_HISTORY, LATER_BACKUP)
 
     def taken_over(self, at_ms: int) -> Lineage:
         """Return the lineage of a cluster that is authoritative from now on, even if a clock is behind."""
@@ -96,7 +107,11 @@ class Lineage(msgspec.Struct, frozen=True):
 
     def require_not_superseded(self) -> None:
         """Raise RefusedError if this cluster has a successor."""
-        if self.is_behind:
-            raise RefusedError(f"ERR {_BEHIND}")
         if self.successor is not None:
-            raise RefusedError(f"ERR {_RESTORED_ELSEWHERE}")
+            raise RefusedError(refusal_for(self.successor))
+
+
+def refusal_for(successor: Successor) -> str:
+    """Return the error with which a cluster that has this successor refuses to pay."""
+    texts = {LATER_HISTORY: _BEHIND, LATER_BACKUP: _BEHIND_BACKUP}
+    return f"ERR {texts.get(successor.place, _RESTORED_ELSEWHERE)}"

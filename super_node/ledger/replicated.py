@@ -129,6 +129,7 @@ REPLICATED: dict[str, Any] = {
     "lineage": Annotated[Lineage, Rules.SUCCESSORS],
     "lockouts": dict[str, int],
     "id_seed": Annotated[str, Rules.OWN_IDS],
+    "own_ids_since": Annotated[int | None, Rules.ONLY_OWN_IDS],
     "sites": dict[int, str],
     "node_invitations": dict[str, NodeInvitation],
     "books.journal": list[Transaction],

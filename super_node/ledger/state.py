@@ -142,6 +142,7 @@ class Ledger:
         self.lineage = Lineage()
         self.lockouts: dict[str, int] = {}  # see measurement/lockouts.py
         self.id_seed = ""  # see money/own_ids.py; "" in a cluster that began with plain ids
+        self.own_ids_since: int | None = None  # 0: always; None until Rules.ONLY_OWN_IDS is active
         self.sites: dict[int, str] = {}  # the names by node id, for ever
         self.node_invitations: dict[str, NodeInvitation] = {}  # by the hash of the secret
         self.upgraded_at = 0  # to rules 11; 0 in a cluster that began with them

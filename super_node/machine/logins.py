@@ -364,6 +364,7 @@ def check_login(directory: Directory, user: str, role: str, email: str, rules: S
     """Raise RefusedError if a staff login conflicts with an existing user or address."""
     if rules:
         _check_role(directory, user, role)
+        _check_same_person(directory, user, email)
     if email and email != directory.login(user).email:
         for other, login in directory.ledger.logins.staff().items():
             if other != user and login.email.lower() == email.lower():
@@ -375,6 +376,17 @@ def _check_role(directory: Directory, user: str, role: str) -> None:
     has_role = directory.owner(user) if role == LoginRole.OWNER else directory.login(user).role == role
     if user in directory.users.lines and not has_role:
         raise RefusedError(f"ERR the user {user} already exists with other permissions")
+
+
+def _check_same_person(directory: Directory, user: str, email: str) -> None:
+    """Raise RefusedError if the user to be created exists with another address, and so may be a namesake."""
+    if directory.context.rules < Rules.OWN_LOGINS or directory.is_revoked(user):
+        return
+    if user in directory.users.lines and email.lower() != directory.login(user).email.lower():
+        raise RefusedError(
+            f"ERR the user {user} already exists: choose another name. To change the address of {user}, give "
+            "no role, as for an existing user"
+        )
 
 
 def _is_invitation(directory: Directory, role: str, rules: Sequence[bytes]) -> bool:
@@ -395,6 +407,7 @@ def set_login(directory: Directory, user: str, role: str, email: str, rules: Seq
     is_invitation = False
     if rules and not directory.is_revoked(user):
         _check_role(directory, user, role)
+        _check_same_person(directory, user, email)
         if user not in directory.users.lines:
             is_invitation = _is_invitation(directory, role, rules)
             directory.change_user(user, rules, notifies=not is_invitation)

@@ -54,6 +54,7 @@ from super_node.ledger.money import (  # noqa: F401
     booking,
     correction_queries,
     excuse_commands,
+    own_ids,
     period_payouts,
     plan_commands,
     preview_commands,
@@ -74,7 +75,7 @@ from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # register commands
 from super_node.machine.logins import Directory
 from super_node.machine.prerelease_marks import PrereleaseError, has_prerelease_policy
-from super_node.machine.revocations import complete_revocations, remember_deleted_owners
+from super_node.machine.revocations import complete_revocations, end_service_logins, remember_deleted_owners
 from super_node.machine.sessions import fingerprint, session_and_number, session_names
 from super_node.machine.strings import MAX_VALUE_BYTES, KeyValue
 from super_node.machine.transactions import decode_transaction
@@ -174,6 +175,8 @@ class Machine(ReplicatedMachine):
             owner_commands.require_own(self.ledger, self._actor.owner, follower_id)
 
         reply: Reply = description.function(self.ledger, self.context(), arguments)
+        if self.ledger.events.transferred:
+            end_service_logins(self.directory())
         return reply
 
     def _with_users(self, description: Command, arguments: Arguments) -> Reply:
@@ -583,6 +586,8 @@ def activate_rules(machine: Machine, version: int) -> None:
     # because their receivers may depend on those titles.
     if Rules.FIRST < before < Rules.NOTICE_DETAILS and version >= Rules.WEBHOOK_TITLES:
         machine.ledger.keeps_titles_of_0_11 = True
+    if before < Rules.ONLY_OWN_IDS <= version:
+        own_ids.switch(machine.ledger, machine.context().at_ms)
 
 
 @_internal("~DIGEST", WRITE, arity=1, help="Has all members compare their digests after this entry")

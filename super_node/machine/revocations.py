@@ -1,4 +1,4 @@
-"""Reapplies the revocations of users that the audit trail records.
+"""Revokes a service's user at a transfer, and reapplies the revocations that the audit trail records.
 
 A user is revoked by being disabled or deleted. A user's *login* is the record of its access to the web pages
 (machine/logins.py). An *owner* is a person who is paid for services.
@@ -17,9 +17,11 @@ import msgspec
 
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.ledger.enrollment.request_commands import void_proposals
+from super_node.ledger.measurement.push_commands import await_new_access
 from super_node.machine.logins import Directory
+from super_node.machine.users import delete_users
 from super_node.runtime.rules import Rules
-from super_node.security.rights import rights_of
+from super_node.security.rights import rights_of, user_of
 
 
 class _User(msgspec.Struct, frozen=True):
@@ -54,6 +56,21 @@ def _changes(directory: Directory, *actions: str) -> Iterator[_Change]:
             new = decode(entry.new)
             if user := new or old:
                 yield _Change(entry.serial, entry.action, user.name, old, new)
+
+
+def end_service_logins(directory: Directory) -> None:
+    """Delete the user of each service that was just transferred, because the seller has its access file."""
+    ledger = directory.ledger
+    while ledger.events.transferred:
+        service_id = ledger.events.transferred.pop()
+        user = user_of(service_id)
+        line = directory.users.lines.get(user)
+        if line is None or rights_of(line).keys != [f"follower:{service_id}"]:
+            continue
+
+        delete_users(directory.users, [b"ACL", b"DELUSER", user.encode()])
+        directory.note_change(user, line)
+        await_new_access(ledger, directory.context, ledger.known(service_id))
 
 
 def remember_deleted_owners(directory: Directory) -> None:

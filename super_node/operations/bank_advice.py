@@ -55,8 +55,7 @@ def duplicate_advice(*, has_plain_ids: bool) -> str:
     )
     if has_plain_ids:
         return advice + (
-            f"another cluster may have the same ids: {return_advice()} for each payment, {switch_advice()}, "
-            "and pay what is owed"
+            f"another cluster may have the same ids: {return_advice()} for each payment, and pay what is owed"
         )
     reissue = worded("export it under a new file name with --reissue", page="reissue the file")
     return advice + f"ask the bank, and {reissue}"
@@ -66,8 +65,7 @@ def lost_advice(booking: Booking, ids: BankIds) -> str:
     """Return how to settle a booking of a payout that the books lack."""
     problem = f"the books lack the payout of {booking.subject}"
     if not journal.is_own(booking.subject, ids.scheme.seed):
-        fix = "ignore it" if ids.scheme.is_own else f"ignore it, and {switch_advice()}"
-        problem += f". If it is from another cluster on this account, {fix}. Otherwise"
+        problem += ". If it is from another cluster on this account, ignore it. Otherwise"
     if booking.is_return:
         bonus = worded("credit it with `money adjust`", page="add a bonus")
         return f"{problem}: read the statement that has its debit. If the debit was deducted, {bonus}"
@@ -86,8 +84,3 @@ def return_advice() -> str:
 def settle_advice() -> str:
     """Return the advice to decide a payment by hand."""
     return worded("use `money confirm` or `money return`", page="mark the payment as paid or returned")
-
-
-def switch_advice() -> str:
-    """Return the advice to give future payouts own ids."""
-    return worded("run `settings set payouts.own_ids true`", page="ask the operator to set payouts.own_ids")

@@ -16,7 +16,6 @@ from super_node.ledger.money.journal import HASH_DIGITS, ID_LENGTH, MAX_EXPORTS,
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.pay import sepa
-from super_node.pay.bank_reports import BankReport
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 
 _LONGEST_WHOLE_NAME = ID_LENGTH - HASH_DIGITS - 3  # a longer start of an id may have been cut
@@ -83,14 +82,6 @@ class BankIds:
         begun_at = payout.begun_at or 0
         precedes_switch = self.scheme.is_own and begun_at <= self.scheme.set_at
         return precedes_switch or day > _day_of(begun_at)
-
-    def shows_lost_switch(self, report: BankReport) -> bool:
-        """Whether a report has an own id of a payout in the books, although payouts.own_ids was never set."""
-        if self.scheme.is_own or self.scheme.set_at:
-            return False
-        if journal.is_own(report.payment_id, self.scheme.seed):
-            return bool(self.in_books(report.payment_id))
-        return journal.is_own(report.file_id, self.scheme.seed) and self.file(report.file_id) is not None
 
     def _read_aliases(self, payout: str) -> dict[str, str]:
         books = self.books_of(payout)

@@ -51,6 +51,10 @@ class People(NamedTuple):
         counts = Counter(each.email.lower() for each in self.persons if each.email)
         return [each.user for each in self.persons if counts[each.email.lower()] > 1]
 
+    def has_active(self, user: str) -> bool:
+        """Whether a user of this name has access."""
+        return any(person.user == user and person.state == LoginState.ACTIVE for person in self.persons)
+
     def approvers(self) -> list[str]:
         """Return the users who can approve a payout, and confirm an invitation."""
         active = [person for person in self.persons if person.state == LoginState.ACTIVE]
@@ -175,16 +179,6 @@ def _endpoint(host: str, port: int | None) -> tuple[str, int | None]:
     """Every node's certificate is valid for both localhost and 127.0.0.1."""
     host = host.lower()
     return "127.0.0.1" if host == "localhost" else host, port
-
-
-def open_pages_warning(settings: Settings) -> str:
-    """Return who can read the pages at web.url without a login; "" if the cluster has users."""
-    if not settings.web.url or settings.security.users_file or settings.security.login.user:
-        return ""
-    return (
-        f"there is no users file, so the pages at {settings.web.url} are protected only once an owner has a "
-        "login, and only if the proxy sets X-Forwarded-For. Check that header, or set security.users_file"
-    )
 
 
 def new_link(site: str, user: str) -> tuple[str, str]:

@@ -42,7 +42,6 @@ from super_node.operations.bank_advice import (
     late_rejection_advice,
     lost_advice,
     return_advice,
-    switch_advice,
 )
 from super_node.operations.bank_matching import Match, Matcher
 from super_node.operations.booking_days import LocalDays, StatementBookings
@@ -237,10 +236,6 @@ class _Preview:
         self._result.unmatched = [
             replace(listed, report=self._days.localized(listed.report)) for listed in self._result.unmatched
         ]
-        if any(self._matcher.ids.shows_lost_switch(report) for report, _file in reports):
-            self._result.warnings.append(
-                f"this cluster has used its own ids, but a restore has lost that setting: {switch_advice()}"
-            )
         return self._result
 
     def _list_differences(self) -> None:

@@ -1,10 +1,11 @@
-"""The problem `superseded`, with the advice for each of its two causes. See ledger/lineage.py."""
+"""The problem `superseded`, with the advice for each of its causes. See ledger/lineage.py."""
 
 from __future__ import annotations
 
 import shlex
 import time
 from collections.abc import Sequence
+from pathlib import Path
 
 from super_node.ledger.lineage import IN_MONGODB, Successor
 from super_node.ledger.points.claims import PayoutRecord
@@ -15,6 +16,7 @@ from super_node.settings.managed import managed_machine
 from super_node.status.problems import Code, Problem
 
 _NAMED_PAYOUTS = 3
+_RETURNED = "This cluster has returned to an older state, and must be restored"
 
 
 def restored_elsewhere(
@@ -88,20 +90,44 @@ def behind_database(
         code=Code.SUPERSEDED,
         subject=history.cluster_id,
         since=since,
-        text="This cluster has returned to an older state, and must be restored",
+        text=_RETURNED,
         detail=detail,
         fix=". ".join(steps),
     )
 
 
-def _how_to_restore(settings: Settings, node_id: int, since: int) -> str:
-    """A single machine keeps its configuration and its CA. Several machines from `setup` start with one."""
+def behind_backup(backup: Successor, since: int, settings: Settings, node_id: int) -> Problem:
+    """Return the problem of a cluster whose later history is in a backup."""
+    file = settings.backup_dir.resolve() / backup.cluster_id
+    detail = (
+        f"the backup {file} of {utc_minute(backup.restored_at)} has later changes of this cluster, as after "
+        "a return to a VM snapshot or to a copied data directory. The log lacks these changes, which may "
+        "include payouts. So the cluster makes no more payouts, payment files, mails, heartbeats or backups"
+    )
+    steps = [
+        _how_to_restore(settings, node_id, since, file),
+        "If a copy of this cluster runs elsewhere and must stay, stop these nodes for good instead",
+    ]
+    return Problem(
+        code=Code.SUPERSEDED,
+        subject=backup.cluster_id,
+        since=since,
+        text=_RETURNED,
+        detail=detail,
+        fix=". ".join(steps),
+    )
+
+
+def _how_to_restore(settings: Settings, node_id: int, since: int, backup: Path | None = None) -> str:
+    """Return the steps that restore the backup, or else the node's own data.
+
+    A single machine keeps its configuration and its CA. Several machines from `setup` start with one."""
     machine = managed_machine(settings)
     is_service = machine is not None and machine.is_service
     is_single = len(settings.cluster.nodes) == 1
     data_dir = settings.storage.node_dir(node_id).resolve().parent  # a service reaches it through a link
     suffix = time.strftime("old-%Y%m%dT%H%M%SZ", time.gmtime(since // 1000))
-    source = str(data_dir / f"node-{node_id}.{suffix}")
+    source = str(backup or data_dir / f"node-{node_id}.{suffix}")
 
     directory = str(data_dir / f"node-{node_id if is_single else 'N'}")
     move = shlex.join(("mv", directory, f"{directory}.{suffix}"))
@@ -119,7 +145,10 @@ def _how_to_restore(settings: Settings, node_id: int, since: int) -> str:
     vacate += f", with the node's id for N. Then, on the machine of node {node_id}"
     if machine is None:
         return f"{vacate}, run `{restore}`, and follow its report"
-    setup = machine.install_command("setup", "--restore", shlex.quote(source), "--database", "URI")
+    database = "URI" if settings.database.enabled else "none"
+    setup = machine.install_command("setup", "--restore", shlex.quote(source), "--database", database)
+    if not settings.database.enabled:
+        return f"{vacate}, run `{setup}`, and follow its report"
     return f"{vacate}, run `{setup}` with the database.uri of its config.yaml, and follow the report"
 
 

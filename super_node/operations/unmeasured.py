@@ -34,8 +34,8 @@ _UNMEASURED = {
         "Apply the fleet file again, or repeat FOLLOWER CHECK",
     ),
     unmeasured.TOKENS: (
-        "a transfer or a restore has ended the push token",
-        "Create a new token with `fleet push NAME`, and give the cron line to the owner",
+        "a transfer or a restore has ended the push token or the access file",
+        "Give the owner a new cron line from `fleet push NAME`, or a new file from `follower-access NAME`",
     ),
     unmeasured.NEW_CA: (
         unmeasured.LOCKED_OUT,

@@ -8,7 +8,7 @@ from the start, so members of the old cluster are rejected and the restored node
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -28,6 +28,7 @@ from super_node.restore import directories
 from super_node.restore.errors import RestoreError
 from super_node.restore.from_mongodb.reading import OtherContinuationError
 from super_node.restore.left_out import LeftOut, Unprojected, settle
+from super_node.restore.newer_backups import refuse_outdated
 from super_node.restore.restored import Restored, RestoredNode
 from super_node.restore.restored_settings import RestoredSettings, review_settings
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RollForwardError, roll_forward
@@ -65,7 +66,7 @@ def restore(
     """Create the directories of all of the settings' nodes. Raises RestoreError; then nothing has changed.
 
     paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows.
-    is_drill: the new cluster must notify nobody. overrule: accept the backup of a superseded cluster.
+    is_drill: the new cluster must notify nobody. overrule: accept a state although newer books exist.
     has_new_ca: the self-reporting services cannot connect until they get new files."""
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
@@ -76,6 +77,11 @@ def restore(
 
     header = loaded.header
     machine = loaded.machine
+    if not (overrule or is_drill):
+        # MongoDB may have supplied what a newer backup has.
+        index = max(log.last_index if log else header.index, written_index(machine.ledger.outbox))
+        refuse_outdated(file, header, index, settings, stage, advance)
+
     backup_of = machine.cluster_name
     machine.cluster_name = settings.cluster.name
     configuration = directories.new_configuration(settings, later.predecessor if later else "")
@@ -182,7 +188,9 @@ def _recover(
     for upto in earlier_ends:
         with suppress(OtherContinuationError):
             loaded, log = _load_up_to(file, upto, stage, advance)
-            recovered = _continue(loaded, log, settings, paid, stage, advance, is_drill=is_drill)
+            recovered = _continue(
+                loaded, log, settings, paid, stage, advance, is_drill=is_drill, left_out=unprojected.records
+            )
             if needs_database:
                 _require_later_history(file, recovered.later)
             return recovered._replace(left_out=_settle(loaded.machine, unprojected))
@@ -250,14 +258,17 @@ def _continue(
     advance: Advance,
     *,
     is_drill: bool,
+    left_out: Collection[str] = (),
 ) -> _Recovered:
-    """Roll a state forward, and review its settings. Raises RestoreError and OtherContinuationError."""
+    """Roll a state forward, and review its settings. Raises RestoreError and OtherContinuationError.
+
+    left_out: the payouts in log entries that the restore leaves out."""
     backup_at = to_date(loaded.machine.at_ms)
     audited = loaded.machine.ledger.audit_trail.newest
     was_superseded = loaded.machine.ledger.lineage.successor is not None
     _take_over(loaded.machine.ledger, _now_ms(loaded.machine))
     try:
-        later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
+        later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance, left_out)
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     after_restore(loaded.machine.directory(), audited)

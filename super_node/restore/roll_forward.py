@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from enum import StrEnum
 
@@ -107,9 +107,16 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
 
 
 def roll_forward(
-    loaded: LoadedFile, settings: Settings, paid: Sequence[str], stage: Stage, advance: Advance
+    loaded: LoadedFile,
+    settings: Settings,
+    paid: Sequence[str],
+    stage: Stage,
+    advance: Advance,
+    left_out: Collection[str] = (),
 ) -> RecoveredChanges:
     """Update the loaded state. `paid` has payout lists, as FILE or NAME=FILE.
+
+    `left_out` names the payouts that restore/left_out.py accounts for, so their lists are refused.
 
     Raises RollForwardError, and OtherContinuationError before it has changed anything."""
     machine = loaded.machine
@@ -124,7 +131,7 @@ def roll_forward(
     now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
     rules = _rules_for_replay(machine.rules, later)
     context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))
-    context, listed = _apply(ledger, context, later, settings, paid)
+    context, listed = _apply(ledger, context, later, settings, paid, left_out)
     if why_incomplete is not None:
         _doubt_due_payments(ledger, context)
 
@@ -212,7 +219,12 @@ def _has_paid_under(later: LaterRows, rules: int) -> bool:
 
 
 def _apply(
-    ledger: Ledger, context: Context, later: LaterRows | None, settings: Settings, paid: Sequence[str]
+    ledger: Ledger,
+    context: Context,
+    later: LaterRows | None,
+    settings: Settings,
+    paid: Sequence[str],
+    left_out: Collection[str],
 ) -> tuple[Context, ListChanges]:
     """Apply MongoDB's changes and then the lists.
 
@@ -220,7 +232,7 @@ def _apply(
     try:
         if later is not None:
             apply_history(ledger, later, context)
-        context, listed = _add_lists(ledger, context, settings, paid)
+        context, listed = _add_lists(ledger, context, settings, paid, left_out)
         check_ledger(ledger)
     except PaidListError as problem:
         raise RollForwardError(str(problem)) from problem
@@ -249,7 +261,7 @@ def _open_payouts(ledger: Ledger) -> tuple[str, ...]:
 
 
 def _add_lists(
-    ledger: Ledger, context: Context, settings: Settings, paid: Sequence[str]
+    ledger: Ledger, context: Context, settings: Settings, paid: Sequence[str], left_out: Collection[str]
 ) -> tuple[Context, ListChanges]:
     """Add the listed payouts. Return the context with the rules that they need, and what has changed."""
     reference = ListReference(
@@ -259,6 +271,11 @@ def _add_lists(
     money_lists = []
     for argument in paid:
         listed = read_paid_list(argument, ledger.followers.by_id, reference)
+        if listed.payout in left_out:
+            raise PaidListError(
+                f"{argument}: the source has the payout '{listed.payout}', and the restore accounts for its "
+                "payments. The list would count them again, so restore without it"
+            )
         if isinstance(listed, MoneyPayoutList):
             money_lists.append(listed)
         else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from super_node.ledger.lineage import LATER_BACKUP
 from super_node.raft.storage.errors import (
     CorruptFileError,
     DirectoryLockedError,
@@ -46,6 +47,12 @@ def refuse_superseded(file: Path, loaded: LoadedFile) -> None:
     """Raise RestoreError if the file's cluster had found its successor, which this restore would stop."""
     lineage = loaded.machine.ledger.lineage
     successor = lineage.successor
+    if successor is not None and successor.place == LATER_BACKUP:
+        raise RestoreError(
+            f"{file}: is from a cluster that had returned to an older state. Restore the later backup "
+            f"{successor.cluster_id} in its backup.dir. Only if that file is lost, add --overrule, and "
+            "--paid with the list of each later payout. Nothing was changed"
+        )
     if successor is not None and not lineage.is_behind:
         raise RestoreError(
             f"{file}: is from a superseded cluster, and lacks all that its successor {successor.cluster_id} "

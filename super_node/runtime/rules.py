@@ -153,6 +153,9 @@ class Rules(IntEnum):
     AUDITED_POLICY = 13  # the audit trail records a change of the reward policy
 
     SOLD_LOGINS = 14  # a transfer ends the login of the service's access file
+    OWN_LOGINS = 14  # LOGIN ADD does not give an existing login to a new user's address
+    LATER_BACKUPS = 14  # a cluster stops paying if a backup has its later history
+    ONLY_OWN_IDS = 14  # every new payout has own ids, whatever payouts.own_ids was
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

@@ -94,6 +94,11 @@ def rights_of(line: str) -> Rights:
     return rights
 
 
+def user_of(follower: str) -> str:
+    """Return the name of a follower's own user. A user's name has no colon, and a follower's id no @."""
+    return follower.replace(":", "@")
+
+
 def hash_of(secret: str) -> str:
     """Return the SHA-256 of a password or token, which is stored instead of the secret itself."""
     return hashlib.sha256(secret.encode("utf-8", "surrogateescape")).hexdigest()

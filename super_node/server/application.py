@@ -20,7 +20,7 @@ from super_node.checks.rounds import Tester
 from super_node.clients.mailbox import Mailbox
 from super_node.clients.port import ClientPort
 from super_node.clients.request import ClientRequest
-from super_node.commands import PLAIN, READ, Arguments, Command, RefusedError, lookup
+from super_node.commands import PLAIN, READ, Arguments, Command, Error, RefusedError, lookup
 from super_node.fleet.board import BoardScan
 from super_node.fleet.config_files import ConfigFiles
 from super_node.fleet.health_checks import HealthChecks
@@ -85,6 +85,8 @@ class ServerApplication(Application):
         # Returns the commands that a new leader proposes first, given the rules version that all members
         # support. They come from server/successor_watch.py.
         self.first_commands: Callable[[int], list[Arguments]] = lambda _rules: []
+        # Returns the error for a command that pays, while the cluster may have a later history.
+        self.why_not_paying: Callable[[], Error | None] = lambda: None
         self._node = node
         self._settings = NodeSettings(node.settings)
         self._unpublished_events: deque[tuple[str, str]] = deque()  # each event's channel and payload

@@ -37,13 +37,13 @@ from typing import TYPE_CHECKING
 
 from super_node.checks.process import ChildTester
 from super_node.clients.server import ClientServer
+from super_node.commands import Error
 from super_node.database.client import new_client
 from super_node.database.projector import Projector
 from super_node.database.report import Records
 from super_node.fleet.cluster_keys import config_problems
 from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
-from super_node.operations.people import open_pages_warning
 from super_node.operations.sender import mail_problems
 from super_node.raft.application import Services
 from super_node.raft.node import RaftNode, application_of
@@ -80,6 +80,7 @@ log = logging.getLogger(__name__)
 # How long to wait for the projector thread at shutdown. The thread may be blocked on an unreachable MongoDB,
 # and abandoning it loses no data: rows stay in the replicated queue until MongoDB has confirmed them.
 PROJECTOR_STOP_S = 0.5
+FIRST_LOOK_S = 1.0  # how long a hanging backup directory may delay a node's first election
 
 # A node with more keys and services than this skips the periodic garbage collection. A full collection pauses
 # all threads for a time that grows with the size of the state.
@@ -180,6 +181,7 @@ class Assembly(Services):
 
     def wait_before_election(self) -> None:
         self.successor_watch.wait_for_first_search()
+        self.backups.wait_for_first_look(FIRST_LOOK_S)
 
     def measure(self) -> None:
         self.monitor.measure()
@@ -230,6 +232,9 @@ class Assembly(Services):
         if isinstance(payload, BanEvent):
             alert_ban(self._meter, payload)
         self.clients.handler.publish(channel, payload)
+
+    def _why_not_paying(self) -> Error | None:
+        return self.successor_watch.why_not_paying() or self.backups.why_not_paying()
 
     def _uses_database(self) -> bool:
         return self.application.current_settings().database.enabled
@@ -300,12 +305,8 @@ class Assembly(Services):
             board=lambda: application.board.latest,
             lineage=lambda: machine.ledger.lineage,
             has_logins=lambda: machine.ledger.logins.in_use,
-            has_owner_logins=lambda: machine.ledger.logins.has_owners(),
             problems=self.problems.current,
         )
-
-        if warning := open_pages_warning(node.settings):
-            log.warning("%s", warning)
 
         self.ingress_watch = IngressWatch(site, lambda: machine.ledger.pushes)
         self.former_url_watch = FormerUrlWatch(site, lambda: machine.ledger.pushes)
@@ -326,7 +327,9 @@ class Assembly(Services):
             lambda: self.ingress_watch.is_answered_by_another,
             lambda: self.projector.successor_id,
             lambda: self.projector.later_history,
+            lambda: self.backups.later.successor,
         )
+        application.why_not_paying = self._why_not_paying
         application.first_commands = self.successor_watch.due_commands
 
         self.monitor = Monitor(

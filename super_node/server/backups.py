@@ -21,6 +21,7 @@ from pathlib import Path
 from queue import SimpleQueue
 
 from super_node.clients.request import ClientRequest
+from super_node.commands import Error
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
@@ -33,6 +34,7 @@ from super_node.raft.worker.parts import Parts
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.mounts import missing_mount
 from super_node.server import retention
+from super_node.server.later_backups import LaterBackups
 from super_node.server.retention import DAILY, EXTRA, DatedBackup, Origin
 from super_node.settings import Settings
 from super_node.status import LOW_DISK_BYTES, why_not_ready
@@ -57,7 +59,9 @@ _CHECK_DISK_FIX = (
 
 
 class AutomaticBackups:
-    """Makes this node's backups, on the backup thread. Any thread may call problems() and read `newest`."""
+    """Makes this node's backups, on the backup thread.
+
+    Any thread may call the methods from problems() to why_not_paying(), and read `newest` and `later`."""
 
     def __init__(
         self,
@@ -73,8 +77,9 @@ class AutomaticBackups:
         self._submit = submit
         self._wall = wall
         self._node_id = parts.board.current.node_id
-        base = settings().backup.dir or Path(settings().storage.data_dir, "backups")
-        self.directory = Path(base, f"node-{self._node_id}")
+        self.directory = settings().backup_dir / f"node-{self._node_id}"
+        self.later = LaterBackups(parts, machine, self.directory, settings().storage.node_dir(self._node_id))
+        self._has_looked = threading.Event()  # set after the first attempt to compare the backups
         self._disk = Disk()
         self.newest: DatedBackup | None = None  # the newest backup of either kind
         self._newest_daily: DatedBackup | None = None
@@ -85,11 +90,21 @@ class AutomaticBackups:
 
     def run(self, stopping: threading.Event) -> None:
         """Make each backup that is due, until the node stops."""
-        # Wait briefly for the cluster id, which _find_newest() needs.
-        for _ in range(int(CHECK_S / _STARTUP_POLL_S)):
-            if self._parts.board.current.cluster_id or stopping.wait(_STARTUP_POLL_S):
-                break
         with suppress(StorageError, OSError):  # the first step() reports the error
+            try:
+                if self._settings().backup.dir:
+                    self.later.keep_log_end()
+                self._compare(catch_up=lambda: False)
+            finally:
+                self._has_looked.set()
+
+            # Wait briefly for the cluster id, which _find_newest() needs, and for a leader if payouts do.
+            for _ in range(int(CHECK_S / _STARTUP_POLL_S)):
+                if self._parts.board.current.cluster_id and (self.later.is_compared or self.later.successor):
+                    break
+                if stopping.wait(_STARTUP_POLL_S):
+                    return
+                self._compare(self._catch_up)
             self._find_newest()
 
         pause_s = CHECK_S
@@ -98,8 +113,8 @@ class AutomaticBackups:
 
     def step(self) -> float:
         """Make a backup if one is due. Return the seconds until the next step."""
-        # A cluster that a restored copy has replaced (ledger/lineage.py) makes no backups. Its outdated
-        # backup would appear to be the newest, and would displace an older backup. `keep` 0 disables backups.
+        # A superseded cluster (ledger/lineage.py) makes no backups. Its outdated backup would appear to be
+        # the newest, and would displace an older backup. `keep` 0 disables backups.
         if not self._settings().backup.keep or self._machine.ledger.lineage.successor is not None:
             self._enabled_since_s = None
             self._failure = None
@@ -107,10 +122,9 @@ class AutomaticBackups:
 
         self._enabled_since_s = self._enabled_since_s or self._wall()
         try:
-            kind = self._due_kind()
-            # DBSIZE is a linearizable read, so it waits until this node has applied every acknowledged write.
-            # If the read fails, the backup is postponed.
-            if kind is None or self._run_command(b"DBSIZE", writes=False):
+            self._compare(self._catch_up)
+            kind = self._due_kind() if self.later.is_compared else None
+            if kind is None or not self._catch_up():
                 return CHECK_S
             if keep := self._settings().backup.keep:
                 self._back_up(kind, keep)
@@ -146,6 +160,37 @@ class AutomaticBackups:
             fix = f"If this cluster has lost its data, restore {foreign}. Otherwise move those backups away"
             problems.append(Problem(code=Code.BACKUP_FOREIGN, subject=str(self._node_id), text=text, fix=fix))
         return problems
+
+    def wait_for_first_look(self, timeout_s: float) -> None:
+        """Block until the node has tried to compare its backups with its log."""
+        self._has_looked.wait(timeout_s)
+
+    def why_not_paying(self) -> Error | None:
+        """Return the error for a command that pays, unless the backups are known to have no later history."""
+        if self.later.is_compared or self.later.successor or not self._settings().backup.keep:
+            return None
+        if self._machine.ledger.lineage.successor is not None:  # the ledger refuses
+            return None
+
+        unread = f"{self._label('node')} has not yet compared the backups in {self.directory} with its log"
+        if failure := self._failure:
+            return Error(
+                f"ERR {unread}, so a payout in one of them could be made again: {failure.detail}. Make that "
+                "directory readable. If its backups are lost for good, change backup.dir and restart the node"
+            )
+        return Error(f"BUSY {unread}. If this lasts, check that the directory can be read")
+
+    def _compare(self, catch_up: Callable[[], bool]) -> None:
+        """Compare the backups with the log. Raise StorageError or OSError if they cannot be read."""
+        if self._settings().backup.dir and (mount_point := missing_mount(self.directory)):
+            raise StorageError(f"{mount_point} is in /etc/fstab, but is not mounted")
+        self.later.compare(catch_up)
+
+    def _catch_up(self) -> bool:
+        """Wait until this node has applied every acknowledged write, and return whether it has."""
+        if why_not_ready(self._parts.board.current):
+            return False
+        return not self._run_command(b"DBSIZE", writes=False)  # a linearizable read
 
     def _label(self, noun: str) -> str:
         return self._parts.board.current.label(self._node_id, noun)
@@ -198,8 +243,6 @@ class AutomaticBackups:
 
         `keep` is the number of daily backups to keep. Raise DiskFullError, StorageError or OSError on
         failure."""
-        if self._settings().backup.dir and (mount_point := missing_mount(self.directory)):
-            raise StorageError(f"{mount_point} is in /etc/fstab, but is not mounted")
         ensure_directory(self._disk, self.directory)
         # The daily backup may have disappeared, for example because the disk was replaced.
         if self._newest_daily is not None and not self._newest_daily.file.exists():

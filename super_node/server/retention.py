@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections.abc import Iterable
 from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import islice
@@ -67,14 +68,39 @@ def _dated_files(directory: Path, kind: str = DAILY) -> list[Path]:
     return sorted((file for file in matching if file.is_file() and not file.is_symlink()), reverse=True)
 
 
+def complete_files(directory: Path) -> set[Path]:
+    """Return the dated backups of both kinds. Raise OSError if the directory exists, but cannot be read."""
+    try:
+        files = [*_dated_files(directory), *_dated_files(directory, EXTRA)]
+    except FileNotFoundError:
+        return set()
+    return {file for file in files if file.suffix != ".partial"}
+
+
+def dated_beyond(files: Iterable[Path], index: int) -> list[DatedBackup]:
+    """Return those of these dated backups that cover entries after `index`, the highest entry first."""
+    backups = []
+    for file in files:
+        with suppress(StorageError, FileNotFoundError, ValueError):
+            entry = SnapshotFile(ReadOnlyDisk(), file).header.index
+            if entry > index:
+                backups.append(DatedBackup(int(_time_of(file)), entry, file))
+    return sorted(backups, key=lambda backup: (backup.entry, backup.at_s), reverse=True)
+
+
+def _time_of(file: Path) -> float:
+    """Return the time in a dated backup's name. Raise ValueError if it is not a valid time."""
+    date = file.name.removesuffix(EXTRA).removesuffix(DAILY)
+    return datetime.strptime(date, _DATE_FORMAT).replace(tzinfo=UTC).timestamp()
+
+
 def backups_of_other_clusters(new: Path) -> tuple[str, ...]:
     """Return the dated backups in the directory of `new` that belong to other clusters, newest first.
 
     Raise OSError if the directory cannot be read."""
     origin = origin_of(new)
-    dated = sorted([*_dated_files(new.parent), *_dated_files(new.parent, EXTRA)], reverse=True)
-    complete = (file for file in dated if file.suffix != ".partial")
-    return tuple(str(file) for file in complete if origin_of(file) not in (origin, None))
+    files = sorted(complete_files(new.parent), reverse=True)
+    return tuple(str(file) for file in files if origin_of(file) not in (origin, None))
 
 
 def drop_oldest(new: Path, keep: int) -> tuple[str, ...]:
@@ -131,7 +157,7 @@ def newest_intact(directory: Path, origin: Origin, kind: str, now_s: float) -> D
     A backup that is dated after `now_s` is ignored. Raise OSError if the directory cannot be read."""
     for file in _dated_files(directory, kind):
         with suppress(StorageError, ValueError):
-            at_s = datetime.strptime(file.name, _DATE_FORMAT + kind).replace(tzinfo=UTC).timestamp()
+            at_s = _time_of(file)
             if at_s <= now_s and origin_of(file) == origin:
                 return DatedBackup(int(at_s), SnapshotFile(ReadOnlyDisk(), file).verify().index, file)
     return None

@@ -10,12 +10,13 @@ the operator to restore it a second time. After a restart, a node without a lead
 web.url and the lineage are cached in lineage.json. The node uses the cache until it has applied its log up to
 the index at which the cache was written.
 
-The successor may also be this cluster's own *later history*: data in MongoDB from log entries that the nodes
-have lost, for example by returning to a VM snapshot. Those entries may have included payments.
+The successor may also be this cluster's own *later history*: data in MongoDB or in a backup from log entries
+that the nodes have lost, for example by returning to a VM snapshot. Those entries may have included payments.
+So a node that has started accepts no payout until it has compared both with the log: see why_not_paying().
 
-A node records a restored successor with the internal command ~SUPERSEDED. For a suspected later history, it
-proposes ~STORED with the log index that MongoDB has reached. Each node compares that index with its own state
-when it applies the entry, so all nodes decide alike.
+A node records a restored successor or a later backup with the internal command ~SUPERSEDED. For a suspected
+later history in MongoDB, it proposes ~STORED with the log index that MongoDB has reached. Each node compares
+that index with its own state when it applies the entry, so all nodes decide alike.
 """
 
 from __future__ import annotations
@@ -30,14 +31,23 @@ from pathlib import Path
 
 import msgspec
 
-from super_node.commands import Arguments, RefusedError
+from super_node.commands import Arguments, Error, RefusedError
 from super_node.database import driver
-from super_node.database.stored_ledger import stored_ledger
+from super_node.database.stored_ledger import StoredLedger, stored_ledger
 from super_node.database.successors import succeeds
-from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, LATER_HISTORY, Lineage, StoredHistory, Successor
+from super_node.ledger.lineage import (
+    AT_WEB_URL,
+    IN_MONGODB,
+    LATER_BACKUP,
+    LATER_HISTORY,
+    Lineage,
+    StoredHistory,
+    Successor,
+    refusal_for,
+)
 from super_node.ledger.projection import unprojected_payouts
 from super_node.operations.lineage import HangingHandshakeError, find_relative
-from super_node.operations.superseded import behind_database, restored_elsewhere
+from super_node.operations.superseded import behind_backup, behind_database, restored_elsewhere
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.runtime.asking import Asker
@@ -54,6 +64,7 @@ log = logging.getLogger(__name__)
 CACHE = "lineage.json"
 POLL_S = 0.5
 PAUSE_S = 20.0  # the time between two searches
+UNREAD_PAUSE_S = 2.0  # the same while payouts wait for MongoDB
 FIRST_SEARCH_S = 2.0  # how long an unresponsive server may delay a node's first election
 
 
@@ -87,6 +98,7 @@ class SuccessorWatch:
       found, or "".
     - `later_history` returns how far MongoDB has this cluster's data, if the projector has found that to be
       ahead of the log, and otherwise None.
+    - `later_backup` returns the backup that this node's backup thread has found to be ahead, or None.
     """
 
     def __init__(
@@ -97,6 +109,7 @@ class SuccessorWatch:
         is_answered_by_another: Callable[[], bool],
         in_mongodb: Callable[[], str],
         later_history: Callable[[], StoredHistory | None],
+        later_backup: Callable[[], Successor | None],
     ) -> None:
         self._node = node
         self._file = directory / CACHE
@@ -104,6 +117,7 @@ class SuccessorWatch:
         self._is_answered_by_another = is_answered_by_another
         self._in_mongodb = in_mongodb
         self._later_history = later_history
+        self._later_backup = later_backup
 
         self._cached: _Facts | None = None
         with suppress(OSError, ValueError):
@@ -111,8 +125,12 @@ class SuccessorWatch:
 
         self._successor: Successor | None = None  # found by this node, but not yet recorded in the ledger
         self._history: StoredHistory | None = None  # the history that this node read while it had no leader
+        # Whether the cluster had written to MongoDB before this start, and what MongoDB has replied since.
+        self._had_database = self._facts().has_database
+        self._stored: StoredLedger | None = None
         self._has_searched = threading.Event()
-        self._next_search_at = 0.0
+        self._next_search_at = 0.0  # at web.url
+        self._next_read_at = 0.0  # in MongoDB
         # After a TLS handshake with web.url has hung, a node without a leader does not retry until this time.
         # Each handshake may make the proxy request a certificate, which is rate limited (web/url_probe.py).
         self._next_handshake_at = 0.0
@@ -165,6 +183,8 @@ class SuccessorWatch:
         successor = self._successor
         # The leader creates the lineage's secret once all members support ~SUPERSEDED, so test the secret.
         if successor is not None and facts.lineage.secret:
+            if successor.place == LATER_BACKUP and facts.rules < Rules.LATER_BACKUPS:
+                return []  # why_not_paying() refuses payouts until the upgrade is complete
             return [[b"~SUPERSEDED", msgspec.json.encode(successor)]]
 
         history = self._later_history() or self._history
@@ -189,6 +209,40 @@ class SuccessorWatch:
         machine = self._node.machine
         return history.is_ahead_of(machine.applied_index, machine.ledger.outbox.projected_index)
 
+    def why_not_paying(self) -> Error | None:
+        """Return the error for a command that pays, if a later history is possible but not in the ledger."""
+        facts = self._facts()
+        successor = facts.lineage.successor or self._successor or self._later_backup()
+        if successor is not None and facts.is_successor(successor.cluster_id):
+            # Once the ledger has the successor, it still replies to a repeat of what is already paid.
+            return None if facts.lineage.successor else Error(refusal_for(successor))
+        if not self._had_database or not facts.has_database:
+            return None
+
+        stored = self._stored
+        if stored is not None and not stored.is_read:
+            node = self._node.status().label(self._node.status().node_id)
+            return Error(
+                f"ERR MongoDB has not answered since {node} started, so a payout that only MongoDB has could "
+                "be made again. Start MongoDB. If it is lost for good, run `settings set database.enabled "
+                "false`"
+            )
+        if stored is None or self._is_unconfirmed(stored, facts):
+            return Error(
+                "BUSY the cluster is comparing MongoDB with its log. If this lasts, see `status`"
+            )
+        return None
+
+    def _is_unconfirmed(self, stored: StoredLedger, facts: _Facts) -> bool:
+        """Return whether MongoDB's checkpoint covers entries that the ledger has not recorded as written.
+
+        The leader's projector soon either records them, or finds that they are a later history."""
+        history = stored.history
+        if history is None or stored.cluster_id != facts.cluster_id:
+            return False
+        is_overruled = not facts.is_successor(history.as_successor().cluster_id)
+        return not is_overruled and history.applied_index > self._node.machine.ledger.outbox.projected_index
+
     def problems(self) -> list[Problem]:
         """Return the problem `superseded` if the ledger records a successor, or this node has found one."""
         lineage = self._facts().lineage
@@ -200,8 +254,10 @@ class SuccessorWatch:
     def _problem(self, successor: Successor, since: int) -> Problem:
         ledger = self._node.machine.ledger
         settings = self._node.current_settings()
+        node_id = self._node.status().node_id
+        if successor.place == LATER_BACKUP:
+            return behind_backup(successor, since, settings, node_id)
         if successor.place == LATER_HISTORY:
-            node_id = self._node.status().node_id
             return behind_database(successor, since, settings, node_id, unprojected_payouts(ledger))
         return restored_elsewhere(successor, since, settings, list(ledger.payout_records.values()))
 
@@ -211,18 +267,22 @@ class SuccessorWatch:
         The searches at web.url and in MongoDB run in parallel, and the first successor found is returned."""
         if facts.is_successor(cluster_id := self._in_mongodb()):
             return Successor(cluster_id, 0, IN_MONGODB)
-        if now < self._next_search_at:
-            return None
+        backup = self._later_backup()
+        if backup is not None and facts.is_successor(backup.cluster_id):
+            return backup
 
         lacks_quorum = bool(why_no_quorum(self._node.status()))
         searches = []
         # With a quorum, the leader's threads already watch web.url and MongoDB (see the callbacks).
-        if self._is_answered_by_another() or (lacks_quorum and now >= self._next_handshake_at):
-            searches.append(DaemonThreads().submit(self._search_at_url, facts, now))
-        if lacks_quorum and facts.has_database:
-            searches.append(DaemonThreads().submit(self._search_in_mongodb, facts))
-        if searches:
+        may_be_at_url = self._is_answered_by_another() or (lacks_quorum and now >= self._next_handshake_at)
+        if may_be_at_url and now >= self._next_search_at:
             self._next_search_at = now + PAUSE_S
+            searches.append(DaemonThreads().submit(self._search_at_url, facts, now))
+
+        is_unread = self._had_database and not (self._stored and self._stored.is_read)
+        if facts.has_database and (lacks_quorum or is_unread) and now >= self._next_read_at:
+            self._next_read_at = now + (UNREAD_PAUSE_S if is_unread else PAUSE_S)
+            searches.append(DaemonThreads().submit(self._search_in_mongodb, facts))
 
         for search in as_completed(searches):
             successor = search.result()
@@ -253,11 +313,14 @@ class SuccessorWatch:
 
         If MongoDB has this cluster's own history, keep that history for due_commands()."""
         settings = self._node.current_settings()
-        cluster_id, _, history = stored_ledger(settings.database, settings.cluster.name)
-        if cluster_id == facts.cluster_id:
-            self._history = history
-        if facts.is_successor(cluster_id) and succeeds(cluster_id, facts.cluster_id):
-            return Successor(cluster_id, 0, IN_MONGODB)
+        stored = stored_ledger(settings.database, settings.cluster.name)
+        if facts.is_successor(stored.cluster_id) and succeeds(stored.cluster_id, facts.cluster_id):
+            return Successor(stored.cluster_id, 0, IN_MONGODB)
+
+        if stored.cluster_id == facts.cluster_id:
+            self._history = stored.history
+        if self._stored is None or not self._stored.is_read:
+            self._stored = stored
         return None
 
     def _facts(self) -> _Facts:

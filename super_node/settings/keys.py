@@ -258,7 +258,6 @@ class PayoutSettings(Section, frozen=True):
     payer_town: Text | None = None
     payer_country: Country | None = None
     paypal_decimal_comma: bool = False
-    own_ids: bool | None = None
 
 
 class CheckSettings(Section, frozen=True):
@@ -339,7 +338,7 @@ class NotifySettings(Section, frozen=True):
 class BackupSettings(Section, frozen=True):
     """`backup`: the backups that each node makes by itself."""
 
-    keep: Annotated[int, Meta(ge=0, le=3650)] = 0
+    keep: Annotated[int, Meta(ge=0, le=3650)] = 14
     dir: Annotated[str, Meta(min_length=1, description="the name of a directory")] | None = None
 
 
@@ -366,6 +365,11 @@ class Settings(Section, frozen=True, dict=True):  # written.py and paths.py use 
     logging: LoggingSettings = LoggingSettings()
     notify: NotifySettings = NotifySettings()
     backup: BackupSettings = BackupSettings()
+
+    @property
+    def backup_dir(self) -> Path:
+        """The directory that has a subdirectory with each node's automatic backups."""
+        return Path(self.backup.dir or Path(self.storage.data_dir, "backups"))
 
     def member(self, node_id: int, source: str = "settings") -> Member:
         """The founding member `node_id`. Raises ConfigError, naming `source` and the ids, for any other."""

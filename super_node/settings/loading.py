@@ -34,6 +34,7 @@ _OLD_KEYS: dict[str, tuple[Any, str, str]] = {
         "rewards.turn_every has replaced it",
         "set that key to the number of followers, divided by {} and rounded up",
     ),
+    "payouts.own_ids": (bool, "every new payout has ids of the cluster's own", "remove the key"),
     "storage.repair": (
         bool,
         f"a node with damaged files does not start, and `{PROGRAM} replace` rebuilds it",
@@ -110,6 +111,8 @@ def _take_out_old_keys(tree: dict[str, Any], reading: Reading) -> None:
         section, name = key.split(".")
         if isinstance(tree.get(section), dict) and name in tree[section]:
             value = tree[section].pop(name)
+            if value is None:
+                continue
             if scalar(value, inspect.type_info(harmless), key) is WRONG:
                 fix = otherwise.format(shown(value, key))
                 reading.refuse(key, f"this key no longer exists: {instead}; {fix}")
@@ -123,9 +126,10 @@ def _add_environment(tree: dict[str, Any], environ: Mapping[str, str], reading: 
         keys = variable.removeprefix(PREFIX).lower().split("__")
         key, meant = ".".join(keys), _meant_variable(variable)
         if "__" not in variable or not variable.startswith(PREFIX):
-            # Neither taken nor refused: it may be another program's, or lead a node away from its data.
+            # Only a near miss is ours. Taking it could lead a node away from its data.
             if meant and meant not in environ:
-                logger.warning("environment variable %a is ignored; did you mean %s?", variable, meant)
+                reading.variables[key] = variable
+                reading.refuse(key, f"there is no such variable; did you mean {meant}?")
             continue
         reading.variables[key] = variable
         if key not in all_keys() and key not in _OLD_KEYS:

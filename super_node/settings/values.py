@@ -43,6 +43,7 @@ PATH_KEYS = (
     "security.tls.ca",
 )
 _TRUTH = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
+_VARIABLE = re.compile(r"\$[{A-Za-z]|%\w+%|\\")  # or a path of Windows
 _MINUTES_AND_SECONDS = re.compile("([0-9]{1,20}):([0-5]?[0-9])")
 _ADVERBS = {"daily": "day", "weekly": "week", "monthly": "month", "yearly": "year"}
 _EXACT_READERS = {AMOUNT: read_amount, PERCENT: read_uptime, DECIMAL: read_factor}  # by a type's pattern
@@ -107,7 +108,7 @@ class Reading:
 
     def _number(self, number: Any, given: Any, key: str) -> Any:
         if isinstance(given, str) and _MINUTES_AND_SECONDS.fullmatch(text := _trimmed(given)):
-            self.warn(key, f"{text} is read as minutes and seconds ({number} s){_fix(text, None, key)}")
+            return self.refuse(key, f"{text} may be hours or minutes{_fix(text, None, key)}")
         return number
 
     def _section(self, given: Mapping[str, Any], kind: inspect.StructType, key: str) -> Any:
@@ -159,7 +160,7 @@ class Reading:
                 "secret",
             )
         if key == "rewards.follower_version" and "," in text:
-            self.warn(key, f"{text!r} is read as one version; put several versions in brackets: [{text}]")
+            return self.refuse(key, f"put several versions in brackets: [{text}]")
         return text.removesuffix("/") if key == "web.url" else text
 
     def _located(self, path: Any, key: str) -> Any:
@@ -176,10 +177,10 @@ class Reading:
     def _path(self, typed: str, key: str) -> Any:
         """What exists under the name as it is typed stays in use: a node's data may lie in a folder `~`."""
         meant = meant_path(typed)
-        if meant == typed:
-            if typed.startswith("~") or re.search(r"\$[{A-Za-z]|%\w+%|\\", typed):
-                self.warn(key, f"{typed!r} is used literally: only ~/ and $HOME/ are expanded")
+        is_unexpanded = meant == typed and (typed.startswith("~") or _VARIABLE.search(typed))
+        if meant == typed and not is_unexpanded:
             return typed
+
         pattern = (
             glob.escape(typed) + "/node-*"
             if key == "storage.data_dir"
@@ -187,12 +188,16 @@ class Reading:
         )
         for folder in (Path(), self._folder):
             if glob.glob(pattern, root_dir=folder):  # noqa: PTH207  # Path.glob takes no absolute pattern
+                if is_unexpanded:
+                    return typed
                 there = str((folder / typed).absolute())
                 self.warn(
                     key,
                     f"is used literally, because {there!r} exists; stop the nodes and move it to {meant}",
                 )
                 return typed
+        if is_unexpanded:
+            return self.refuse(key, f"only ~/ and $HOME/ are expanded, so write out the path {typed!r}")
         return meant or self.refuse(key, f"must be a path, got {typed!r}")
 
 

@@ -47,19 +47,15 @@ def admit(route: Route, arguments: Mapping[str, Any]) -> None:
     if not site.users.digest and not any(is_ours(headers.get("host", ""), site.status(), it) for it in urls):
         raise PageError(_NOT_OURS)
     sessions.identify(route)
-    _turn_visitor_away()
+    if visit.must_log_in:
+        visit.user = visit.site.users.unauthenticated
+        raise RefusedError(NO_AUTH)
     if not visit.is_logged_in and not route.dashboard:
         raise RefusedError(NO_AUTH)
     if denial := route.needs.denial(visit.user, arguments):
         raise PageError(refusal(denial, 0 if visit.is_logged_in or "authorization" in headers else 401))
     if visit.user.owner and "follower" in arguments:  # only the ledger knows whose follower this is
         visit.read(*info_command(arguments["follower"]))
-
-
-def _turn_visitor_away() -> None:
-    if visit.must_log_in:
-        visit.user = visit.site.users.unauthenticated
-        raise RefusedError(NO_AUTH)
 
 
 def run(route: Route, arguments: Mapping[str, Any]) -> Any:
@@ -69,12 +65,8 @@ def run(route: Route, arguments: Mapping[str, Any]) -> Any:
         return judge_large_body(route.upload and request.method == "POST")
     if request.method == "POST" and route.csrf and not sessions.is_own_form():
         return refusal(_FOREIGN)
-    if route.needs is PUBLIC:
+    if route.needs is PUBLIC or route.dashboard:
         return route.view(**arguments)
-    if route.dashboard:
-        response = route.view(**arguments)
-        _turn_visitor_away()  # a starting node may have applied the logins while the view waited for the log
-        return response
     lane = visit.site.lanes.slow() if route.slow else visit.site.lanes.pages
     visit.job.user = visit.user.name if visit.is_person else ""
     if request.method != "POST":

@@ -40,8 +40,7 @@ from super_node.web.work_cache import WorkCache
 class Site:
     """status(): the newest published snapshot. metrics(): the page /metrics. records: what MongoDB has.
     submit(request): has the worker answer a request; False if too many are pending. board(): see Boards.
-    has_logins(): whether anybody has used a login link or the login page. has_owner_logins(): whether an
-    owner has been invited. Any thread may call these."""
+    has_logins(): whether anybody has used a login link or the login page. Any thread may call these."""
 
     status: Callable[[], NodeStatus]
     meter: Meter = field(default_factory=Meter)
@@ -53,7 +52,6 @@ class Site:
     asker_for: AskerFor = lambda user, _address, _retry_s: UserAsker(user, socket.close)
     board: Callable[[], Board | None] = lambda: None
     has_logins: Callable[[], bool] = lambda: False
-    has_owner_logins: Callable[[], bool] = lambda: False
     problems: Callable[[], tuple[Problem, ...]] = lambda: ()
     own_settings: Settings = field(default_factory=Settings)  # this node's config.yaml
     lineage: Callable[[], Lineage] = Lineage

@@ -74,7 +74,7 @@ class Visit:
         site = self.site
         if site.users.digest or self.is_logged_in:
             return False
-        return is_proxied(self.http, self.settings.web.url, site.status().members) and site.has_owner_logins()
+        return is_proxied(self.http, self.settings.web.url, site.status().members)
 
     @property
     def url(self) -> str:

@@ -92,6 +92,9 @@ class Backend:
     def status(self) -> NodeStatus:
         return self.current
 
+    def why_not_paying(self) -> None:
+        return None
+
     def rules_in_force(self) -> int:
         return self.known_rules()
 

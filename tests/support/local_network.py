@@ -193,7 +193,6 @@ class _Node:
             asker_for=self._clients.asker_for,
             board=lambda: self._board,
             has_logins=lambda: self.machine.ledger.logins.in_use,
-            has_owner_logins=lambda: self.machine.ledger.logins.has_owners(),
             problems=ProblemList(self.status, self.current_settings).current,
             own_settings=settings,
             lineage=lambda: self.machine.ledger.lineage,
@@ -228,6 +227,9 @@ class _Node:
 
     def current_settings(self) -> Settings:
         return self._shared.current(self.machine.ledger)
+
+    def why_not_paying(self) -> None:
+        return None
 
     def rules_in_force(self) -> int:
         return self.machine.rules

@@ -371,6 +371,10 @@ def run(options: argparse.Namespace) -> int:
     if options.keep is not None and options.dir is None:
         failed("backup", "--keep requires --dir DIR instead of FILE")
         return 2
+    if mount_point := missing_mount(options.dir or options.file.parent):
+        problem = f"{mount_point} is in /etc/fstab, but is not mounted"
+        return failed("backup", f"{problem}, so the backup would be on the local disk. Mount it first")
+
     try:
         with ended_by_sigterm(), progress_bar() as (stage, advance):
             settings = client_settings(options.config, needed=options.connect is None)
@@ -387,11 +391,6 @@ def run(options: argparse.Namespace) -> int:
         return failed("backup", error)
     if backup.superseded:
         print(f"warning: do not restore this backup: {REFUSAL}", file=sys.stderr)
-    if mount_point := missing_mount(file.parent):  # a local backup is better than none
-        print(
-            f"warning: {mount_point} is in /etc/fstab, but is not mounted, so {file} is on the local disk",
-            file=sys.stderr,
-        )
     if backup.of_other_clusters:
         print(_other_clusters_warning(backup), file=sys.stderr)
     if options.json:

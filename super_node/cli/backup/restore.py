@@ -22,7 +22,7 @@ from super_node.settings.paths import check_data_dir
 
 def add_overrule(parser: argparse.ArgumentParser) -> None:
     """Add --overrule."""
-    text = "restore the data of a superseded cluster, although it lacks what the successor has paid"
+    text = "restore this data although a newer backup or a successor has later changes, such as payouts"
     parser.add_argument("--overrule", action="store_true", help=text)
 
 

@@ -35,7 +35,6 @@ from super_node.server.caddy_site import served_name
 from super_node.settings import Settings
 from super_node.settings.shared import with_values
 
-BACKUPS = 14
 LINK_S = 3600
 MAIL_PATIENCE_S = 30.0
 _URL, _MAIL = "web.url", "notify.mail_server"
@@ -91,8 +90,6 @@ class FirstStart:
                 chosen = read_shared(cluster).set_by_command  # before a restore
                 if "notify.embedded" not in chosen:
                     change(cluster, "notify.embedded", True)
-                if "backup.keep" not in chosen:  # last, so that the first backup has everything above
-                    change(cluster, "backup.keep", settings.backup.keep or BACKUPS)
             self._warn_of_ignored(settings, progress.node_id, site)
             url = settings.web.url
             if url and self._uses_caddy and (is_new or url == self._answers.url):

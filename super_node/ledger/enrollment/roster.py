@@ -122,6 +122,8 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
         if context.rules >= Rules.OWN_POINTS:
             _remove_private_details(ledger, context, follower)
         push_commands.end_token(ledger, context, follower)
+        if context.rules >= Rules.SOLD_LOGINS:
+            ledger.events.transferred.append(follower_id)
 
     # The owner comes first: the former owner may read the audit entries up to the transfer.
     if "owner" in changes:

@@ -13,13 +13,14 @@ from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import LookupKey
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.followers import LEFT, MISSED, Follower
+from super_node.ledger.enrollment.followers import ACTIVE, LEFT, MISSED, Follower
 from super_node.ledger.enrollment.parameters import KnownOutsideFollower
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement import counting, lockouts, pushes
 from super_node.ledger.measurement.push_urls import host_of, url_in
 from super_node.ledger.measurement.pushes import Job, TokenChange, default_grace_s
+from super_node.ledger.measurement.uptime import DOWN
 from super_node.ledger.notification.notice_kinds import MovedNotice
 from super_node.ledger.settings import WEB_URL
 from super_node.ledger.state import Context, Ledger
@@ -125,6 +126,14 @@ def end_token(ledger: Ledger, context: Context, follower: Follower) -> None:
     """End the former owner's token at a transfer. The follower is unmeasured until it has a new token."""
     if (job := ledger.pushes.jobs.get(follower.id)) and job.key:
         _put(ledger, context, follower, Job(job.every_s, job.grace_s), TokenChange.ENDED)
+
+
+def await_new_access(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Leave a self-reporting follower unmeasured until it reports again, because its login has ended."""
+    if follower.state != ACTIVE or counting.is_probed(ledger, follower) or follower.id in ledger.pushes.jobs:
+        return
+    if ledger.timesheet_of(follower).health != DOWN:
+        _put(ledger, context, follower, _changed(None, None, None, None), TokenChange.ENDED)
 
 
 def reported(ledger: Ledger, context: Context, follower: Follower) -> None:

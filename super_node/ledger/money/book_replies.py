@@ -128,7 +128,7 @@ class ListedTransaction(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class IdScheme(msgspec.Struct, frozen=True):
-    """A reply to MONEY IDS. is_own: new payouts use the seed. set_at: when payouts.own_ids was set, or 0."""
+    """A reply to MONEY IDS. is_own: new payouts use the seed. set_at: since when; 0 if always."""
 
     seed: str
     is_own: bool

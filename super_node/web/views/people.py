@@ -42,7 +42,7 @@ class StaffForm(Form):
             SelectChoice(LoginRole.TREASURER, "Treasurer: reviews and pays"),
             SelectChoice(LoginRole.OPERATOR, "Operator: may change everything"),
             SelectChoice(LoginRole.AUDITOR, "Auditor: reads, and changes nothing"),
-            SelectChoice("", "An existing user, whose permissions stay"),
+            SelectChoice("", "An existing user: changes only the address"),
         ],
     )
 
@@ -56,6 +56,8 @@ def index() -> Response:
             user = (form.user.data or "").strip()
             email = parse_email((form.email.data or "").encode())
             with refusals(form, form.user):
+                if form.role.data and not email and staff.has_active(user):
+                    raise RefusedError(f"ERR the user {user} already exists: choose another name")
                 if not people.add_staff(visit.cluster, user, form.role.data, email):
                     return done("Another user must confirm this invitation.", url_for("people.proposals"))
                 if not (email and staff.mailing):

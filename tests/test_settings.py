@@ -420,15 +420,27 @@ def test_what_people_type_has_its_obvious_meaning(tmp_path: Path, typed: str, me
     assert load(tmp_path, typed) == load(tmp_path, meant)
 
 
-def test_minutes_and_seconds_keep_their_value_with_a_warning(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
-    typed = "rewards: {away_budget_s: 8:00, ban_cooldown_s: 8:00:00, follower_version: 8:00}"
-    rewards = load(tmp_path, typed, SUPER_NODE_REWARDS__AWAY_NOTICE_S="1:30").rewards
-    assert (rewards.away_budget_s, rewards.ban_cooldown_s, rewards.away_notice_s) == (480, 28_800, 90)
-    budget, notice = caplog.messages
-    assert "away_budget_s" in budget and "8h or 8m" in budget
-    assert "AWAY_NOTICE_S" in notice and "1h30m or 1m30s" in notice
+@pytest.mark.parametrize(
+    ("typed", "fix"),
+    [
+        ("rewards: {away_budget_s: 8:00}", "8h or 8m"),
+        ("rewards: {follower_version: '1.0,1.1'}", r"\[1.0,1.1\]"),
+        ("backup: {dir: $NAS/backups}", "write out the path"),
+    ],
+)
+def test_a_value_that_would_be_misread_is_refused(tmp_path: Path, typed: str, fix: str) -> None:
+    with pytest.raises(ConfigError, match=fix):
+        load(tmp_path, typed)
+
+
+def test_a_colon_is_clear_in_a_whole_duration_and_in_a_version(tmp_path: Path) -> None:
+    rewards = load(tmp_path, "rewards: {ban_cooldown_s: 8:00:00, follower_version: 8:00}").rewards
+    assert (rewards.ban_cooldown_s, rewards.follower_version) == (28_800, "8:00")
+
+
+@pytest.mark.parametrize("value", ["null", "true", "false"])
+def test_a_file_with_own_ids_still_opens(tmp_path: Path, value: str) -> None:
+    assert load(tmp_path, f"payouts: {{own_ids: {value}}}") == Settings()
 
 
 @pytest.mark.parametrize("saved", SAVED)
@@ -458,12 +470,9 @@ def test_a_variable_fills_a_section_without_keys(tmp_path: Path) -> None:
     "variable",
     ["SUPER_NODE_RAFT_PING_INTERVAL_MS", "SUPER_NODE_PING_INTERVAL_MS", "super_node_raft__ping_interval_ms"],
 )
-def test_a_variable_that_is_nearly_ours_is_told(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture, variable: str
-) -> None:
-    assert load(tmp_path, "", **{variable: "5"}) == Settings()
-    (told,) = caplog.messages
-    assert variable in told and "SUPER_NODE_RAFT__PING_INTERVAL_MS" in told
+def test_a_variable_that_is_nearly_ours_is_refused(tmp_path: Path, variable: str) -> None:
+    with pytest.raises(ConfigError, match=f"{variable}.*SUPER_NODE_RAFT__PING_INTERVAL_MS"):
+        load(tmp_path, "", **{variable: "5"})
 
 
 @pytest.mark.parametrize("home", ["~", "$HOME", "${HOME}"])

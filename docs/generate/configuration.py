@@ -37,7 +37,7 @@ export SUPER_NODE_RAFT__ELECTION_TIMEOUT_MS='[1000, 2000]'
 A plain number counts in the unit that ends the key's name. A duration or size may have its own unit instead:
 `500ms`, `90s`, `1h30m`, `30d`, `4w`, `64KiB`, `16MiB` or `16MB` (16,000,000 bytes). Thousands may be
 separated as in `60,000` or `60_000`, but not with a comma inside brackets or braces. In a key that ends in
-`_s`, `8:00` means 8 minutes and causes a warning: write `8h` or `8m`.
+`_s`, `8:00` is refused: write `8h` or `8m`.
 
 File names are relative to the working directory, unless they are absolute or begin with `~/`. A file that is
 not there is looked up beside the configuration file. `storage.data_dir` is not."""

@@ -597,7 +597,7 @@ commands:
       OWNER owner: >-
         The id of an existing owner. A change is a transfer: the time and the points up to this log entry are recorded
         for the former owner. The first owner also gets the time before. A transfer removes the address of
-        `FOLLOWER NOTIFY`. Transfers are [limited](limits.md#the-fleet).
+        `FOLLOWER NOTIFY`, the push token and the service's own user. Transfers are [limited](limits.md#the-fleet).
       WEIGHT n: As in `FOLLOWER WEIGHT`.
       KEEPSECRETS: >-
         The new check keeps all headers and the credentials of the most similar current check. It must not give any itself,
@@ -819,6 +819,7 @@ commands:
     arguments:
       role: "`operator`, `treasurer`, `auditor` (since 0.11.0), `owner` or `other`. It is only a label, but operators get the mails about requests."
       email: The address for login links. Empty for an owner, whose address `OWNER SET` changes.
+      rule: With rules, the command is refused if the user exists with another address.
     reply: OK
     errors: &login_errors
       ERR: An argument is invalid, or the user is revoked.
@@ -2216,7 +2217,7 @@ errors:
       shutting down or not a member.
     retry: Yes, preferably on another node.
   BUSY:
-    meaning: The command was not executed, because too many requests are in flight, or a large payout is being booked.
+    meaning: The command was not executed, because too many requests are in flight, a large payout is being booked, or a starting node is checking its books.
     retry: Yes, after a pause.
   INDETERMINATE:
     meaning: The leader was lost after it had accepted the command. The command may or may not have been executed.

@@ -382,7 +382,8 @@ def _check_same_person(directory: Directory, user: str, email: str) -> None:
     """Raise RefusedError if the user to be created exists with another address, and so may be a namesake."""
     if directory.context.rules < Rules.OWN_LOGINS or directory.is_revoked(user):
         return
-    if user in directory.users.lines and email.lower() != directory.login(user).email.lower():
+    is_other_user = user in directory.users.lines and user != directory.context.actor.user
+    if is_other_user and email.lower() != directory.login(user).email.lower():
         raise RefusedError(
             f"ERR the user {user} already exists: choose another name. To change the address of {user}, give "
             "no role, as for an existing user"

@@ -342,7 +342,7 @@ def change(cluster: Asker, key: str, value: Any, own: Settings | None = None) ->
     elif key == "database.enabled" and not value:
         warnings.append(
             "turns that were still queued for MongoDB are discarded, and a restore now recovers only what "
-            "the backup has: keep backups with backup.keep"
+            "the backup has"
         )
 
     LedgerClient(cluster).settings.set(key, text)

@@ -261,7 +261,7 @@ def _open_payouts(ledger: Ledger) -> tuple[str, ...]:
 
 
 def _add_lists(
-    ledger: Ledger, context: Context, settings: Settings, paid: Sequence[str], left_out: Collection[str]
+    ledger: Ledger, context: Context, settings: Settings, paid: Sequence[str], left_out: Collection[str] = ()
 ) -> tuple[Context, ListChanges]:
     """Add the listed payouts. Return the context with the rules that they need, and what has changed."""
     reference = ListReference(

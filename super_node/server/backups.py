@@ -130,6 +130,8 @@ class AutomaticBackups:
                 self._back_up(kind, keep)
         except (DiskFullError, StorageError, OSError) as error:
             self._record_failure(error)
+            if not self.later.is_compared:  # payouts are waiting, and no snapshot was taken
+                return CHECK_S
             self._gap_s = min(2 * self._gap_s, MAX_GAP_S)
         else:
             self._failure = None
@@ -196,14 +198,16 @@ class AutomaticBackups:
         return self._parts.board.current.label(self._node_id, noun)
 
     def _record_failure(self, error: Exception) -> None:
-        self._failure = Problem(
+        failure = Problem(
             code=Code.BACKUP_FAILED,
             subject=str(self._node_id),
             text=f"The backup of {self._label('node')} failed",
             detail=str(error),
             fix=_NO_SPACE_FIX if isinstance(error, DiskFullError) else _CHECK_DISK_FIX,
         )
-        log.warning("%s", self._failure.sentence())
+        if failure != self._failure:
+            log.warning("%s", failure.sentence())
+        self._failure = failure
 
     def _find_newest(self) -> None:
         """Find the newest backups, so that a restarted node reports them. Raise OSError on failure."""

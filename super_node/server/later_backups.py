@@ -39,9 +39,16 @@ class LaterBackups:
         with suppress(OSError, ValueError):
             self._log_end = int(self._file.read_bytes())
         self._compared_files: set[Path] = set()
-
-        self.successor: Successor | None = None  # the backup that is furthest ahead
+        self._furthest: DatedBackup | None = None  # of the backups that are ahead
         self.is_compared = False  # whether the log has everything that the backups have
+
+    @property
+    def successor(self) -> Successor | None:
+        """The backup that is furthest ahead of the log. Its id is the file's path below backup.dir."""
+        backup = self._furthest
+        if backup is None or self._is_overruled(backup):
+            return None
+        return Successor(f"{backup.file.parent.name}/{backup.file.name}", backup.at_s * 1000, LATER_BACKUP)
 
     def keep_log_end(self) -> None:
         """Save the end of the log until compare() succeeds. Raise StorageError on failure."""
@@ -58,13 +65,12 @@ class LaterBackups:
         if later is None:
             return
 
-        # NODE OVERRULE declares that this cluster continues without the backups that exist by then.
         if later and self._is_overruled(later[0]):
             for backup in later:
                 backup.file.rename(f"{backup.file}.overruled")
         elif later:
             self.is_compared = False
-            self.successor = _as_successor(later[0])
+            self._furthest = later[0]
             return
 
         if self._log_end is not None and self._file.exists():
@@ -72,7 +78,7 @@ class LaterBackups:
             self._disk.fsync_dir(self._file.parent)
         self._log_end = None
         self._compared_files = files
-        self.successor = None
+        self._furthest = None
         self.is_compared = True
 
     def _ahead_of_log(self, files: set[Path], catch_up: Callable[[], bool]) -> list[DatedBackup] | None:
@@ -96,10 +102,6 @@ class LaterBackups:
         return ahead
 
     def _is_overruled(self, backup: DatedBackup) -> bool:
+        """NODE OVERRULE declares that this cluster continues without the backups that exist by then."""
         lineage = self._machine.ledger.lineage
         return bool(lineage.overruled) and backup.at_s * 1000 < lineage.restored_at
-
-
-def _as_successor(backup: DatedBackup) -> Successor:
-    """The id is the file's path below backup.dir."""
-    return Successor(f"{backup.file.parent.name}/{backup.file.name}", backup.at_s * 1000, LATER_BACKUP)

@@ -64,8 +64,15 @@ log = logging.getLogger(__name__)
 CACHE = "lineage.json"
 POLL_S = 0.5
 PAUSE_S = 20.0  # the time between two searches
-UNREAD_PAUSE_S = 2.0  # the same while payouts wait for MongoDB
+COMPARE_PAUSE_S = 2.0  # the same while payouts wait for MongoDB
 FIRST_SEARCH_S = 2.0  # how long an unresponsive server may delay a node's first election
+
+_COMPARING = Error("BUSY the cluster is comparing MongoDB with its log. If this lasts, see `status`")
+_OTHER_BOOKS = Error(
+    "ERR MongoDB has books that this cluster has not recovered, so a payout in them could be made again. If "
+    "this cluster was restored from those books, restore it again while MongoDB runs. Otherwise give every "
+    "node a new database.name"
+)
 
 
 class _Facts(msgspec.Struct, frozen=True):
@@ -125,9 +132,9 @@ class SuccessorWatch:
 
         self._successor: Successor | None = None  # found by this node, but not yet recorded in the ledger
         self._history: StoredHistory | None = None  # the history that this node read while it had no leader
-        # Whether the cluster had written to MongoDB before this start, and what MongoDB has replied since.
-        self._had_database = self._facts().has_database
-        self._stored: StoredLedger | None = None
+        # Whether the cluster had written to MongoDB before this start, and has not been compared with it yet.
+        self._must_compare = self._facts().has_database
+        self._stored: StoredLedger | None = None  # the result of the latest read
         self._has_searched = threading.Event()
         self._next_search_at = 0.0  # at web.url
         self._next_read_at = 0.0  # in MongoDB
@@ -216,32 +223,31 @@ class SuccessorWatch:
         if successor is not None and facts.is_successor(successor.cluster_id):
             # Once the ledger has the successor, it still replies to a repeat of what is already paid.
             return None if facts.lineage.successor else Error(refusal_for(successor))
-        if not self._had_database or not facts.has_database:
-            return None
-
-        stored = self._stored
-        if stored is not None and not stored.is_read:
-            node = self._node.status().label(self._node.status().node_id)
-            return Error(
-                f"ERR MongoDB has not answered since {node} started, so a payout that only MongoDB has could "
-                "be made again. Start MongoDB. If it is lost for good, run `settings set database.enabled "
-                "false`"
-            )
-        if stored is None or self._is_unconfirmed(stored, facts):
-            return Error(
-                "BUSY the cluster is comparing MongoDB with its log. If this lasts, see `status`"
-            )
+        if self._must_compare and facts.has_database:
+            return self._why_not_compared(facts)
         return None
 
-    def _is_unconfirmed(self, stored: StoredLedger, facts: _Facts) -> bool:
-        """Return whether MongoDB's checkpoint covers entries that the ledger has not recorded as written.
+    def _why_not_compared(self, facts: _Facts) -> Error | None:
+        """Return None if the ledger has recorded as written all that MongoDB's checkpoint covers."""
+        stored = self._stored
+        if stored is None:
+            return _COMPARING
+        if not stored.is_read:
+            status = self._node.status()
+            return Error(
+                f"ERR MongoDB has not answered since {status.label(status.node_id)} started, so a payout "
+                "that only MongoDB has could be made again. Start MongoDB. If it is lost for good, run "
+                "`settings set database.enabled false`"
+            )
+        if stored.history is None or stored.cluster_id in facts.lineage.overruled:
+            return None
 
-        The leader's projector soon either records them, or finds that they are a later history."""
-        history = stored.history
-        if history is None or stored.cluster_id != facts.cluster_id:
-            return False
-        is_overruled = not facts.is_successor(history.as_successor().cluster_id)
-        return not is_overruled and history.applied_index > self._node.machine.ledger.outbox.projected_index
+        is_recorded = stored.history.applied_index <= self._node.machine.ledger.outbox.projected_index
+        if stored.cluster_id in ("", facts.cluster_id):
+            # The leader's projector soon either records these entries, or finds a later history.
+            is_overruled = not facts.is_successor(stored.history.as_successor().cluster_id)
+            return None if is_recorded or is_overruled else _COMPARING
+        return None if is_recorded and succeeds(facts.cluster_id, stored.cluster_id) else _OTHER_BOOKS
 
     def problems(self) -> list[Problem]:
         """Return the problem `superseded` if the ledger records a successor, or this node has found one."""
@@ -267,8 +273,7 @@ class SuccessorWatch:
         The searches at web.url and in MongoDB run in parallel, and the first successor found is returned."""
         if facts.is_successor(cluster_id := self._in_mongodb()):
             return Successor(cluster_id, 0, IN_MONGODB)
-        backup = self._later_backup()
-        if backup is not None and facts.is_successor(backup.cluster_id):
+        if backup := self._later_backup():
             return backup
 
         lacks_quorum = bool(why_no_quorum(self._node.status()))
@@ -279,9 +284,10 @@ class SuccessorWatch:
             self._next_search_at = now + PAUSE_S
             searches.append(DaemonThreads().submit(self._search_at_url, facts, now))
 
-        is_unread = self._had_database and not (self._stored and self._stored.is_read)
-        if facts.has_database and (lacks_quorum or is_unread) and now >= self._next_read_at:
-            self._next_read_at = now + (UNREAD_PAUSE_S if is_unread else PAUSE_S)
+        if self._why_not_compared(facts) is None:
+            self._must_compare = False
+        if facts.has_database and (lacks_quorum or self._must_compare) and now >= self._next_read_at:
+            self._next_read_at = now + (COMPARE_PAUSE_S if self._must_compare else PAUSE_S)
             searches.append(DaemonThreads().submit(self._search_in_mongodb, facts))
 
         for search in as_completed(searches):
@@ -319,7 +325,7 @@ class SuccessorWatch:
 
         if stored.cluster_id == facts.cluster_id:
             self._history = stored.history
-        if self._stored is None or not self._stored.is_read:
+        if stored.is_read or self._stored is None:
             self._stored = stored
         return None
 

@@ -108,7 +108,7 @@ class Reading:
 
     def _number(self, number: Any, given: Any, key: str) -> Any:
         if isinstance(given, str) and _MINUTES_AND_SECONDS.fullmatch(text := _trimmed(given)):
-            return self.refuse(key, f"{text} may be hours or minutes{_fix(text, None, key)}")
+            return self.refuse(key, f"must have a unit, got {text}{_fix(text, None, key)}")
         return number
 
     def _section(self, given: Mapping[str, Any], kind: inspect.StructType, key: str) -> Any:

@@ -17,9 +17,14 @@ _HEADERS = frozenset(
 )
 
 
+def is_forwarded(http: HttpRequest) -> bool:
+    """Return whether a proxy has added a header. A client certificate is then the proxy's own."""
+    return not _HEADERS.isdisjoint(http.headers)
+
+
 def is_proxied(http: HttpRequest, web_url: str | None, members: Iterable[Member]) -> bool:
     """Return whether a request has come through a reverse proxy."""
-    if not _HEADERS.isdisjoint(http.headers):
+    if is_forwarded(http):
         return True
     host = _without_default_port(http.headers.get("host", ""))
     public_host = _without_default_port(urlsplit(web_url or "").netloc)

@@ -31,6 +31,7 @@ from super_node.security.users import WRONG_PASS
 from super_node.status import why_no_quorum
 from super_node.web.lanes import aside
 from super_node.web.pages import PageError, refusal
+from super_node.web.proxy import is_forwarded
 from super_node.web.reader import client_for
 from super_node.web.routes import WHOLE_FLEET, Route
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
@@ -137,7 +138,8 @@ def identify(route: Route | None = None) -> None:
     A session needs a quorum. Without one, a route of the dashboard falls back on the other ways, and the
     cluster's own state does so without waiting for an election. Raises RefusedError or PageError."""
     users, authorization = visit.site.users, visit.http.headers.get("authorization")
-    has_other = authorization or visit.http.certificate_user or "basic" in request.args
+    name = "" if is_forwarded(visit.http) else visit.http.certificate_user
+    has_other = authorization or name or "basic" in request.args
     is_optional = (
         route
         and route.dashboard
@@ -157,7 +159,6 @@ def identify(route: Route | None = None) -> None:
             raise PageError(refusal(WRONG_PASS, 401))
         visit.user, visit.is_logged_in = user, not user.open
         return
-    name = visit.http.certificate_user
     try:
         _catch_up(name)
     except RefusedError:

@@ -70,11 +70,10 @@ class Visit:
 
     @property
     def must_log_in(self) -> bool:
-        """Whether the dashboard requires a login although there is no users file to restrict `default`."""
-        site = self.site
-        if site.users.digest or self.is_logged_in:
+        """Whether the dashboard requires a login whatever the user `default` may do."""
+        if self.is_logged_in:
             return False
-        return is_proxied(self.http, self.settings.web.url, site.status().members)
+        return is_proxied(self.http, self.settings.web.url, self.site.status().members)
 
     @property
     def url(self) -> str:

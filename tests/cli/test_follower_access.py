@@ -16,9 +16,11 @@ import pytest
 from msgspec.structs import replace
 
 import super_node
+from super_node.cli.certs import follower_user
 from super_node.follower import access_file
 from super_node.follower.access_file import Access, to_text
 from super_node.remote.link import login_options
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.program import PROGRAM
 from super_node.security.authority import make_ca
 from super_node.settings import ConfigError
@@ -238,3 +240,46 @@ def test_the_file_is_read_once_so_it_may_be_a_pipe_or_be_moved(access: Access, t
     security = access_file.read(tmp_path / "file")[3]
     (tmp_path / "file").unlink()
     assert ssl.create_default_context(cafile=login_options(security)["ssl_ca_certs"]).get_ca_certs()
+
+
+def sell(net: LocalNetwork, service: str, *owners: str) -> None:
+    for owner in owners:
+        net.admin.ask("OWNER", "SET", owner, "NAME", owner)
+        net.admin.ask("FOLLOWER", "SET", service, "OWNER", owner)
+
+
+def test_a_sale_ends_the_access_file_and_the_buyer_is_unmeasured_until_a_report(
+    net: LocalNetwork, run: Run
+) -> None:
+    (seller,) = json.loads(run("eu:barn", "--json")[1])
+    assert as_owner(net, seller, ("FOLLOWER", "JOIN", "eu:barn", "2.1")) == ["ok", "ok"]
+    sell(net, "eu:barn", "ann")
+    assert as_owner(net, seller) == ["ok"]
+
+    sell(net, "eu:barn", "cy")
+    assert as_owner(net, seller) == ["WRONGPASS"]
+    net.cluster.run_interval(down=["eu:barn"])
+    ledger = net.cluster.machine.ledger
+    assert ledger.known("eu:barn").penalties == 0
+
+    (buyer,) = json.loads(run("eu:barn", "--json")[1])
+    net.cluster.open_interval()
+    report = ("FOLLOWER", "REPORT", "eu:barn", str(ledger.intervals.open.number), "done")
+    assert as_owner(net, buyer, report) == ["ok", "ok"]
+    assert "eu:barn" not in ledger.pushes.jobs
+
+
+def test_a_sale_is_refused_while_the_users_file_has_the_services_login(net: LocalNetwork) -> None:
+    file = Path(net.settings.security.users_file)
+    without = file.read_text()
+    file.write_text(f"{without}{follower_user('barn')}\n")
+    net.admin.ask("ACL", "LOAD")
+    net.admin.ask("FOLLOWER", "JOIN", "barn", "2.1")
+    sell(net, "barn", "ann", "ann")
+    with pytest.raises(ClusterError, match="users file"):
+        sell(net, "barn", "cy")
+
+    file.write_text(without)
+    net.admin.ask("ACL", "LOAD")
+    sell(net, "barn", "cy")
+    assert net.cluster.machine.ledger.terms.of("barn").owner == "cy"

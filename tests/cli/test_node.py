@@ -113,26 +113,26 @@ def test_a_node_starts_with_an_ambiguous_plan_and_warns(
 
 
 @pytest.mark.parametrize(
-    ("root", "directory", "warns"),
+    ("root", "directory", "is_refused"),
     [
         ("/var/tmp/systemd-private-0f-super-node@1.service-Ab/tmp", "/var/tmp/backups", True),
         ("/var/tmp/systemd-private-0f-super-node@1.service-Ab/tmp", "/srv/backups", False),
         ("/", "/var/tmp/backups", False),
     ],
 )
-def test_a_node_warns_of_backups_that_systemd_will_delete(
+def test_a_node_refuses_backups_that_systemd_will_delete(
     config: Path,
     monkeypatch: pytest.MonkeyPatch,
-    caplog: pytest.LogCaptureFixture,
+    capsys: pytest.CaptureFixture[str],
     root: str,
     directory: str,
-    warns: bool,
+    is_refused: bool,
 ) -> None:
     mounts = config.with_name("mountinfo")
     mounts.write_text(f"1 0 8:1 / / ro - ext4 /dev/sda1 rw\n2 1 8:1 {root} /var/tmp rw - ext4 /dev/sda1 rw\n")
     monkeypatch.setattr("super_node.runtime.private_tmp.MOUNTS", mounts)
-    assert start(config, f"{{backup: {{dir: {directory}}}, storage: {{data_dir: /srv/data}}}}") == 0
-    assert ("backup.dir" in caplog.text) == warns
+    code = start(config, f"{{backup: {{dir: {directory}}}, storage: {{data_dir: /srv/data}}}}")
+    assert (code, "backup.dir" in capsys.readouterr().err) == (2 if is_refused else 0, is_refused)
 
 
 def test_a_node_starts_while_the_mount_of_its_backups_hangs(

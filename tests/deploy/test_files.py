@@ -111,3 +111,27 @@ def test_the_production_file_starts_no_empty_cluster_from_an_older_env(tmp_path:
         check("env", "-C", tmp_path, *config)
     services = yaml.safe_load(check("env", "-C", tmp_path, "NODE_COMMAND=setup", *config))["services"]
     assert services["mongodb"]["environment"]["MONGO_INITDB_ROOT_PASSWORD"] == "0123abcd"
+
+
+@pytest.mark.parametrize(
+    ("synchronized", "active", "enabled"),
+    [
+        ("echo yes", "systemd-timesyncd", "systemd-time-wait-sync.service"),
+        ("echo yes", "chronyd", "chrony-wait.service"),
+        ("echo yes", "none", ""),
+        ("echo no", "systemd-timesyncd", ""),
+        ("return 127", "none", ""),
+    ],
+)
+def test_the_node_waits_for_a_time_service_only_if_that_service_works(
+    synchronized: str, active: str, enabled: str
+) -> None:
+    (function,) = re.findall(
+        r"(?ms)^wait_for_clock_at_boot\(\) \{.*?^\}", (DEPLOY / "install.sh").read_text()
+    )
+    script = f"""set -eu
+        timedatectl() {{ {synchronized}; }}
+        systemctl() {{ case $1 in is-active) [ "$3" = {active}.service ] ;; enable) echo "$3" ;; esac; }}
+        {function}
+        wait_for_clock_at_boot"""
+    assert subprocess.check_output(["sh", "-c", script], text=True).strip() == enabled

@@ -90,7 +90,9 @@ def test_owners_followers_and_clusters_without_approval_cause_no_mail() -> None:
 @pytest.mark.parametrize("user", ["zoe", "tina"])
 def test_a_new_user_or_address_waits_for_a_second_user(user: str) -> None:
     staff = Staff()
-    assert [staff.add("otto", user, NEW) for _ in range(2)] == [PROPOSED] * 2
+    rules = "" if user == "tina" else people.STAFF_RULES["operator"]
+    line = f"LOGIN ADD {user} operator {NEW} {rules}"
+    assert [staff.page("otto", line) for _ in range(2)] == [PROPOSED] * 2
     (serial,) = staff.proposed()
     assert staff.mails()[TINA].count("/people/proposals") == 1
     with pytest.raises(ClusterError, match="another user"):

@@ -37,7 +37,7 @@ HARMLESS_SETTINGS = {
     "they describe the payer and the payment file": (
         "payouts.payer_name, payouts.payer_iban, payouts.payer_bic, payouts.payer_id, payouts.payer_street, "
         "payouts.payer_building, payouts.payer_postcode, payouts.payer_town, payouts.payer_country, "
-        "payouts.token, payouts.paypal_decimal_comma, payouts.own_ids"
+        "payouts.token, payouts.paypal_decimal_comma"
     ),
 }
 GROUPS_OF_THE_STORE = ("generic", "string", "server", "scripting", "transactions")

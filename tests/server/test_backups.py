@@ -6,6 +6,7 @@ import shutil
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
@@ -35,8 +36,9 @@ class World:
     def start(self) -> None:
         nodes = Nodes(self.directory, 1, raft={"election_timeout_ms": [300, 600]})
         nodes.by_id[1].rng.seed(self.now_s)  # it draws the cluster's id
-        nodes.start()
-        self.node = nodes.leader()
+        with mock.patch.multiple(AutomaticBackups, run=mock.DEFAULT, wait_for_first_look=mock.DEFAULT):
+            nodes.start()  # without a backup thread of its own
+            self.node = nodes.leader()
         eventually(lambda: self.node.status().cluster_id, "the cluster's id", 10)
         self.forget()
 
@@ -235,3 +237,69 @@ def test_a_restarted_node_reports_its_newest_backup_before_its_first_step(world:
     stopping.set()
     world.backups.run(stopping)
     assert world.backups.newest.file == world.files()[0]
+
+
+def test_backups_are_on_by_default() -> None:
+    assert Settings().backup.keep == 14
+
+
+def set_back(world: World) -> Path:
+    """Return the node to an image from before its newest backup, and return that backup."""
+    world.backup_dir = str(world.directory / "nas" / "backups")
+    node_dir = world.node.settings.storage.node_dir(1)
+    world.forget()
+    world.step()
+    world.node.stop()
+    shutil.copytree(node_dir, world.directory / "image")
+
+    world.start()
+    grow_log(world, 40)
+    world.change_account()
+    assert world.step() == "De"
+    world.node.stop()
+    shutil.rmtree(node_dir)
+    (world.directory / "image").rename(node_dir)
+    world.start()
+    return world.files()[-1]
+
+
+def grow_log(world: World, entries: int) -> None:
+    for _ in range(entries):
+        through(world.node, ("SET", "a", "b"))
+
+
+@pytest.mark.process
+def test_a_backup_ahead_of_the_log_is_a_later_history_until_it_is_overruled(world: World) -> None:
+    later = set_back(world)
+    grow_log(world, 80)
+    assert world.step(DAY_S) == "De"
+    assert world.backups.later.successor.cluster_id == f"node-1/{later.name}"
+
+    ledger = world.node.parts.machine.ledger
+    ledger.lineage = Lineage(restored_at=int(world.now_s * 1000), overruled=("another node's backup",))
+    assert world.backups.later.successor is None
+    world.step()
+    assert [file.name for file in world.files()][1] == f"{later.name}.overruled"
+    assert len(world.files()) == 3 and world.backups.why_not_paying() is None
+
+
+@pytest.mark.process
+def test_a_later_backup_is_found_although_its_mount_was_absent_for_several_starts(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    later = set_back(world)
+    fstab = world.directory / "fstab"
+    fstab.write_text(f"nas:/export {world.directory}/nas nfs nofail 0 0\n")
+    monkeypatch.setattr("super_node.runtime.mounts.FSTAB", fstab)
+    stopping = threading.Event()
+    stopping.set()
+    world.backups.run(stopping)
+    world.step()
+    assert "is not mounted" in world.backups.why_not_paying()
+
+    grow_log(world, 80)
+    world.node.stop()
+    world.start()
+    monkeypatch.setattr("os.path.ismount", lambda _: True)
+    world.step()
+    assert world.backups.later.successor.cluster_id == f"node-1/{later.name}"

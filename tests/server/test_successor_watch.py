@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from super_node.ledger.lineage import Lineage, StoredHistory
+from super_node.database.stored_ledger import StoredLedger
+from super_node.ledger.lineage import LATER_BACKUP, Lineage, StoredHistory, Successor
 from super_node.machine.machine import Machine
 from super_node.operations.lineage import PROOF_PATH
 from super_node.runtime.rules import Rules
@@ -40,6 +41,7 @@ class OldNode:
         self.is_answered_by_another = True
         self.in_mongodb = ""
         self.later_history: StoredHistory | None = None
+        self.later_backup: Successor | None = None
         self.now = 0.0
         self.start()
 
@@ -53,6 +55,7 @@ class OldNode:
             lambda: self.is_answered_by_another,
             lambda: self.in_mongodb,
             lambda: self.later_history,
+            lambda: self.later_backup,
         )
 
     def current_settings(self) -> Settings:
@@ -236,3 +239,75 @@ def test_importing_pymongo_does_not_use_up_the_time_of_the_first_look(
         patch.setattr("threading.Event.wait", lambda *_: calls.append("wait"))
         old.watch.wait_for_first_search()
     assert calls == ["import", "wait"]
+
+
+def restart_with(old: OldNode, monkeypatch: pytest.MonkeyPatch, stored: StoredLedger) -> None:
+    """Restart a node whose cluster has written up to entry 2 to MongoDB, which then has `stored`."""
+    monkeypatch.setattr("super_node.server.successor_watch.stored_ledger", lambda *_: stored)
+    old.is_answered_by_another = False
+    old.cluster.ok("~PROJECTED", 2)
+    old.start()
+
+
+def refusal(old: OldNode) -> str:
+    old.look()
+    return old.watch.why_not_paying() or ""
+
+
+def test_a_node_pays_only_after_mongodb_has_answered(old: OldNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    restart_with(old, monkeypatch, StoredLedger(is_read=False))
+    assert old.watch.why_not_paying().startswith("BUSY")
+    assert "database.enabled false" in refusal(old)
+
+    enabled, old.settings = old.settings, settings_from({"database": {"enabled": False}})
+    assert not refusal(old)
+    old.settings = enabled
+    assert refusal(old)
+
+    stored = StoredLedger(old.cluster_id, history=StoredHistory(2, 0, 1))
+    monkeypatch.setattr("super_node.server.successor_watch.stored_ledger", lambda *_: stored)
+    assert not refusal(old)
+    monkeypatch.setattr(
+        "super_node.server.successor_watch.stored_ledger", lambda *_: StoredLedger(is_read=False)
+    )
+    assert not refusal(old)
+
+
+def test_a_cluster_that_never_wrote_to_mongodb_does_not_wait_for_it(old: OldNode) -> None:
+    old.is_answered_by_another = False
+    old.cluster.ok("~PROJECTED", 2)
+    assert old.watch.why_not_paying() is None
+
+
+def test_a_log_that_has_outgrown_the_checkpoint_still_waits_for_the_projector(
+    old: OldNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    restart_with(old, monkeypatch, StoredLedger(old.cluster_id, history=StoredHistory(3, 2, 1)))
+    assert refusal(old).startswith("BUSY")
+    old.cluster.ok("~PROJECTED", 3)
+    assert not refusal(old)
+
+
+@pytest.mark.parametrize(
+    ("writer", "index", "pays"),
+    [("01" * 15 + "00", 2, True), ("01" * 15 + "00", 3, False), ("ee" * 16, 2, False)],
+    ids=["recovered predecessor", "predecessor that went on", "unrecovered"],
+)
+def test_a_restored_cluster_does_not_pay_beside_books_that_it_lacks(
+    old: OldNode, monkeypatch: pytest.MonkeyPatch, writer: str, index: int, pays: bool
+) -> None:
+    restart_with(old, monkeypatch, StoredLedger(writer, history=StoredHistory(index, 0, 1)))
+    assert ("restore it again" not in refusal(old)) == pays
+
+
+def test_a_later_backup_stops_payouts_before_older_members_can_log_it(old: OldNode) -> None:
+    old.is_answered_by_another = False
+    old.later_backup = Successor("node-1/late.backup", 5000, LATER_BACKUP)
+    old.machine.rules = Rules.LATER_BACKUPS - 1
+    assert "a backup has later changes" in refusal(old)
+    assert old.machine.ledger.lineage.successor is None
+
+    old.machine.rules = Rules.LATER_BACKUPS
+    assert old.look() == ["superseded"]
+    assert "backups/node-1/late.backup`" in old.watch.problems()[0].fix
+    assert "a backup has later changes" in str(old.cluster.do("REWARD", "PAYOUT", "p", 0))

@@ -29,7 +29,6 @@ from super_node.web.views import login
 from super_node.web.visit import visit
 from tests.support.examples import sample
 from tests.support.local_network import LocalNetwork, local_network
-from tests.support.services import service
 from tests.support.visitors import Network, Visitor
 from tests.support.waiting import eventually
 from tests.web.browsing import NodeNetwork, network
@@ -389,13 +388,14 @@ def test_a_refused_upload_is_freed_without_the_garbage_collector(net: Network, p
         gc.enable()
 
 
-def test_a_web_url_without_users_causes_a_warning(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture
-) -> None:
-    with service() as proxy, network(tmp_path, web={"url": proxy.url(path="/fleet")}) as open_net:
-        assert "security.users_file" in caplog.text
-        assert main(["login-link", "olga", "--config", str(open_net.config)]) == 0
-        assert "security.users_file" in capsys.readouterr().err
+@pytest.mark.parametrize("email", ["max.two@example.org", ""])
+def test_a_second_invitation_takes_over_no_login(net: Network, email: str) -> None:
+    user = "max-" + ("mailed" if email else "linked")
+    people.add_staff(net.admin, user, "operator", f"{user}@example.org")
+    page = net.visitor("operator").send("/people", "Send", user=user, email=email, role="operator")
+    assert "already exists" in page.text
+    addresses = {person.user: person.email for person in people.read_people(net.admin).persons}
+    assert addresses[user] == f"{user}@example.org"
 
 
 def test_an_owner_whose_invitation_was_invalidated_is_not_called_uninvited(net: Network) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from fnmatch import fnmatch
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,8 +13,8 @@ import pytest
 from super_node.commands import COMMANDS, READ
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
-from super_node.raft.request import Request
 from super_node.security.permissions import User
+from super_node.security.users import Users
 from super_node.settings import Settings, WebSettings
 from super_node.web import app
 from super_node.web.pages import HttpRequest
@@ -140,12 +141,11 @@ def test_without_users_only_the_dashboard_needs_no_login(local: LocalNetwork) ->
             assert visitor.request(method, url, token).code == 401 or endpoint == "api.audit", url
 
 
-def test_without_users_a_proxys_visitors_need_a_login_once_an_owner_has_one(local: LocalNetwork) -> None:
+def test_without_users_a_proxys_visitors_need_a_login(local: LocalNetwork) -> None:
     visitor, _ = logged_in(with_owners(local), "nobody")
     proxied = {"X-Forwarded-For": "192.0.2.7"}
     visitor.headers = proxied
-    local.link("operator")
-    assert visitor.get("/o/ann").code == 200
+    assert visitor.get("/o/ann").code == 401
     ann = local.visitor(owner="ann")
     for method, url, endpoint in requests():
         if endpoint and method == "GET":
@@ -173,16 +173,18 @@ def test_without_users_a_proxys_visitors_need_a_login_once_an_owner_has_one(loca
 def test_a_proxy_is_told_from_a_direct_request(
     url: str, version: str, headers: dict[str, str], code: int
 ) -> None:
-    site = Site(
-        status, current_settings=lambda: Settings(web=WebSettings(url=url)), has_owner_logins=lambda: True
-    )
+    site = Site(status, current_settings=lambda: Settings(web=WebSettings(url=url)))
     assert app.Application(site).answer(HttpRequest("GET", "/status", headers, version=version)).code == code
 
 
-def test_a_node_that_learns_of_the_logins_during_a_request_withholds_the_page() -> None:
-    reads: list[Request] = []
-    site = Site(status, submit=lambda read: bool(reads.append(read)), has_owner_logins=lambda: bool(reads))
-    assert answer(site, "/api/v1/overview", x_forwarded_for="192.0.2.7").code == 401
+@pytest.mark.parametrize("default", ["off", "on nopass ~* &* +@all"])
+def test_a_proxys_visitor_is_neither_default_nor_the_user_of_its_certificate(
+    tmp_path: Path, default: str
+) -> None:
+    (tmp_path / "users.acl").write_text(f"user default {default}\nuser admin on ~* &* +@all\n")
+    site = Site(status, users=Users(str(tmp_path / "users.acl")))
+    assert answer(site, "/status", certificate="admin").code == 200
+    assert answer(site, "/status", certificate="admin", x_forwarded_for="192.0.2.7").code == 401
 
 
 def test_a_route_that_declares_no_permission_is_not_served(monkeypatch: pytest.MonkeyPatch) -> None:

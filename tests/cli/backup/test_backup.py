@@ -346,13 +346,14 @@ def test_it_keeps_the_newest_and_prints_nothing(
     assert load(Path(told["file"])).digest() == node.data.machine.digest()
 
 
-def test_a_backup_below_an_absent_mount_warns(
+def test_a_backup_below_an_absent_mount_is_refused(
     node: SnapshotNode, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fstab = tmp_path / "fstab"
     fstab.write_text(f"nas:/export {tmp_path}/nas nfs nofail 0 0\n")
     monkeypatch.setattr("super_node.runtime.mounts.FSTAB", fstab)
-    assert nightly(node, tmp_path / "nas/nightly") == 0
+    assert nightly(node, tmp_path / "nas/nightly") == 1
+    assert not (tmp_path / "nas").exists()
     assert f"{tmp_path}/nas is in /etc/fstab, but is not mounted" in capsys.readouterr().err
 
 

@@ -107,3 +107,10 @@ def test_without_mongodb_only_an_overrule_restores_the_older_books(
         lost.file, lost.settings, lambda _what, _total: None, lambda _more: None, (), overrule=True
     )
     assert restored.settings.was_superseded
+
+
+def test_the_list_of_a_left_out_payout_is_refused(tmp_path: Path, server: EmbeddedServer) -> None:
+    lost = returned(tmp_path, server, *INTERVAL, "REWARD PAYOUT again 0")
+    (tmp_path / "again.csv").write_text("follower,points\ngood,8\n")
+    with pytest.raises(RestoreError, match="restore without it"):
+        lost.restore(f"again={tmp_path / 'again.csv'}")

@@ -177,9 +177,11 @@ def test_one_confirmation_answers_the_rejection_of_a_debited_file(office: Office
     assert not advice(office, REJECT_FILE) and not review(office)
 
 
-def test_a_duplicate_is_listed_until_a_debit_is_surely_the_clusters_own(office: Office) -> None:
-    duplicate = replace(REJECT_FILE, outcome="duplicate", reason="DU01")
-    assert "payouts.own_ids" in advice(office, duplicate, DEBIT_FILE)
+def test_a_duplicate_is_listed_until_a_debit_is_surely_the_clusters_own() -> None:
+    older = own_ids.older_office()
+    debit = own_ids.pay(older)[0]
+    duplicate = replace(REJECT_FILE, file_id=debit.file_id, outcome="duplicate", reason="DU01")
+    assert "may have the same ids" in advice(own_ids.upgrade(older), duplicate, debit)
 
     new = own_ids.new_office("a")
     debit = own_ids.pay(new)[0]

@@ -26,11 +26,12 @@ from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import Settings
 from tests.cli.payouts.test_books import payments
 from tests.cli.payouts.test_period_payout import TURN_MS, Office
-from tests.cli.payouts.test_reconcile import BOB, EXPORTED, FILE, adjust, in_review, read
+from tests.cli.payouts.test_reconcile import EXPORTED, adjust, in_review, read
 from tests.operations.books_cluster import FragileCluster
 from tests.operations.test_books_model import SETTINGS
 from tests.support.local_cluster import IBAN, LocalCluster
 
+FILE, BOB = (identifier(ID_LENGTH, "first", detail) for detail in (1, "bob"))  # the plain ids
 PAID = {"ann": "paid", "bob": "paid"}
 
 
@@ -58,11 +59,6 @@ def upgrade(office: Office) -> Office:
     return office
 
 
-def switch(office: Office) -> Office:
-    assert office.run("settings", "set", "payouts.own_ids", "true").code == 0
-    return office
-
-
 def export(office: Office, name: str, *options: str) -> list[BankReport]:
     """Return the debits of a payout's file: the batch, and then each transfer."""
     file = Path("reissued.xml" if "--reissue" in options else "file.xml")
@@ -86,7 +82,7 @@ def pay(office: Office, name: str = "first") -> list[BankReport]:
 
 def test_no_cluster_takes_the_debits_of_another() -> None:
     offices = [new_office("a"), new_office("b"), upgrade(older_office())]
-    offices += [switch(upgrade(older_office(delay_ms))) for delay_ms in (DAY_MS, 2 * DAY_MS)]
+    offices += [upgrade(older_office(delay_ms)) for delay_ms in (DAY_MS, 2 * DAY_MS)]
     statements = [pay(office) for office in offices]
     for office, own in zip(offices, statements, strict=True):
         assert all(re.fullmatch("first-[0-9A-F]{16}", debit.payment_id or debit.file_id) for debit in own)
@@ -98,32 +94,37 @@ def test_no_cluster_takes_the_debits_of_another() -> None:
         assert payments(office, "first") == PAID
 
 
-def test_the_switch_changes_only_future_payouts() -> None:
-    office = upgrade(older_office())
+def test_the_upgrade_changes_only_future_payouts() -> None:
+    office = older_office()
     before = pay(office)
     assert (before[2].file_id, before[2].payment_id) == (FILE, BOB)
-    switch(office)
+    upgrade(office)
     assert export(office, "first") == before
     assert export(office, "first", "--reissue")[2].payment_id == BOB
 
     second = pay(office, "second")
     assert second[2].payment_id != identifier(ID_LENGTH, "second", "bob")
-    office.run("settings", "set", "payouts.own_ids", "false")
     reissued = export(office, "second", "--reissue")
     assert reissued[2].payment_id == second[2].payment_id and reissued[0].file_id != second[0].file_id
     assert len(read(office, reissued[0])["changes"]) == 2
 
 
-def test_the_switch_ends_the_warning_about_a_cluster_that_paid_earlier() -> None:
-    office = upgrade(older_office())
+def test_the_upgrade_ends_the_warning_about_a_cluster_that_paid_earlier() -> None:
+    office = older_office()
+    office.cluster.ok("~RULES", Rules.ONLY_OWN_IDS - 1)
     debit = replace(pay(new_office("b"))[2], date="2020-01-02")
     pay(office)
-    assert "payouts.own_ids" in read(office, debit)["unmatched"][0]["why"] and in_review(office)
-    assert not read(switch(office), debit)["unmatched"][0]["difference"] and not in_review(office)
+    assert read(office, debit)["unmatched"][0]["difference"] and in_review(office)
+    assert not read(upgrade(office), debit)["unmatched"][0]["difference"] and not in_review(office)
 
 
-def test_the_setting_waits_for_the_last_node() -> None:
-    assert pay(switch(older_office()))[2].payment_id == BOB
+def test_a_stored_setting_counts_until_the_last_node_is_upgraded() -> None:
+    cluster = LocalCluster(Rules.ONLY_OWN_IDS - 1, interval_ms=TURN_MS, ban_threshold=1000)
+    cluster.ok("~LINEAGE", "a")
+    cluster.ok("SETTINGS", "SET", "payouts.own_ids", "false")
+    office = Office(Path.cwd(), cluster)
+    assert pay(office)[2].payment_id == BOB
+    assert pay(upgrade(office), "second")[2].payment_id != identifier(ID_LENGTH, "second", "bob")
 
 
 def test_a_paypal_file_has_the_ids_of_the_books() -> None:
@@ -199,7 +200,7 @@ def lose_payout(origin: str, name: str = "first") -> tuple[Office, list[BankRepo
     period = office.day()
     backup = [*office.cluster.machine.dump()]
     if origin != "new":
-        switch(upgrade(office))
+        upgrade(office)
     debits = export(office, name, "--period", period)
     Path("list.csv").write_text(office.run("payout", name, "--csv").out)
     office.cluster.machine = Machine.load("test", backup)
@@ -210,7 +211,7 @@ def lose_payout(origin: str, name: str = "first") -> tuple[Office, list[BankRepo
 @pytest.mark.parametrize(("name", "owners"), [("first", ["bob"]), ("a-name-that-each-format-cuts", [])])
 def test_only_the_own_payout_counts_as_lost(origin: str, name: str, owners: list[str]) -> None:
     office, debits = lose_payout(origin, name)
-    switch(upgrade(office))
+    upgrade(office)
     read(office, *pay(new_office("b"), name), *pay(older_office(), name))
     assert in_review(office) == []
     read(office, replace(debits[2], payment_id=debits[2].payment_id.upper()))
@@ -225,26 +226,25 @@ def test_a_payout_from_its_list_takes_its_bookings(origin: str) -> None:
     upgrade(office)
     statement = (*debits[1:], replace(debits[2], outcome="returned"))
     result = read(office, *statement)
-    assert not result["unmatched"] and bool(result["warnings"]) == (origin != "new")
+    assert not result["unmatched"] and not result["warnings"]
     assert payments(office, "first") == {"ann": "paid", "bob": "returned"}
-    assert not read(switch(office), *statement)["warnings"]
 
 
 def test_a_lost_payout_that_is_made_again_with_plain_ids_takes_its_debit() -> None:
     office, debits = lose_payout("before the upgrade")
-    read(upgrade(office), debits[2])
+    office.cluster.ok("~RULES", Rules.ONLY_OWN_IDS - 1)
+    read(office, debits[2])
     adjust(office, "bob", "200")
     office.pay("first", "--owed")
     assert in_review(office) == [["bob"]]
     assert read(office, debits[2])["changes"] and in_review(office) == []
 
 
-def test_mongodb_restores_the_switch_and_the_ids(server: EmbeddedServer) -> None:
+def test_mongodb_restores_the_ids(server: EmbeddedServer) -> None:
     client: MongoClient[Any]
     with MongoClient(server.uri) as client:
         cluster = FragileCluster(Rules.BANK_BOOKINGS, server.uri, client)
         cluster.ok("~RULES", NEWEST)
-        cluster.ok("SETTINGS", "SET", "payouts.own_ids", "true")
         cluster.ok("OWNER", "SET", "bob", "ACCOUNT", IBAN)
         cluster.ask("MONEY", "ADJUST", "bob", "200.00", "EUR", "earned", "1")
         pay_owed(cluster, SETTINGS, "first")

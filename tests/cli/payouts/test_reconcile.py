@@ -21,11 +21,20 @@ from super_node.machine.machine import Machine
 from super_node.operations.payouts.concerns.bank import overpayments, unsettled
 from super_node.pay.bank_reports import BankReply, BankReport
 from tests.cli.payouts.test_books import balances, payments, shown
-from tests.cli.payouts.test_period_payout import Office
+from tests.cli.payouts.test_period_payout import TURN_MS, Office
 from tests.cli.payouts.test_period_payout import office as office
-from tests.support.local_cluster import OTHER_IBAN
+from tests.support.local_cluster import OTHER_IBAN, LocalCluster
 
-FILE, BOB = (identifier(ID_LENGTH, "first", each) for each in (1, "bob"))
+
+def _seed() -> str:
+    """Return the seed of the office's ids, which follows from the start of its first period."""
+    cluster = LocalCluster(interval_ms=TURN_MS)
+    cluster.begin_periods()
+    return LedgerClient(cluster).money.ids().seed
+
+
+SEED = _seed()
+FILE, BOB = (identifier(ID_LENGTH, "first", each, SEED) for each in (1, "bob"))
 DEBIT_BOB = BankReport(outcome="debited", payment_id=BOB, amount="200.00", currency="EUR")
 RETURN_BOB = BankReport(outcome="returned", payment_id=BOB, amount="200", currency="EUR", reason="AC04")
 REJECT_BOB = BankReport(outcome="rejected", payment_id=BOB, reason="AC01")
@@ -278,9 +287,9 @@ def test_another_file_is_refused_by_name(office: Office, content: str | None) ->
 
 # --- A payout that a restore has lost
 
-LOST = on("2020-01-02", replace(DEBIT_BOB, payment_id=identifier(ID_LENGTH, "lost", "bob")))
+LOST = on("2020-01-02", replace(DEBIT_BOB, payment_id=identifier(ID_LENGTH, "lost", "bob", SEED)))
 LOST_RETURN = on("2020-01-06", replace(LOST, outcome="returned"))
-RENAMED = replace(LOST, payment_id=identifier(ID_LENGTH, "lost_1", "bob"))  # the id lacks the exact name
+RENAMED = replace(LOST, payment_id=identifier(ID_LENGTH, "lost_1", "bob", SEED))  # it lacks the exact name
 
 
 def adjust(office: Office, owner: str, amount: str) -> None:
@@ -302,7 +311,7 @@ def in_review(office: Office) -> list[list[str]]:
         (replace(LOST, payment_id=LOST.payment_id.upper(), amount="200"), ["bob"]),
         (replace(RENAMED, account=OTHER_IBAN), ["bob"]),
         (RENAMED, []),
-        (replace(LOST, payment_id="", file_id=identifier(ID_LENGTH, "lost", 1), whole_file=True), []),
+        (replace(LOST, payment_id="", file_id=identifier(ID_LENGTH, "lost", 1, SEED), whole_file=True), []),
     ],
 )
 def test_a_lost_debit_is_in_the_review_until_it_is_deducted(

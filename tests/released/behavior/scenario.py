@@ -33,7 +33,6 @@ from typing import NamedTuple
 import yaml
 
 from tests.released.behavior.results import Result, describe_file, select_fields
-from tests.released.write import has_own_ids
 from tests.support.ports import absent_mongodb, free_ports
 
 HERE = Path(__file__).parent
@@ -81,10 +80,6 @@ def run(
             installation.unpack(archive)
             del steps[: [*scenario.steps.values()].index(UPGRADE) + 1]
         installation.start()
-        is_new_cluster = is_recording or not archive
-        if is_new_cluster and has_own_ids(checkout) and scenario.runs_on("0.11.0"):
-            # Own ids are random, and these scenarios name or compare the ids of older releases.
-            installation.run_command("settings set payouts.own_ids false")
         for label, line in steps:
             match shlex.split(line):
                 case ["until", day, *down]:

@@ -18,11 +18,10 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from super_node.clients import attribution, costs, logins
+from super_node.clients import attribution, costs, logins, paying
 from super_node.clients.cluster_commands import counts_keys
 from super_node.clients.connection import Connection
-from super_node.commands import OK, Arguments, Command, Error, Reach, lookup
-from super_node.ledger.lineage import PAYING_COMMANDS
+from super_node.commands import OK, Arguments, Command, Error, Reach
 from super_node.raft.request import Request
 
 _TOPOLOGY_COMMANDS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
@@ -58,18 +57,13 @@ def need_of(connection: Connection, command: Command, arguments: Arguments) -> N
         connection, command, arguments
     ):
         return Need.MUST
-    if _may_pay(command, arguments) and connection.server.backend.why_not_paying():
+    if paying.why_not_paid(connection, command, arguments):
         return Need.MUST  # the refusal may rest on a log that is not applied yet
     if not logins.depends_on_users(connection, command, arguments):
         return None
     if command.name in logins.ABOUT_ALL_USERS and not connection.user.rules_hash:
         return Need.TRY  # a user from this node's own users file may list the users without a quorum
     return Need.MUST
-
-
-def _may_pay(command: Command, arguments: Arguments) -> bool:
-    inner = lookup(arguments[3:]) if command.reach is Reach.COMMAND else command  # ONCE wraps a command
-    return isinstance(inner, Command) and inner.name in PAYING_COMMANDS
 
 
 def request(connection: Connection, briefly: bool) -> Request:

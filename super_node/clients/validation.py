@@ -17,14 +17,13 @@ import logging
 from collections.abc import Callable
 
 from super_node.checks.jsonpath import compile_path
-from super_node.clients import accounts
+from super_node.clients import accounts, paying
 from super_node.clients.connection import Connection
 from super_node.commands import COMMANDS, Arguments, Command, Error, Reach, RefusedError, lookup
 from super_node.ledger import arguments as ledger_arguments
 from super_node.ledger.enrollment import roster
 from super_node.ledger.enrollment.account_syntax import OTHER, parse_account
 from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS, OwnerField, parse_details
-from super_node.ledger.lineage import PAYING_COMMANDS
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_parser import MAX_WORDS_8, SCHEMES_9, parse_check, parse_check_8
 from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
@@ -58,7 +57,7 @@ def why_not_logged(connection: Connection, command: Command, arguments: Argument
         command = inner
         arguments = arguments[3:]
 
-    if command.name in PAYING_COMMANDS and (error := connection.server.backend.why_not_paying()):
+    if error := paying.why_not_paid(connection, command, arguments):
         return error
 
     verify = _VERIFIERS.get(command.name)

@@ -47,11 +47,6 @@ REFUSED_COMMANDS = frozenset((
     b"REWARD PAID", b"REWARD SETTLE", b"NODE INVITE", b"NOTICE LIST",
     b"MONEY SENT", b"REWARD SENT",
 ))  # fmt: skip
-# A node that has started refuses these commands until it has searched for a later history.
-PAYING_COMMANDS = frozenset((
-    b"REWARD START", b"REWARD PAYOUT", b"REWARD CLAIM", b"PERIOD START", b"PERIOD OVERRIDE", b"PERIOD COMMIT",
-    b"MONEY OWED", b"MONEY PREPARE", b"MONEY EXPORT", b"MONEY REPEAT",
-))  # fmt: skip
 
 
 class Successor(msgspec.Struct, frozen=True):

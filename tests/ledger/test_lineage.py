@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from super_node.commands import COMMANDS, Error
 from super_node.ledger.lineage import AT_WEB_URL, REFUSED_COMMANDS, Lineage, Successor
+from super_node.runtime.asking import ClusterError
 from tests.support.local_cluster import IBAN, LocalCluster
 from tests.support.local_network import LocalNetwork
 
@@ -154,3 +156,26 @@ def test_the_cluster_that_takes_over_is_the_later_one_even_if_its_clock_is_behin
     superseded = Lineage("secret", restored_at=500, successor=Successor(NEW, 900, AT_WEB_URL))
     assert superseded.taken_over(100) == Lineage("secret", restored_at=901)
     assert superseded.taken_over(2000).restored_at == 2000
+
+
+def test_a_node_that_must_not_pay_yet_answers_only_retries(local: LocalNetwork, period: str) -> None:
+    claim = ("REWARD", "CLAIM", "roof", "1", "first")
+    accepted = local.admin.ask(*claim)
+    assert local.run("payout", "first", "--period", period).code == 0
+    local.cluster.do("MONEY", "ADJUST", "ann", "5", "EUR", "bonus", "1")
+
+    with mock.patch(
+        "tests.support.local_network._Node.why_not_paying", return_value=Error("ERR not compared")
+    ):
+        assert local.admin.ask(*claim) == accepted
+        assert local.run("payout", "first", "--json").code == 0
+        file = local.config.with_name("first.xml")
+        for options in (("first", "--sepa", file), ("second", "--owed")):
+            assert "not compared" in local.run("payout", *options).err
+        for command in (
+            ("REWARD", "CLAIM", "roof", "1", "second"),
+            ("ONCE", "s", "1", "REWARD", "PAYOUT", "p", "0"),
+        ):
+            with pytest.raises(ClusterError, match="not compared"):
+                local.admin.ask(*command)
+    assert list(local.cluster.machine.ledger.payouts) == ["first"] and not file.exists()

@@ -1,31 +1,23 @@
-"""Warns of what a correction overrides, and of the pay that it leaves with a wrong first owner.
+"""Names what a correction overrides, and refuses one that leaves pay with a wrong first owner.
 
 `entries` is always the audit trail since the correction's start, oldest first.
 """
 
 from __future__ import annotations
 
-import shlex
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.correction_replies import audited_corrections
 from super_node.ledger.money.corrections import CorrectedValues
-from super_node.ledger.money.journal import as_decimal
-from super_node.ledger.money.journal_kinds import JournalAction
-from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.service_changes import corrected_value, first_batch, old_and_new
 from super_node.operations.service_history import term_change
-from super_node.pay.currency_units import display
-from super_node.runtime.asking import Asker, NoPermissionError
-from super_node.runtime.wording import moment_label, owner_label, period_label, service_label, worded
+from super_node.runtime.asking import ClusterError
+from super_node.runtime.wording import moment_label, owner_label, period_label, service_label
 
 _MAX_SHOWN = 10  # in a sentence
 
@@ -118,34 +110,32 @@ def new_first_owners(roster: Roster, values: ValuesByService) -> Iterator[str]:
         yield f"{text}: {abridged(names)}"
 
 
-def replaced_first_owners(
-    cluster: Asker,
-    entries: Sequence[ListedAuditEntry],
-    values: ValuesByService,
-    span: Span,
-    unpaid: Sequence[ListedPeriod],
-) -> Iterator[str]:
-    """Yield what stays with first owners whom a correction replaces. unpaid: newest first."""
-    namings = []
+def require_whole_first_tenure(
+    entries: Sequence[ListedAuditEntry], values: ValuesByService, span: Span, unpaid: Sequence[ListedPeriod]
+) -> None:
+    """Raise ClusterError if a correction replaces a first owner, who would keep the earlier unpaid time.
+
+    unpaid: newest first."""
+    first_period = _earliest_correctable(unpaid, span[0])
+    if first_period is None or first_period.begins_at >= span[0]:
+        return
+
     added = set()
+    services = []
     for entry in entries:
         if entry.follower not in values or not span[0] <= entry.at < span[1]:
             continue
         if entry.action == AuditAction.ADD:
             added.add(entry.follower)
-        if entry.action == AuditAction.OWNER and not entry.old:
+        if entry.action == AuditAction.OWNER and not entry.old and entry.follower not in added:
             right_owner = values[entry.follower or ""].owner
             if right_owner and right_owner != entry.new:
-                namings.append(entry)
+                services.append(entry.follower or "")
 
-    yield from _kept_balances(cluster, namings, values)
-
-    older = [entry.follower or "" for entry in namings if entry.follower not in added]
-    first_period = _earliest_correctable(unpaid, span[0])
-    if older and first_period and first_period.begins_at < span[0]:
-        yield (
-            f"the wrong first owner keeps the pay from before {moment_label(span[0])}, when these services "
-            f"had no owner: {abridged(older, service_label)}. To move it too, correct "
+    if services:
+        raise ClusterError(
+            f"the wrong first owner would keep the pay from before {moment_label(span[0])}, when these "
+            f"services had no owner: {abridged(services, service_label)}. Correct "
             f"{period_label(first_period.name)} from its start, and onward"
         )
 
@@ -158,36 +148,3 @@ def _earliest_correctable(unpaid: Sequence[ListedPeriod], at_ms: int) -> ListedP
             earliest = period
             at_ms = period.begins_at
     return earliest
-
-
-def _kept_balances(
-    cluster: Asker, namings: Sequence[ListedAuditEntry], values: ValuesByService
-) -> Iterator[str]:
-    """A correction moves no balance. Only the books know how much has passed to a first owner."""
-    for naming in namings:
-        service = naming.follower or ""
-        wrong_owner = naming.new
-        right_owner = values[service].owner or ""
-        for currency, amount in _passed_balances(cluster, naming).items():
-            command = ["money", "move", wrong_owner, right_owner, "--amount", amount, "--currency", currency]
-            command += ["--id", f"first-owner-{naming.serial}-{currency}", "--reason", "wrong first owner"]
-            fix = worded(
-                f"run `{shlex.join(command)}`",
-                page=f"deduct it, and add a bonus for {owner_label(right_owner)}",
-            )
-            yield (
-                f"the balance of {display(amount, currency)} that {service_label(service)} earned without an "
-                f"owner has passed to {owner_label(wrong_owner)}, and a correction does not move it. "
-                f"If it is still there, {fix}"
-            )
-
-
-def _passed_balances(cluster: Asker, naming: ListedAuditEntry) -> dict[str, str]:
-    """Return by currency what has passed from a service's own balance to an owner since it got that owner."""
-    units = Counter[tuple[str, int]]()
-    with suppress(NoPermissionError):
-        for transaction, entry in LedgerClient(cluster).money.all_entries(f"{UNOWNED}{naming.follower}"):
-            is_automatic = transaction.action == JournalAction.MOVE and not transaction.key
-            if is_automatic and transaction.at >= naming.at:
-                units[transaction.currency, transaction.decimals] -= entry.owed_units
-    return {currency: as_decimal(total, decimals) for (currency, decimals), total in (+units).items()}

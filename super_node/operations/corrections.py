@@ -20,7 +20,7 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import correct_command, excuse_command
 from super_node.ledger_client.section import CommandWords
-from super_node.operations.correction_warnings import new_first_owners, overridden, replaced_first_owners
+from super_node.operations.correction_warnings import new_first_owners, overridden, require_whole_first_tenure
 from super_node.operations.effects import Preview, for_programs
 from super_node.operations.fleet.forecast import later_periods, with_expected
 from super_node.operations.fleet.maintenance import services_of
@@ -164,9 +164,9 @@ def preview_backdated(
     outlook = preview_commands(cluster, roster, commands, None, progress)
 
     entries, _ = read_audit(cluster, span[0])
+    require_whole_first_tenure(entries, values, span, unpaid_periods(cluster))
     groups = {service: corrected.group for service, corrected in values.items()}
     warnings = list(overridden(entries, values, span, has_start=correction.begin > 0))
-    warnings += replaced_first_owners(cluster, entries, values, span, unpaid_periods(cluster))
     warnings += mismatched_excuses(entries, groups, span)
     free_in_steps(entries)
     return Outlook(outlook.previews, warnings + outlook.warnings)

@@ -11,8 +11,9 @@ from contextlib import suppress
 from itertools import chain
 from typing import NamedTuple
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from msgspec.structs import replace
+
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry, ListedFollower
 from super_node.ledger.field_types import LAST_MS, Spans
 from super_node.ledger.measurement.uptime import without
 from super_node.ledger.money.correction_replies import FollowerCorrection
@@ -27,9 +28,10 @@ from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
-from super_node.operations.service_changes import corrected_value
-from super_node.operations.service_history import SAME_ACT_MS
-from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError, OldRulesError
+from super_node.operations.service_changes import can_be_corrected
+from super_node.operations.service_history import SAME_ACT_MS, histories_of, term_change
+from super_node.operations.undo_changes import UndoPlan
+from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError, OldRulesError
 from super_node.runtime.formatting import short_duration
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
@@ -39,7 +41,6 @@ from super_node.runtime.wording import (
     payout_label,
     period_label,
     service_label,
-    worded,
 )
 
 
@@ -127,10 +128,18 @@ def _combined(rows: Sequence[FollowerCorrection]) -> ExcuseOrCorrection:
     )
 
 
+def _is_undo_in_force(record: Correction) -> bool:
+    return record.is_undo and not record.withdrawal
+
+
 def list_corrections(cluster: Asker) -> list[ExcuseOrCorrection]:
     """Return the corrections and excuses that no payout includes yet, newest first."""
     groups: dict[tuple[str, bool], list[FollowerCorrection]] = defaultdict(list)
-    for row in LedgerClient(cluster).fleet.all_corrections():
+    rows = list(LedgerClient(cluster).fleet.all_corrections())
+    undone_at = {(row.follower, row.record.begins_at) for row in rows if _is_undo_in_force(row.record)}
+    for row in rows:
+        if (row.follower, row.record.at) in undone_at:  # an undo has reset its settings: see _commands
+            row = replace(row, record=replace(row.record, replaced=None))
         groups[row.record.id, row.can_be_withdrawn].append(row)
     return sorted(map(_combined, groups.values()), key=lambda listed: -listed.first.at)
 
@@ -186,9 +195,10 @@ def withdraw(
     progress: Progress = quiet,
 ) -> None:
     """Withdraw all that no payout includes, and end the maintenance that continues an excuse."""
+    commands = _commands(cluster, listed, reason, onward=onward)
     if _continues_as_window(cluster, listed):
         LedgerClient(cluster).fleet.cancel(listed.first.id)
-    send(cluster, list(chain.from_iterable(listed.commands(reason, onward=onward).values())), progress)
+    send(cluster, list(chain.from_iterable(commands.values())), progress)
 
 
 def _continues_as_window(cluster: Asker, listed: ExcuseOrCorrection) -> bool:
@@ -208,7 +218,7 @@ def preview_withdrawal(
     progress: Progress = quiet,
 ) -> Outlook:
     """Return who gains and loses by a withdrawal. The warnings name all that stays."""
-    commands = listed.commands("preview", onward=onward)
+    commands = _commands(cluster, listed, "preview", onward=onward)
     warnings = _paid_parts(cluster, listed, onward=onward)
     if not commands and not any(record.withdrawal for record in listed.records.values()):
         raise NotFoundError(f"a payout already includes {listed.first.id!r}: {'; '.join(warnings)}")
@@ -220,8 +230,6 @@ def preview_withdrawal(
     if commands and listed.kind == WithdrawnKind.ADJUSTMENT:
         warnings.append("these points stay in the balance, but their period pays no money for them")
     warnings += _remaining_settings(roster, listed, onward=onward)
-    if onward and listed.keeps_settings:
-        warnings += _repeated_settings(cluster, listed)
     if commands and listed.first.is_undo:
         warnings += _after_an_undo(cluster, roster, listed)
 
@@ -255,7 +263,8 @@ def _paid_parts(cluster: Asker, listed: ExcuseOrCorrection, *, onward: bool) -> 
 
 
 def _remaining_settings(roster: Roster, listed: ExcuseOrCorrection, *, onward: bool) -> list[str]:
-    """Return a warning about the values that the correction has set from then on, and that still hold."""
+    """Raise ClusterError if a correction's values would stay without `onward`. Return a warning about those
+    of a correction from before Rules.FULL_WITHDRAWALS, whose former values are not on record."""
     settings = []
     for service_id, record in listed.records.items():
         service = roster.followers.get(service_id)
@@ -267,10 +276,12 @@ def _remaining_settings(roster: Roster, listed: ExcuseOrCorrection, *, onward: b
     if not settings:
         return []
 
-    fix = "To change them, enter a new correction"
-    if listed.has_settings:
-        fix = "To undo them too, " + worded("withdraw it with --onward", page="choose “Undo them too”")
     since = moment_label(listed.first.at)
+    if listed.has_settings and not onward:
+        raise ClusterError(
+            f"these values would still be paid from {since} on: {abbreviated(settings)}. Add --onward"
+        )
+    fix = "To change them, enter a new correction"
     return [f"these settings stay, and are paid from {since} on: {abbreviated(settings)}. {fix}"]
 
 
@@ -284,27 +295,52 @@ def _still_in_force(values: CorrectedValues, service: ListedFollower) -> Correct
     )
 
 
-def _repeated_settings(cluster: Asker, listed: ExcuseOrCorrection) -> list[str]:
-    """Return a warning if somebody has set a corrected value again. The ledger cannot tell the two apart."""
-    entries, _ = read_audit(cluster, listed.first.at)
-    by_correction = {
-        entry.at for entry in entries if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW)
-    }
-    repeated = []
+def _commands(
+    cluster: Asker, listed: ExcuseOrCorrection, reason: str, *, onward: bool
+) -> dict[str, list[CommandWords]]:
+    """Return the commands of a withdrawal by service.
+
+    FLEET REVERT cannot tell a correction's value from the same value that was set again later. Such a
+    service gets an undo instead, which ends at the next change."""
+    commands = listed.commands(reason, onward=onward)
+    own_changes = _changes_before_repeats(cluster, listed) if onward and listed.keeps_settings else []
+    if not own_changes:
+        return commands
+
+    without_settings = listed.commands(reason, onward=False)
+    undos = UndoPlan(cluster, own_changes).commands(f"undo-{own_changes[0].serial}", reason)
+    for service in {change.follower or "" for change in own_changes}:
+        commands[service] = without_settings.get(service, []) + undos.get(service, [])
+    return {service: sequence for service, sequence in commands.items() if sequence}
+
+
+def _changes_before_repeats(cluster: Asker, listed: ExcuseOrCorrection) -> list[ListedAuditEntry]:
+    """Return the changes that a correction has made to the services that got one of its values again."""
+    entries, _ = read_audit(cluster, 0)
+    histories = histories_of(entries, listed.records)
+    own_changes = []
+    repeated = set()
     for entry in entries:
         record = listed.records.get(entry.follower or "")
-        if record is None or record.values is None or entry.at <= record.at or entry.at in by_correction:
+        change = term_change(entry)
+        if not (record and record.values and change) or record.reversal or entry.at < record.at:
             continue
-        is_enrolled_again = record.values.enrolled and entry.action == AuditAction.ENROLL
-        if is_enrolled_again or corrected_value(record.values, entry) == (entry.new or ""):
-            repeated.append(
-                f"{service_label(entry.follower or '')} by {entry.user} on {moment_label(entry.at)}"
-            )
+
+        history = histories[entry.follower or ""]
+        is_same_value = change.new == getattr(record.values, change.term) and change.new is not False
+        if is_same_value and entry.at == record.at:
+            own_changes.append(entry)
+        elif is_same_value and not history.is_by_correction(change) and history.has_effect(change):
+            repeated.add(entry.follower)
     free_in_steps(entries)
 
-    if not repeated:
-        return []
-    return [f"this also undoes later changes to the same values: {abbreviated(repeated)}"]
+    own_changes = [entry for entry in own_changes if entry.follower in repeated]
+    if first_owners := [entry.follower or "" for entry in own_changes if not can_be_corrected(entry)]:
+        raise ClusterError(
+            f"these services were changed again since they got this owner: "
+            f"{abridged(first_owners, service_label)}. First undo those changes on the page Corrections"
+        )
+    return own_changes
 
 
 def _after_an_undo(cluster: Asker, roster: Roster, listed: ExcuseOrCorrection) -> list[str]:
@@ -320,7 +356,7 @@ def _after_an_undo(cluster: Asker, roster: Roster, listed: ExcuseOrCorrection) -
         is_later = (
             row.follower in listed.records and row.record.at > listed.records[row.follower].at + SAME_ACT_MS
         )
-        if is_later and row.record.is_undo and not row.record.withdrawal:
+        if is_later and _is_undo_in_force(row.record):
             continued[row.follower] = service_label(row.follower)
 
     warnings = []

@@ -152,6 +152,8 @@ class Rules(IntEnum):
     UNDONE_CHANGES = 13  # FLEET CORRECT has UNDO, and divides retired time among its owners
     AUDITED_POLICY = 13  # the audit trail records a change of the reward policy
 
+    OWN_ACCOUNTS = 14  # an owner gets another owner's account only with SHARED
+    CORRECTED_HEIRS = 14  # a corrected owner gets the balance that has passed from a service without an owner
     SOLD_LOGINS = 14  # a transfer ends the login of the service's access file
     OWN_LOGINS = 14  # LOGIN ADD does not give an existing login to a new user's address
     LATER_BACKUPS = 14  # a cluster stops paying if a backup has its later history

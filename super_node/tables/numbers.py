@@ -35,8 +35,8 @@ def _thousands(texts: set[str], separator: str, whole: bool) -> str:
     marks = {decimal_mark(text) for text in texts} - {""}
     if marks:
         return "".join({".", ","} - marks)
-    if separator in (",", ""):
+    if separator == ",":
         return ","
-    # Semicolons and tabs are also written where the comma is the decimal mark. A column of whole numbers that
-    # shows three decimals has them in every cell.
+    # Semicolons, tabs and workbooks are also written where the comma is the decimal mark. A column of whole
+    # numbers that shows three decimals has them in every cell.
     return ".," if whole and not all(text.endswith((".000", ",000")) for text in texts) else ""

@@ -68,8 +68,7 @@ def _of_corrections(entries: Sequence[ListedAuditEntry]) -> Iterator[tuple[int, 
     for entry in entries:
         listed = in_force.get(entry.new["id"])
         if listed and (not entry.follower or entry.follower in listed.records):
-            onward = 1 if listed.has_settings else None
-            url = url_for("corrections.withdraw", id=listed.first.id, service=entry.follower, onward=onward)
+            url = url_for("corrections.withdraw", id=listed.first.id, service=entry.follower)
             yield entry.serial, Undo(url)
 
 

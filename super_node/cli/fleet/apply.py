@@ -19,6 +19,7 @@ from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.browser_conflicts import Overwrite
+from super_node.operations.fleet.handover import OwnerAnswers
 from super_node.operations.fleet.planning import FleetPlan
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
@@ -63,13 +64,14 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help="the encoding of a CSV file that is not Unicode, such as windows-1250",
     )
-    parser.add_argument(
-        "--allow-shared",
-        action="append",
-        default=[],
-        metavar="OWNER",
-        help="let this owner share an account or email address with a service's former owner (repeatable)",
-    )
+    for option, meaning in (
+        ("--renamed-to", "this is the new name of the owner whom it replaces, who keeps all pay"),
+        ("--sold-to", "this new owner has bought the services of the owner whom it replaces"),
+        ("--allow-shared", "this owner may get another owner's account, or the seller's other details"),
+    ):
+        parser.add_argument(
+            option, action="append", default=[], metavar="OWNER", help=f"{meaning} (repeatable)"
+        )
     parser.add_argument(
         "--browser-changes",
         choices=("keep", "overwrite"),
@@ -159,7 +161,7 @@ def _dry_run(
             settings,
             sheet,
             prune=options.prune,
-            sharing=options.allow_shared,
+            answers=_answers(options),
             overwrite=_overwrite(options),
             correction=_correction(options, cluster),
             progress=bar,
@@ -191,7 +193,7 @@ def _apply(
                 settings,
                 sheet,
                 prune=options.prune,
-                sharing=options.allow_shared,
+                answers=_answers(options),
                 overwrite=_overwrite(options),
                 correction=_correction(options, cluster),
                 progress=progress,
@@ -213,6 +215,10 @@ def _correction(options: argparse.Namespace, cluster: BatchAsker) -> CorrectionR
     return CorrectionRequest(
         f"sheet-{secrets.token_hex(6)}", find_period(cluster, period).name, reason, start_of(options)
     )
+
+
+def _answers(options: argparse.Namespace) -> OwnerAnswers:
+    return OwnerAnswers(options.renamed_to, options.sold_to, options.allow_shared)
 
 
 def _overwrite(options: argparse.Namespace) -> Overwrite:

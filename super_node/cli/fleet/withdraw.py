@@ -54,8 +54,7 @@ def run(options: argparse.Namespace) -> int:
             if not options.dry_run:
                 withdrawals.withdraw(cluster, listed, options.reason, onward=options.onward, progress=bar)
 
-    is_partial = listed.final or (listed.keeps_settings and not options.onward)
-    extent = " in part: the warnings name what stays" if is_partial and outlook.warnings else ""
+    extent = " in part: the warnings name what stays" if listed.final and outlook.warnings else ""
     print_outcome(options, options.record, outlook, f"{options.record} is undone{extent}.")
     return 0
 

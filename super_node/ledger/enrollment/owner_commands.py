@@ -18,7 +18,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
-from super_node.ledger.enrollment.owner_fields import OwnerField, parse_details
+from super_node.ledger.enrollment.owner_fields import OwnerField, ends_with_shared, parse_details
 from super_node.ledger.enrollment.owner_replies import ListedOwner, OwnerListPage
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.field_types import DAY_MS
@@ -50,11 +50,26 @@ def _newer_options() -> str:
     "OWNER SET owner [NAME text] [EMAIL address] [ACCOUNT account]",
     WRITE,
     help="Creates an owner, or changes the given fields; an empty value clears a field. "
-    f"Also takes {_newer_options()}",
+    f"Also takes {_newer_options()}. Another owner's account requires SHARED at the end",
 )
 def set_details(ledger: Ledger, context: Context, owner_id: OwnerId, *raw_options: bytes) -> Reply:
-    change_owner(ledger, context, owner_id, parse_details(raw_options, context.rules))
+    details = parse_details(raw_options, context.rules)
+    is_confirmed = ends_with_shared(raw_options) or context.actor.in_browser  # a form asks by itself
+    if not is_confirmed and (other := other_holder(ledger, context, owner_id, details)):
+        raise RefusedError(
+            f"ERR the owner {other} has this account: give {owner_id} their own account, or add SHARED"
+        )
+    change_owner(ledger, context, owner_id, details)
     return OK
+
+
+def other_holder(ledger: Ledger, context: Context, owner_id: str, details: Mapping[OwnerField, str]) -> str:
+    """Return the owner who has the account that these details would newly give to another owner; or ""."""
+    account = details.get(OwnerField.ACCOUNT, "").lower()
+    current = ledger.owners.get(owner_id) or Owner(owner_id)
+    if context.rules < Rules.OWN_ACCOUNTS or account in ("", current.account.lower()):
+        return ""
+    return next((owner.id for owner in ledger.owners.values() if owner.account.lower() == account), "")
 
 
 def change_owner(ledger: Ledger, context: Context, owner_id: str, details: Mapping[OwnerField, str]) -> None:

@@ -142,8 +142,16 @@ def _fields_by_name(rules: int) -> dict[str, OwnerField]:
     return {field.value: field for field in OwnerField if field.since <= max(rules, Rules.OWNERS)}
 
 
+def ends_with_shared(raw_options: Sequence[bytes]) -> bool:
+    """Return whether SHARED follows the options of OWNER SET, all of which have one value."""
+    return len(raw_options) % 2 == 1 and raw_options[-1].upper() == b"SHARED"
+
+
 def parse_details(raw_options: Sequence[bytes], rules: int = NEWEST) -> dict[OwnerField, str]:
     """Return the options of OWNER SET in their order, which the audit trail keeps. Raises RefusedError."""
+    if rules >= Rules.OWN_ACCOUNTS and ends_with_shared(raw_options):
+        raw_options = raw_options[:-1]
+
     fields = _fields_by_name(rules)
     details = {}
     for name, raw in arguments.options(raw_options, fields).items():

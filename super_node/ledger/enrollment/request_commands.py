@@ -278,6 +278,12 @@ def _carry_out(ledger: Ledger, context: Context, request: OwnerRequest) -> None:
             OwnerField.ACCOUNT: OwnerField.ACCOUNT.parse(request.value.encode(), context.rules),
             OwnerField.HOLDER: OwnerField.HOLDER.parse(request.holder.encode(), context.rules),
         }
+        # This is no `obstacle`, which would tell the owner about another owner's account.
+        if other := owner_commands.other_holder(ledger, context, request.owner, details):
+            raise RefusedError(
+                f"ERR the owner {other} has this account: if both use it, first give {request.owner} the "
+                "account and its holder, in the owner's form or with OWNER SET and SHARED"
+            )
         owner_commands.change_owner(ledger, context, request.owner, details)
     else:
         check = ledger.terms.of(request.follower).check

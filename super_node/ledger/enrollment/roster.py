@@ -334,5 +334,8 @@ def apply(ledger: Ledger, context: Context, run: bytes, *inner_command: bytes) -
     if held.until < context.at_ms + RENEWED_MS:
         ledger.fleet_lease = Lease(held.run, held.generation, context.at_ms + RENEWED_MS)
 
+    # The file's plan has compared all accounts, and may swap two of them.
+    if inner.name == b"OWNER SET" and context.rules >= Rules.OWN_ACCOUNTS and len(inner_command) % 2 == 1:
+        inner_command += (b"SHARED",)
     reply: Reply = inner.function(ledger, context.with_origin(in_browser=False), list(inner_command))
     return reply

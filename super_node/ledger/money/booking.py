@@ -16,6 +16,7 @@ from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.money import journal, own_ids
 from super_node.ledger.money.approval import account_of, require_approval
 from super_node.ledger.money.books import BookedPayment, PayoutBook
+from super_node.ledger.money.corrected_figures import owner_with
 from super_node.ledger.money.journal import (
     ENTRIES_A_PAGE,
     Booking,
@@ -440,7 +441,7 @@ def pass_to_owners(ledger: Ledger, context: Context, currency: str, payees: Iter
     for payee in dict.fromkeys(payees):
         if payee not in unowned:
             continue
-        heir = heir_of(ledger, payee.removeprefix(UNOWNED))
+        heir = heir_of(ledger, payee.removeprefix(UNOWNED), context.rules)
         if heir:
             entries += move_entries(payee, heir, unowned[payee].owed, decimals)
 
@@ -460,7 +461,7 @@ def owner_named(ledger: Ledger, context: Context, follower_id: str) -> None:
         pass_to_owners(ledger, context, currency, [UNOWNED + follower_id])
 
 
-def heir_of(ledger: Ledger, follower_id: str) -> str:
+def heir_of(ledger: Ledger, follower_id: str, rules: int) -> str:
     """Return the owner that followed the follower's latest time without one; "" if that time lasts."""
     terms = ledger.terms.of(follower_id)
     if not terms.owner:
@@ -469,6 +470,8 @@ def heir_of(ledger: Ledger, follower_id: str) -> str:
     heir = terms.owner
     for former in reversed(terms.former_owners):
         if not former.owner:
+            if rules >= Rules.CORRECTED_HEIRS:
+                return owner_with(ledger.corrections.of(follower_id), heir, former.until) or heir
             break
         heir = former.owner
     return heir

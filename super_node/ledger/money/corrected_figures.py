@@ -130,6 +130,15 @@ def corrected(measured: PeriodFigures, period: Period, records: Sequence[Correct
     return figures
 
 
+def owner_with(records: Sequence[Correction], recorded_owner: str, at_ms: int) -> str:
+    """Return who owned a follower just after a moment, with its corrections."""
+    owner: str = unwound(records, "owner", recorded_owner, at_ms, at_ms)
+    for record in by_precedence(records):
+        if any(begin <= at_ms < end for begin, end in record.in_force):
+            owner = values_at(record, records, at_ms).owner or owner
+    return owner
+
+
 def by_precedence(records: Iterable[Correction]) -> list[Correction]:
     """Return the records in the order in which they apply. A correction overrides any undo."""
     return sorted(records, key=lambda record: not record.is_undo)

@@ -24,7 +24,7 @@ from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.handlers import handler
-from super_node.ledger.money import cuts
+from super_node.ledger.money import cuts, heirs
 from super_node.ledger.money.corrected_figures import corrected, divided, position_at
 from super_node.ledger.money.corrections import (
     MAX_KEPT,
@@ -81,6 +81,9 @@ def correct(
     else:
         _require_divisible(ledger, follower, correction, PeriodReader(ledger, periods[0]).measured(follower))
 
+    records = (*ledger.corrections.of(follower.id), correction)
+    heir_changes = heirs.heir_changes(ledger, context, follower.id, records)
+
     values = correction.values or CorrectedValues()
     if is_onward:
         if context.rules >= Rules.FULL_WITHDRAWALS:
@@ -94,6 +97,7 @@ def correct(
     notify_owners(ledger, context, follower, correction, periods)
     ledger.corrections.add(follower.id, correction, ledger.periods)
     ledger.audit(context, AuditAction.CORRECT, None, correction, follower=follower.id)
+    heirs.move_to_heirs(ledger, context, follower.id, heir_changes, reason)
     return OK
 
 

@@ -141,8 +141,10 @@ def preview_change(
         terms = pay_terms(after, follower)
         if old is None or terms != pay_terms(ledger, old):
             change.terms[follower.id] = terms
-        if old is not None and heir_of(ledger, follower.id) != heir_of(after, follower.id):
-            change.heirs[follower.id] = (heir_of(ledger, follower.id), heir_of(after, follower.id))
+        old_heir = heir_of(ledger, follower.id, context.rules)
+        new_heir = heir_of(after, follower.id, context.rules)
+        if old is not None and old_heir != new_heir:
+            change.heirs[follower.id] = (old_heir, new_heir)
 
     for transaction in after.books.journal[len(ledger.books.journal) :]:
         for entry in transaction.entries():

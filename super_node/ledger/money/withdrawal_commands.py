@@ -21,7 +21,7 @@ from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.roster import MAX_TRANSFERS
 from super_node.ledger.field_types import LAST_MS, MAX_LONG, Spans
 from super_node.ledger.measurement.uptime import without
-from super_node.ledger.money import booking, cuts, excuse_commands
+from super_node.ledger.money import booking, cuts, excuse_commands, heirs
 from super_node.ledger.money.corrected_figures import corrected, reverted_terms
 from super_node.ledger.money.correction_commands import (
     WORK,
@@ -41,7 +41,6 @@ from super_node.ledger.money.corrections import (
     spans_of,
 )
 from super_node.ledger.money.excuse_commands import CorrectionId
-from super_node.ledger.money.journal import JournalEntry
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.paid_time import PaidTime
 from super_node.ledger.money.payments import UNOWNED
@@ -79,11 +78,16 @@ def withdraw(
     if record.outages:
         _withdraw_excuse(ledger, context, follower, record, withdrawal)
     else:
+        withdrawn = record.withdrawn(withdrawal, WithdrawnKind.CORRECTION)
+        records = [withdrawn if other is record else other for other in ledger.corrections.of(follower.id)]
+        heir_changes = heirs.heir_changes(ledger, context, follower.id, records)
+
         periods = ledger.periods.overlapping(spans)
         notify_owners(ledger, context, follower, record, periods, withdrawal)
         kind = WithdrawnKind.ADJUSTMENT if record.points else WithdrawnKind.CORRECTION
         _keep(ledger, context, follower, record, withdrawal, kind)
         _mark_corrected(ledger, context, spans)
+        heirs.move_to_heirs(ledger, context, follower.id, heir_changes, reason)
     return OK
 
 
@@ -285,7 +289,7 @@ def _return_balances(
         if transaction.at < since_ms or (transaction.at > until_ms and entry.lowers_owed):
             continue
         is_automatic = transaction.action == JournalAction.MOVE and not transaction.key
-        if is_automatic and _counterpart(transaction.entries(), payee) == heir:
+        if is_automatic and heirs.counterpart(transaction.entries(), payee) == heir:
             passed[transaction.currency] -= entry.owed_units
             first_serial = min(first_serial, transaction.serial)
 
@@ -308,13 +312,3 @@ def _return_balances(
                 reason=reason,
             )
             booking.pass_to_owners(ledger, context, currency, [payee])
-
-
-def _counterpart(entries: list[JournalEntry], payee: str) -> str:
-    """Return the other side of a payee's move. The entries of a move come in pairs."""
-    for source, target in zip(entries[::2], entries[1::2], strict=False):
-        if source.owner == payee:
-            return target.owner
-        if target.owner == payee:
-            return source.owner
-    return ""

@@ -1,10 +1,10 @@
 """Decides whether each column that 0.10.0 added is meant for the cluster, or holds the operator's own data.
 
-A column is read or ignored as a whole. Under one of the EXPLICIT_NAMES it is always read. Otherwise it is
-ignored, with a warning, if it would give a first value to a service whose file an earlier release applied
-without that column. The column of a check option is also ignored if no cell resembles the option, or if some
-cell does not fit and the file is not evidently meant for a release that has the option. In an option's column
-that is read, an invalid cell is an error.
+A column is read, ignored or refused as a whole. Under one of the EXPLICIT_NAMES it is always read. The column
+of a check option is ignored if no cell resembles the option. A column is refused if it would give a first
+value to a service whose file an earlier release applied without that column, or if some cell does not fit and
+the file is not evidently meant for a release that has the option. In a column that is read, an invalid cell
+is an error.
 """
 
 from __future__ import annotations
@@ -57,7 +57,10 @@ def ignored_options(
         is_in_use = any(_has(column, current) for _, current in services)
         if column not in explicit and (problem := _why_ignored(column, filled, services, is_in_use)):
             ignored.add(column)
-            warnings.append(problem)
+            if any(row.doubts[column].resembles for row, _ in filled):
+                errors.append(problem)
+            else:
+                warnings.append(problem._replace(message=f"is ignored: it {problem.message}"))
             continue
 
         for row, _ in filled:
@@ -84,20 +87,20 @@ def _why_ignored(column: str, filled: Services, services: Services, is_in_use: b
     )
     for row, current in () if is_meant else values or filled:
         if why := _misfit(column, row, current):
-            return _ignoring(row, column, f"this cell is not the check option {column.upper()}: {why}")
+            return _in_doubt(row, column, f"this cell is not the check option {column.upper()}: {why}")
     was_ignored_by_0_10 = len(values) < len(filled) and not is_meant
     for row, current in values:
         if (current.from_0_9 or (was_ignored_by_0_10 and current.check)) and not _has(column, current):
-            return _ignoring(
+            return _in_doubt(
                 row, column, f"an earlier release ignored it, and it would change {current.name!r}"
             )
     return None
 
 
 def ignored_payee_columns(
-    services: Services, roster: Roster, explicit: Collection[str], warnings: list[SheetProblem]
+    services: Services, roster: Roster, explicit: Collection[str], errors: list[SheetProblem]
 ) -> set[str]:
-    """Return those of the PAYEE_COLUMNS to ignore, and append a warning for each."""
+    """Return those of the PAYEE_COLUMNS that are in doubt, and append an error for each."""
     old_services = [(entry, roster.owner_of(current)) for entry, current in services if current.from_0_9]
 
     ignored = set()
@@ -109,14 +112,14 @@ def ignored_payee_columns(
             if owner and entry.fields.get(column) and not indicator.of(owner):
                 why = f"an earlier release ignored it, and it would change the transfers to {owner.name!r}"
                 ignored.add(column)
-                warnings.append(_ignoring(entry, column, why))
+                errors.append(_in_doubt(entry, column, why))
                 break
     return ignored
 
 
-def _ignoring(row: SheetEntry, column: str, why: str) -> SheetProblem:
+def _in_doubt(row: SheetEntry, column: str, why: str) -> SheetProblem:
     fix = f"{RENAME_COLUMN}; otherwise name it {EXPLICIT_NAMES[column]!r}"
-    return SheetProblem(row.row, column, f"the whole column is ignored, because {why}. {fix}")
+    return SheetProblem(row.row, column, f"may have other data, because {why}. {fix}")
 
 
 def _has(column: str, follower: ListedFollower) -> bool:

@@ -6,7 +6,7 @@ runs apart. The cluster keeps no record of a run: repeating an interrupted run f
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -16,6 +16,7 @@ from super_node.ledger.enrollment.terms import MAX_POINTS
 from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.browser_conflicts import Overwrite, keep_all
+from super_node.operations.fleet.handover import NO_ANSWERS, OwnerAnswers
 from super_node.operations.fleet.lease import FleetLease, RejectedError
 from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.planning import FleetChange, FleetPlan, make_plan
@@ -44,16 +45,16 @@ def plan_sheet(
     sheet: FleetSheet,
     *,
     prune: bool = False,
-    sharing: Collection[str] = (),
+    answers: OwnerAnswers = NO_ANSWERS,
     overwrite: Overwrite = keep_all,
     correction: CorrectionRequest | None = None,
     progress: Progress = quiet,
 ) -> FleetPlan:
     """Return what apply_sheet would do now, and change nothing. Raises ClusterError.
 
-    prune: retire the followers that are not in the file. sharing, overwrite: see make_plan.
+    prune: retire the followers that are not in the file. overwrite: see make_plan.
     correction: see `add_previews`."""
-    plan, roster = _compare(cluster, settings, sheet, prune, sharing, overwrite, progress)
+    plan, roster = _compare(cluster, settings, sheet, prune, answers, overwrite, progress)
     add_previews(cluster, roster, plan, progress, correction)
     warn_of_addresses(plan, settings)
     return plan
@@ -65,7 +66,7 @@ def apply_sheet(
     sheet: FleetSheet,
     *,
     prune: bool = False,
-    sharing: Collection[str] = (),
+    answers: OwnerAnswers = NO_ANSWERS,
     overwrite: Overwrite = keep_all,
     correction: CorrectionRequest | None = None,
     progress: Progress = quiet,
@@ -83,7 +84,7 @@ def apply_sheet(
             lease.renew()
             progress(step, done, total)
 
-        compare = partial(_compare, cluster, settings, sheet, prune, sharing, overwrite, renewing)
+        compare = partial(_compare, cluster, settings, sheet, prune, answers, overwrite, renewing)
         plan, roster = lease.hold(compare, on_wait)
         # For a huge fleet, one step of this can outlast the lease, which would make `hold` fail.
         add_previews(cluster, roster, plan, renewing, correction)
@@ -121,15 +122,14 @@ def _compare(
     settings: Settings,
     sheet: FleetSheet,
     prune: bool,
-    sharing: Collection[str],
+    answers: OwnerAnswers,
     overwrite: Overwrite,
     progress: Progress,
 ) -> tuple[FleetPlan, Roster]:
     """Read the cluster's fleet, and return the plan for the sheet together with that roster."""
     advance = begin_step(progress, "reading the cluster's fleet")
-    uncapped = _highest_uncapped_weight(cluster, settings)
     roster = read_roster(cluster, advance)
-    max_weight = roster.max_weight or min(MAX_WEIGHT_9, uncapped)
+    max_weight = roster.max_weight or min(MAX_WEIGHT_9, _highest_uncapped_weight(cluster, settings))
 
     advance = begin_step(progress, "comparing", len(sheet.entries))
     plan = make_plan(
@@ -138,7 +138,7 @@ def _compare(
         prune=prune,
         max_weight=max_weight,
         is_upgraded=roster.is_upgraded,
-        sharing=sharing,
+        answers=answers,
         overwrite=overwrite,
         advance=advance,
     )
@@ -148,9 +148,7 @@ def _compare(
     if sheet.on_ethereum:
         plan.warnings += chain_warnings(sheet, in_force(cluster, settings).payouts.token)
 
-    has_capped_weight = any((entry.weight or 0) > uncapped for entry in sheet.entries)
-    if has_capped_weight and _pays_points(cluster, settings.payouts):
-        _warn_of_capped_points(plan, sheet, uncapped)
+    refuse_capped_points(cluster, settings, plan)
     return plan, roster
 
 
@@ -173,14 +171,21 @@ def _pays_points(cluster: BatchAsker, payouts: PayoutSettings) -> bool:
     return payouts.basis == "points" or not (payouts.pool or payouts.rate or payouts.budgets)
 
 
-def _warn_of_capped_points(plan: FleetPlan, sheet: FleetSheet, uncapped: int) -> None:
-    rows = [entry.row for entry in sheet.entries if (entry.weight or 0) > uncapped]
-    message = (
-        f"exceeds {uncapped:,} in {counted(len(rows), 'row')}. A turn is worth at most {MAX_POINTS:,} "
-        "points, so pay by points is not proportional to these weights: use a pay plan with "
-        "`basis: time`, or smaller weights"
-    )
-    plan.warnings.append(SheetProblem(rows[0], "weight", message))
+def refuse_capped_points(cluster: BatchAsker, settings: Settings, plan: FleetPlan) -> None:
+    """Add an error if the pay depends on points, and the points of a new weight would be capped."""
+    weighted = [change for change in plan.changes if change.terms.weight]
+    if not weighted:
+        return
+
+    uncapped = _highest_uncapped_weight(cluster, settings)
+    rows = [change.row for change in weighted if (change.terms.weight or 0) > uncapped]
+    if rows and _pays_points(cluster, settings.payouts):
+        message = (
+            f"exceeds {uncapped:,} in {counted(len(rows), 'row')}. A turn is worth at most {MAX_POINTS:,} "
+            "points, so pay by points is not proportional to these weights: first set a pay plan with "
+            "`basis: time`, or use smaller weights"
+        )
+        plan.errors.append(SheetProblem(rows[0], "weight", message))
 
 
 def warn_of_addresses(plan: FleetPlan, settings: Settings) -> None:

@@ -1,7 +1,7 @@
 """Decides which follower or owner of the cluster each one in a file is.
 
 The result must not depend on how much of the file an interrupted run has applied. That is why a rename needs
-a URL or an e-mail address that occurs only once in the whole file, and not only once among the new names.
+a URL that occurs only once in the whole file, and not only once among the new names.
 """
 
 from __future__ import annotations
@@ -27,17 +27,16 @@ class MatchedKind(NamedTuple):
     noun: str
     name_column: str
     id_column: str
-    trait: str
     parse_id: Callable[[bytes], str]
 
 
 class SubjectInFile(NamedTuple):
-    """A follower or an owner in the file. `trait` is its URL or e-mail address. Any text may be empty."""
+    """A follower or an owner in the file. `trait` is a follower's URL. Any text may be empty."""
 
     row: int
     id: str
     name: str
-    trait: str
+    trait: str = ""
 
 
 class SubjectInCluster(NamedTuple):
@@ -45,7 +44,7 @@ class SubjectInCluster(NamedTuple):
 
     id: str
     name: str
-    trait: str
+    trait: str = ""
     retired: bool = False
     former_names: tuple[str, ...] = ()
 
@@ -55,7 +54,6 @@ class Matching:
 
     `ids`: the existing or new id of each subject in `wanted`.
     `absent`: the cluster's subjects that the file lacks.
-    `doubtful`: the positions of new subjects that have an absent subject's trait, but are no clear rename.
     `by_trait`: the positions of the subjects that only their trait has matched.
     With `prune`, the absent subjects are about to be retired, so their names are free."""
 
@@ -72,10 +70,8 @@ class Matching:
         self._in_cluster = {stored.id: stored for stored in in_cluster}
         self.absent = dict(self._in_cluster)
         self.ids = [subject.id for subject in wanted]
-        self.doubtful: set[int] = set()
         self.by_trait: set[int] = set()
         self.errors: list[SheetProblem] = []
-        self.warnings: list[SheetProblem] = []
 
         self._by_id()
         self._by_name(str)
@@ -169,7 +165,7 @@ class Matching:
             self.errors.append(SheetProblem(subject.row, column, message))
 
     def _by_trait(self) -> None:
-        """Match a renamed subject by its trait, and warn if several subjects share that trait."""
+        """Match a renamed subject by its trait, and refuse it if several subjects share that trait."""
         kind = self._kind
         count_in_file = Counter(subject.trait for subject in self._wanted)
         enrolled = [stored for stored in self.absent.values() if stored.trait and not stored.retired]
@@ -186,12 +182,11 @@ class Matching:
                 self.by_trait.add(position)
                 self._match(position, candidate)
             else:
-                self.doubtful.add(position)
                 message = (
-                    f"{name!r} is added as a new {kind.noun}, because several share its {kind.trait}. If "
-                    f"it is {candidate.name!r} renamed, enter {candidate.id} in the column {kind.id_column}"
+                    f"{name!r} may be new, or {candidate.name!r} renamed, because several share its URL: in "
+                    f"the column {kind.id_column}, enter a new id, or {candidate.id} for a rename"
                 )
-                self.warnings.append(SheetProblem(row, kind.name_column, message))
+                self.errors.append(SheetProblem(row, kind.name_column, message))
 
     def _refuse_similar_names(self, prune: bool) -> None:
         """Refuse a new name that differs from another name at most in case, spacing or Unicode form."""

@@ -31,7 +31,7 @@ def owner_column(field: OwnerField) -> OwnerColumn:
                 label="Name",
                 noun="name",
                 synonyms=("owner name", "operator"),
-                hint="The owner keeps all pay. For a sale, change the service's owner instead.",
+                hint="For a sale, change the service's owner instead.",
             )
         case OwnerField.EMAIL:
             column = OwnerColumn(
@@ -107,8 +107,7 @@ def owner_column(field: OwnerField) -> OwnerColumn:
 # Each of these has the fields by the name of their column.
 OWNER_COLUMNS = {owner_column(field).name: field for field in OwnerField}
 ADDRESS_COLUMNS = {name: field for name, field in OWNER_COLUMNS.items() if field in ADDRESS_LENGTHS}
-# Earlier releases ignored these columns, so a file that has them must still apply: an invalid cell causes
-# only a warning. An export has them only if they are in use.
+# An export has these columns only if they are in use.
 OPTIONAL_COLUMNS = {name: field for name, field in OWNER_COLUMNS.items() if field.since > Rules.OWNERS}
 # The optional columns of 0.10.0, which may hold the operator's own data: see ambiguous.py.
 PAYEE_COLUMNS = {name: field for name, field in OWNER_COLUMNS.items() if field in PAYEE_FIELDS}

@@ -19,7 +19,7 @@ from super_node.ledger.enrollment.followers import LEFT
 from super_node.ledger.enrollment.owner_commands import MAX_OWNERS
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
+from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, Address
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
@@ -39,11 +39,16 @@ from super_node.operations.fleet.check_change import (
 )
 from super_node.operations.fleet.comparisons import Compared, comparison_warnings
 from super_node.operations.fleet.handover import (
-    inherited,
-    inherited_details,
-    may_share,
-    newly_shared,
-    renamed,
+    NO_ANSWERS,
+    Move,
+    NameChange,
+    OwnerAnswers,
+    SharedDetail,
+    is_among,
+    is_evident_sale,
+    not_allowed,
+    shared_details,
+    undecided,
 )
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.matching import (
@@ -56,10 +61,9 @@ from super_node.operations.fleet.matching import (
     likeness,
     similar,
 )
-from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, PAYEE_COLUMNS
+from super_node.operations.fleet.owner_columns import ADDRESS_COLUMNS, OWNER_COLUMNS, PAYEE_COLUMNS
 from super_node.operations.fleet.pairing import current_check
-from super_node.operations.fleet.payees import payee_fields
-from super_node.operations.fleet.roster import Roster
+from super_node.operations.fleet.roster import Roster, folded
 from super_node.operations.fleet.rows import doubtful_join, join_rows, unambiguous_ids
 from super_node.operations.fleet.sheet import STEP, FleetSheet, SheetEntry, SheetProblem, follower_noun
 from super_node.operations.fleet.sheet_cells import has_variable
@@ -67,8 +71,8 @@ from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
 from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 
-_FOLLOWERS = MatchedKind(EditSubject.FOLLOWER, "name", "id", "URL", arguments.outside_id)
-_OWNERS = MatchedKind(EditSubject.OWNER, "owner", "owner id", "e-mail address", arguments.owner_id)
+_FOLLOWERS = MatchedKind(EditSubject.FOLLOWER, "name", "id", arguments.outside_id)
+_OWNERS = MatchedKind(EditSubject.OWNER, "owner", "owner id", arguments.owner_id)
 
 
 class ChangeAction(StrEnum):
@@ -120,6 +124,8 @@ class FleetPlan(msgspec.Struct):
     errors: list[SheetProblem] = []
     warnings: list[SheetProblem] = []
     conflicts: list[Conflict] = []  # `changes` lacks those that are kept
+    name_changes: list[NameChange] = []  # with or without an answer
+    shared: list[SharedDetail] = []  # likewise
     previews: list[Preview] = []  # see pay_changes.py
     is_priced: bool = False  # so empty `previews` mean that no amount changes
 
@@ -145,6 +151,23 @@ class _MatchedRow(msgspec.Struct, gc=False):
     stays_retired: bool = False
 
 
+class _OwnerInFile(msgspec.Struct, gc=False):
+    """An owner's rows, and what they say by column. id: existing or new, once the owner is matched."""
+
+    typed_id: str
+    rows: list[SheetEntry]
+    cells: dict[str, str]
+    id: str = ""
+
+    @property
+    def row(self) -> int:
+        return self.rows[0].row
+
+    @property
+    def name(self) -> str:
+        return self.cells.get("owner", "")
+
+
 def make_plan(
     sheet: FleetSheet,
     roster: Roster,
@@ -152,14 +175,13 @@ def make_plan(
     prune: bool = False,
     max_weight: int = MAX_WEIGHT,
     is_upgraded: bool = True,
-    sharing: Collection[str] = (),
+    answers: OwnerAnswers = NO_ANSWERS,
     overwrite: Overwrite = keep_all,
     advance: Callable[[int], None] = lambda _count: None,
 ) -> FleetPlan:
     """Return the plan, with the sheet's own errors and warnings. `advance` counts rows.
 
     is_upgraded: see Roster.
-    sharing: the names or ids of owners that may get the account or e-mail address of a former owner.
     overwrite: decides which changes from the browser the file replaces."""
     plan = FleetPlan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     conflicts = Conflicts(plan.conflicts, overwrite)
@@ -172,15 +194,17 @@ def make_plan(
     entries = join_rows(entries, roster, plan.errors)
     entries = _without_other_data(plan, sheet, entries, roster)
 
-    owners = plan_owners(plan, entries, roster, sharing, overwrite)
+    matching = _match_followers(plan, entries, roster, prune=prune)
     advance(0)
 
-    matching = _match_followers(plan, entries, roster, prune=prune)
+    services = [roster.followers.get(follower_id) for follower_id in matching.ids]
+    owners = plan_owners(plan, entries, services, roster, answers, overwrite)
     row_exists = [follower_id in roster.followers for follower_id in matching.ids]
     _refuse_wrong_sheet(plan, sheet, row_exists, prune=prune)
     rows = _matched_rows(entries, owners, matching, roster)
 
-    _check_transfers(plan, rows, roster, sharing)  # a buyer's details apply even if the transfer does not
+    # A buyer's details apply even if the transfer does not.
+    refuse_shared(plan, [(row.entry.row, row.current, row.owner) for row in rows], roster, answers)
     for row in rows:
         if row.current and row.current.edits:
             _keep_edits(row, row.current, roster, conflicts)
@@ -281,7 +305,7 @@ def _without_other_data(
         services.append((entry, current))
 
     ignored = ignored_options(services, sheet.explicit, plan.errors, plan.warnings)
-    ignored |= ignored_payee_columns(services, roster, sheet.explicit, plan.warnings)
+    ignored |= ignored_payee_columns(services, roster, sheet.explicit, plan.errors)
     if not ignored:
         return entries
     return [without(entry, ignored) for entry in entries]
@@ -366,15 +390,15 @@ def _keep_additions(plan: FleetPlan, matching: Matching, conflicts: Conflicts) -
     plan.missing = [follower for follower in plan.missing if follower.id in matching.absent]
 
 
-def _check_transfers(
-    plan: FleetPlan, rows: list[_MatchedRow], roster: Roster, sharing: Collection[str]
-) -> None:
-    """Add the errors and warnings about owners who would get another owner's details."""
-    moves = [(row.entry.row, row.current, row.owner) for row in rows]
-    plan.errors += inherited(moves, roster, sharing)
-    if not plan.errors:
-        plan.warnings += newly_shared(moves, roster, sharing)
-        plan.warnings += inherited_details(moves, roster, sharing)
+def refuse_shared(plan: FleetPlan, moves: list[Move], roster: Roster, answers: OwnerAnswers) -> None:
+    """Add the errors about owners who would get another owner's details."""
+    undecided_names = {change.name for change in plan.name_changes if not _is_answered(change, answers)}
+    for detail in shared_details(moves, roster):
+        if detail.owner.name in undecided_names:  # a renamed owner keeps their details
+            continue
+        plan.shared.append(detail)
+        if not is_among(detail.owner, answers.sharing):
+            plan.errors.append(not_allowed(detail))
 
 
 def _plan_followers(
@@ -398,8 +422,8 @@ def _plan_followers(
                 "to add one, enter a new id"
             )
             plan.errors.append(SheetProblem(entry.row, "name", message))
-        if problem := doubtful_join(entry, current):  # 0.9.0 refuses it, and 0.10.0 accepts it
-            (plan.errors if current and current.from_0_9 else plan.warnings).append(problem)
+        if problem := doubtful_join(entry, current):
+            plan.errors.append(problem)
         if "weight" in change.fields and (entry.weight or 0) > max_weight:
             message = f"is too high: the maximum is {max_weight:,} until all nodes are upgraded to 0.10.0"
             plan.errors.append(SheetProblem(entry.row, "weight", message))
@@ -503,14 +527,20 @@ def _warn_of_missing_urls(plan: FleetPlan, changes: Iterable[FleetChange]) -> No
 
 def _note(plan: FleetPlan, matching: Matching) -> Matching:
     plan.errors += matching.errors
-    plan.warnings += matching.warnings
     return matching
 
 
 def plan_owners(
-    plan: FleetPlan, entries: list[SheetEntry], roster: Roster, sharing: Collection[str], overwrite: Overwrite
+    plan: FleetPlan,
+    entries: list[SheetEntry],
+    services: list[ListedFollower | None],
+    roster: Roster,
+    answers: OwnerAnswers,
+    overwrite: Overwrite,
 ) -> list[ListedOwner | None]:
-    """Add the owners' changes to the plan, and return each entry's owner as it will be."""
+    """Add the owners' changes to the plan, and return each entry's owner as it will be.
+
+    services: each entry's follower as the cluster has it."""
     id_by_name = unambiguous_ids(entries, name_column="owner", id_column="owner id")
 
     def identity(entry: SheetEntry) -> tuple[str, str]:
@@ -519,85 +549,147 @@ def plan_owners(
 
     rows_of = grouped(entries, identity)
     rows_of.pop(("", ""), None)
-    cells_of = {key: _owner_cells(plan, rows) for key, rows in rows_of.items()}
+    in_file = [
+        _OwnerInFile(typed_id, rows, _owner_cells(plan, rows)) for (typed_id, _), rows in rows_of.items()
+    ]
+    absent_ids = _match_owners(plan, in_file, roster)
 
-    wanted = []
-    for key, cells in cells_of.items():
-        owner_id, _ = key
-        name = cells.get("owner", "")
-        email = cells.get("email", "").lower()
-        # An owner that shares an e-mail address is not the address's other owner under a new name.
-        if may_share(ListedOwner(owner_id, name), sharing):
-            email = ""
-        wanted.append(SubjectInFile(rows_of[key][0].row, owner_id, name, email))
+    owner_ids = {
+        entry.row: service.owner for entry, service in zip(entries, services, strict=True) if service
+    }
+    for owner in in_file:
+        if not owner.typed_id and owner.id not in roster.owners:
+            former_ids = dict.fromkeys(owner_ids.get(entry.row, "") for entry in owner.rows)
+            replaced_owners = [roster.owners[former] for former in former_ids if former in absent_ids]
+            _decide_replacement(plan, owner, replaced_owners, answers)
+    _refuse_double_renames(plan, in_file)
+
+    if len(roster.owners.keys() | {owner.id for owner in in_file}) > MAX_OWNERS:
+        message = f"exceeds the limit of {MAX_OWNERS:,} owners: split the fleet"
+        plan.errors.append(SheetProblem(None, "owner", message))
 
     owners = {}
-    for key, owner_id in zip(rows_of, _match_owners(plan, wanted, roster), strict=True):
-        owners[key] = _plan_owner(plan, owner_id, rows_of[key], cells_of[key], roster, overwrite)
+    for key, owner in zip(rows_of, in_file, strict=True):
+        owners[key] = _plan_owner(plan, owner, roster, answers, overwrite)
     return [owners.get(identity(entry)) for entry in entries]
 
 
-def _match_owners(plan: FleetPlan, wanted: list[SubjectInFile], roster: Roster) -> list[str]:
-    """Return the existing or new id of each owner in the file."""
+def _match_owners(plan: FleetPlan, in_file: list[_OwnerInFile], roster: Roster) -> set[str]:
+    """Give each owner in the file an existing or a new id. Return the owners that the file lacks."""
+    wanted = [SubjectInFile(owner.row, owner.typed_id, owner.name) for owner in in_file]
     in_cluster = (
-        SubjectInCluster(owner.id, owner.name, owner.email.lower(), former_names=replaced(owner, "name"))
+        SubjectInCluster(owner.id, owner.name, former_names=replaced(owner, "name"))
         for owner in roster.owners.values()
     )
     matching = _note(plan, Matching(_OWNERS, wanted, in_cluster, prune=False))
-    if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
-        message = f"exceeds the limit of {MAX_OWNERS:,} owners: split the fleet"
-        plan.errors.append(SheetProblem(None, "owner", message))
-    return matching.ids
+    for owner, owner_id in zip(in_file, matching.ids, strict=True):
+        owner.id = owner_id
+    return {owner_id for owner_id in matching.absent if not roster.owners[owner_id].erased}
+
+
+def _is_answered(change: NameChange, answers: OwnerAnswers) -> bool:
+    named = ListedOwner(change.name)
+    return is_among(named, answers.renamed_to) != is_among(named, answers.sold_to)
+
+
+def _decide_replacement(
+    plan: FleetPlan, owner: _OwnerInFile, replaced_owners: list[ListedOwner], answers: OwnerAnswers
+) -> None:
+    """Decide whether a new name is a former owner of its services, whom the file lacks, or a buyer."""
+    is_renamed = is_among(ListedOwner(owner.name), answers.renamed_to)
+    account = owner.cells.get("account", "")
+    email = owner.cells.get("email", "")
+    candidates = [
+        former for former in replaced_owners if is_renamed or not is_evident_sale(former, account, email)
+    ]
+    if not candidates:
+        return
+
+    change = NameChange(owner.row, candidates[0], owner.name)
+    plan.name_changes.append(change)
+    if not _is_answered(change, answers):
+        plan.errors.append(undecided(change))
+    elif is_renamed and len(candidates) > 1:
+        ids = " or ".join(former.id for former in candidates[:5])
+        message = f"{owner.name!r} replaces several owners: enter the renamed one, {ids}, as the owner id"
+        plan.errors.append(SheetProblem(owner.row, "owner", message))
+    elif is_renamed:
+        owner.id = change.former.id
+
+
+def _refuse_double_renames(plan: FleetPlan, in_file: list[_OwnerInFile]) -> None:
+    for first, *others in grouped(in_file, lambda owner: owner.id).values():
+        for other in others:
+            message = f"{other.name!r} and {first.name!r} cannot both be the same owner's new name"
+            plan.errors.append(SheetProblem(other.row, "owner", f"{message}: choose one"))
 
 
 def _plan_owner(
-    plan: FleetPlan,
-    owner_id: str,
-    rows: list[SheetEntry],
-    cells: dict[str, str],
-    roster: Roster,
-    overwrite: Overwrite,
+    plan: FleetPlan, owner: _OwnerInFile, roster: Roster, answers: OwnerAnswers, overwrite: Overwrite
 ) -> ListedOwner:
-    """Add one owner's change to the plan, and return the owner as they will be. cells: see _owner_cells."""
-    row = rows[0].row
-    is_new = owner_id not in roster.owners
-    old = roster.owners.get(owner_id) or ListedOwner(owner_id)
+    """Add one owner's change to the plan, and return the owner as they will be."""
+    is_new = owner.id not in roster.owners
+    old = roster.owners.get(owner.id) or ListedOwner(owner.id)
 
-    details = {OWNER_COLUMNS[column]: value for column, value in cells.items()}
-    if cells.get("owner") == "":  # an empty cell keeps the name
+    details = {OWNER_COLUMNS[column]: value for column, value in owner.cells.items()}
+    if owner.cells.get("owner") == "":  # an empty cell keeps the name
         del details[OwnerField.NAME]
-    details |= payee_fields(rows, old, plan.warnings)
     changed = {field: value for field, value in details.items() if value != field.of(old)}
     if old.edits:
-        changed = _without_kept(changed, old, row, Conflicts(plan.conflicts, overwrite))
+        changed = _without_kept(changed, old, owner.row, Conflicts(plan.conflicts, overwrite))
 
     new = msgspec.structs.replace(old, **{str(field): value for field, value in changed.items()})
-    if not is_new:
-        plan.warnings += renamed(row, old, new)
-    if changed or is_new:
-        change = FleetChange(
-            kind=EditSubject.OWNER,
-            action=ChangeAction.ADD if is_new else ChangeAction.CHANGE,
-            id=owner_id,
-            name=new.name,
-            command=list(owner_commands.set_command(owner_id, changed)),
-            fields=_owner_differences(old, changed),
-            row=row,
+    if not (changed or is_new):
+        return new
+
+    _refuse_incomplete_address(plan, owner.row, new)
+    if erased := _erased_owner(owner, roster):
+        message = (
+            f"would store the details of the erased owner {erased.id} again: remove their rows. If they "
+            "have returned, or this is somebody else, enter a new id in the column owner id"
         )
-        plan.changes.append(change)
-        plan.warnings += _returning(row, new, roster)
+        plan.errors.append(SheetProblem(owner.row, "owner", message))
+    elif owner.typed_id and not is_new:
+        _refuse_unconfirmed_name(plan, NameChange(owner.row, old, new.name, has_id=True), answers)
+
+    change = FleetChange(
+        kind=EditSubject.OWNER,
+        action=ChangeAction.ADD if is_new else ChangeAction.CHANGE,
+        id=owner.id,
+        name=new.name,
+        command=list(owner_commands.set_command(owner.id, changed)),
+        fields=_owner_differences(old, changed),
+        row=owner.row,
+    )
+    plan.changes.append(change)
     return new
 
 
-def _returning(row: int, new: ListedOwner, roster: Roster) -> Iterator[SheetProblem]:
-    """Warn if a row seems to have an erased owner's details. Only the id is left to compare."""
-    former = roster.owners.get(new.id) or roster.owners.get(new_ids([new.name], (), arguments.owner_id)[0])
-    if former and former.erased:
-        message = (
-            f"{new.name!r} may be the erased owner {former.id}, whose details this row stores again: "
-            "remove their rows unless they have returned"
-        )
-        yield SheetProblem(row, "owner", message)
+def _refuse_incomplete_address(plan: FleetPlan, row: int, owner: ListedOwner) -> None:
+    address = Address(**{field.value: field.of(owner) for field in ADDRESS_COLUMNS.values()})
+    if address != Address() and address.lacking:
+        message = "is missing: give a town and a country, or clear the whole postal address"
+        plan.errors.append(SheetProblem(row, f"owner {address.lacking[0]}", message))
+
+
+def _erased_owner(owner: _OwnerInFile, roster: Roster) -> ListedOwner | None:
+    """Return the erased owner whom the file seems to describe. Only the id is left to compare."""
+    stored = roster.owners.get(owner.id)
+    if stored is None and not owner.typed_id:
+        stored = roster.owners.get(new_ids([owner.name], (), arguments.owner_id)[0])
+    return stored if stored and stored.erased else None
+
+
+def _refuse_unconfirmed_name(plan: FleetPlan, change: NameChange, answers: OwnerAnswers) -> None:
+    """Refuse a new name beside an owner's id, because whoever records a sale easily overlooks that id."""
+    own_names = (change.former.name, *replaced(change.former, "name"))
+    if folded(change.name) in map(folded, own_names):
+        return
+
+    plan.name_changes.append(change)
+    named = ListedOwner(change.name)
+    if is_among(named, answers.sold_to) or not is_among(named, answers.renamed_to):
+        plan.errors.append(undecided(change))
 
 
 def _without_kept(
@@ -624,7 +716,7 @@ def _owner_name(entry: SheetEntry) -> str:
 def _owner_cells(plan: FleetPlan, rows: list[SheetEntry]) -> dict[str, str]:
     """Return what an owner's rows say about it. One filled cell suffices, and filled cells must agree."""
     cells = {}
-    for column in ("owner", "email", "account"):
+    for column in OWNER_COLUMNS:
         first_row = 0
         for entry in rows:
             value = entry.fields.get(column)
@@ -798,9 +890,6 @@ def _order(
         message = f"the cluster would have {needed:,} checks, but the limit is {MAX_CHECKS:,}: {fix}"
         plan.errors.append(SheetProblem(None, None, message))
 
-    # Once some followers with its URL are retired, a doubtful row could look like a rename of the last one.
-    room = max(0, MAX_CHECKS - len(checked))
-    plan.changes += [changes.pop(position) for position in sorted(matching.doubtful)[:room]]
     if prune:
         plan.changes += [_retirement(follower) for follower in plan.missing]
     plan.changes += [_check_removal(follower) for follower in spare[: max(0, excess)]]

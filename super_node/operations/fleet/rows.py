@@ -113,10 +113,4 @@ def _joined(rows: list[SheetEntry], errors: list[SheetProblem]) -> SheetEntry:
 
     fields.pop("weight", None)
     weighted = max(rows, key=lambda entry: (entry.has_weight, entry.weight is not None))
-
-    ignored: list[str] = []
-    for entry in rows:
-        ignored += entry.ignored
-    return replace(
-        rows[0], fields=fields, weight=weighted.weight, ignored=tuple(ignored), also=tuple(rows[1:])
-    )
+    return replace(rows[0], fields=fields, weight=weighted.weight, also=tuple(rows[1:]))

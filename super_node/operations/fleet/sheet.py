@@ -6,6 +6,7 @@ recorded as a SheetProblem and then treated as absent, so that one run reports a
 
 from __future__ import annotations
 
+import difflib
 import math
 import re
 from collections.abc import Callable, Collection, Mapping
@@ -29,8 +30,7 @@ from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import url_as_meant
 from super_node.ledger.measurement.check_types import BYTE_STREAMS, Check
 from super_node.operations.fleet import yaml_table
-from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, owner_column
-from super_node.operations.fleet.roster import did_you_mean
+from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS
 from super_node.operations.fleet.sheet_cells import (
     ADD_SCHEME,
     AMBIGUOUS_COLUMNS,
@@ -58,6 +58,7 @@ from super_node.tables.reader import UNREADABLE, Row, Table, TableError, check_s
 STEP = 100  # rows between two reports of progress
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum:?|summe:?|gesamt:?", re.IGNORECASE)
 _DIVIDER = re.compile(r"[-=_*`~–—]{3,}")
+_NEAR_MISS = 0.8  # the similarity of "weigth" and "weight" is 0.83, and of "site" and "size" 0.75
 _SPREADSHEET_DIGITS = 15  # that a spreadsheet keeps of a number
 _MAY_BE_ZERO = ("id", "redirects", "insecure", "weight")  # an id can be a number; a weight has its own error
 _COMPUTED_ZERO = (
@@ -105,7 +106,6 @@ class SheetEntry(msgspec.Struct, gc=False):
     keeps_credentials: bool = False  # the URL has ${unchanged}@, which `fields` leaves out
     has_invalid_url: bool = False
     secret_url: str | None = None  # the URL as typed but without credentials, if it has a variable
-    ignored: tuple[str, ...] = ()  # the OPTIONAL_COLUMNS whose cells are invalid
     has_weight: bool = False  # the cell is filled and valid
     whole_send: str = ""  # the cell send as one text
     doubts: Mapping[str, Doubt] = _NO_DOUBTS  # by column
@@ -237,7 +237,8 @@ def validate(
         header = table.columns.get(column, "")
         if column_of(header, {explicit_name: ()}):
             sheet.explicit.add(column)
-    sheet.warnings += [SheetProblem(None, None, _why_ignored(header, table)) for header in table.unknown]
+    for header in table.unknown:
+        _check_unread_column(sheet, header, table)
 
     dividers = {row.line for row in table.rows if _DIVIDER.fullmatch("".join(row.cells.values()))}
     if dividers:
@@ -266,17 +267,40 @@ def validate(
     return sheet
 
 
-def _why_ignored(header: str, table: Table) -> str:
-    if (column := column_of(header, COLUMNS) or "") in table.columns:
+def _check_unread_column(sheet: FleetSheet, header: str, table: Table) -> None:
+    """Add an error if a column may be meant for the cluster, and otherwise a warning that it is ignored."""
+    if header.startswith("#"):
+        return
+
+    column = column_of(header, COLUMNS)
+    if column is not None and column in table.columns:
         read = table.columns[column]
         fix = f"to read {header!r} instead, rename or delete {read!r}"
-        return f"the column {header!r} is ignored, because the {column} is read from {read!r}: {fix}"
-    if column in EXPLICIT_NAMES:
-        return f"the column {header!r} is ignored, because there are several: keep the one that is to be read"
-    lacking = [
-        word for name, others in COLUMNS.items() if name not in table.columns for word in (name, *others)
-    ]
-    return f"the column {header[:80]!r} is unknown and ignored{did_you_mean(header, lacking)}"
+        message = f"the column {header!r} is ignored, because the {column} is read from {read!r}: {fix}"
+        sheet.warnings.append(SheetProblem(None, None, message))
+    elif column in EXPLICIT_NAMES:
+        message = f"the column {header!r} is one of several for the {column}: keep one"
+        sheet.errors.append(SheetProblem(None, None, message))
+    elif meant := _near_miss(header, table):
+        fix = "rename it, or put # before its name if it has other data"
+        message = f"the column {header[:80]!r} is unknown, but resembles {meant!r}: {fix}"
+        sheet.errors.append(SheetProblem(None, None, message))
+    else:
+        sheet.warnings.append(SheetProblem(None, None, f"the column {header[:80]!r} is unknown and ignored"))
+
+
+def _near_miss(header: str, table: Table) -> str | None:
+    """Return the name that a header nearly has, of a column that some row lacks, as one in YAML can."""
+    typed = re.sub(r"[(\[].*|[\W_]", "", header[:80].casefold())  # without a unit, as in "weight (GB)"
+    similarities = {}
+    for column, synonyms in COLUMNS.items():
+        for name in (column, *synonyms):
+            letters = re.sub(r"\W", "", name)
+            has_same_letters = sorted(letters) == sorted(typed)
+            similarity = 1.0 if has_same_letters else difflib.SequenceMatcher(None, typed, letters).ratio()
+            if similarity >= _NEAR_MISS and any(column not in row.cells for row in table.rows):
+                similarities[name] = similarity
+    return max(similarities, key=similarities.__getitem__, default=None)
 
 
 def chain_warnings(sheet: FleetSheet, token: str | None) -> list[SheetProblem]:
@@ -316,6 +340,15 @@ def _account(raw: bytes) -> str:
     return account
 
 
+def _optional_detail(row: Row, column: str) -> str:
+    cell = row.cells[column]
+    if cell == UNREADABLE:
+        raise ValueError(_NOT_TEXT)
+    if cell and not row.cells.get("owner") and not row.cells.get("owner id"):
+        raise ValueError("belongs to an owner: enter the row's owner, or clear this cell")
+    return OPTIONAL_COLUMNS[column].parse(as_bytes(decode(column, cell)))
+
+
 class _RowReader:
     def __init__(self, sheet: FleetSheet, variables: Mapping[str, str], has_owners: bool) -> None:
         self._sheet = sheet
@@ -335,15 +368,12 @@ class _RowReader:
     def entry(self, row: Row) -> SheetEntry:
         entry = SheetEntry(row.line, {}, {})
         for column, cell in row.cells.items():
-            if column in OPTIONAL_COLUMNS:
-                self._read_optional_detail(entry, row, column)
-                continue
             try:
-                if column in row.zeros and column in ("owner", "email", "account"):
-                    raise ValueError(_COMPUTED_ZERO)
                 if column in row.zeros and column not in _MAY_BE_ZERO:
-                    self._sheet.warnings.append(SheetProblem(row.line, column, _COMPUTED_ZERO))
-                if column in OPTION_COLUMNS:
+                    raise ValueError(_COMPUTED_ZERO)
+                if column in OPTIONAL_COLUMNS:
+                    entry.fields[column] = _optional_detail(row, column)
+                elif column in OPTION_COLUMNS:
                     self._read_option(entry, row, column)
                 elif column == "url":
                     self._read_url(entry, url_as_meant(cell))
@@ -378,24 +408,6 @@ class _RowReader:
 
     def _reject(self, entry: SheetEntry, column: str, message: str) -> None:
         self._sheet.errors.append(SheetProblem(entry.row, column, message))
-
-    def _read_optional_detail(self, entry: SheetEntry, row: Row, column: str) -> None:
-        field = OPTIONAL_COLUMNS[column]
-        cell = row.cells[column]
-        try:
-            if column in row.zeros:
-                raise ValueError(_COMPUTED_ZERO)
-            if cell == UNREADABLE:
-                raise ValueError(_NOT_TEXT)
-            if cell and not row.cells.get("owner") and not row.cells.get("owner id"):
-                raise ValueError("belongs to an owner: enter the row's owner, or clear this cell")
-            entry.fields[column] = field.parse(as_bytes(decode(column, cell)))
-        except (RefusedError, ValueError) as error:
-            entry.ignored += (column,)
-            kept = owner_column(field).noun
-            self._sheet.warnings.append(
-                SheetProblem(row.line, column, f"{reason(error)}. The {kept} is unchanged")
-            )
 
     def _read_option(self, entry: SheetEntry, row: Row, column: str) -> None:
         """Store a check option in the entry. In an ambiguous column, an error is only recorded as a Doubt."""

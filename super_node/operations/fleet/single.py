@@ -20,11 +20,11 @@ from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.check_change import CheckError, check_change, spelling_warnings
 from super_node.operations.fleet.export import check_cells, follower_cells, owner_cells
-from super_node.operations.fleet.handover import newly_shared
+from super_node.operations.fleet.handover import RENAMED_LABEL, OwnerAnswers
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.lease import FleetLease
-from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, PAYEE_COLUMNS
-from super_node.operations.fleet.planning import FleetPlan, make_plan, plan_owners
+from super_node.operations.fleet.owner_columns import PAYEE_COLUMNS
+from super_node.operations.fleet.planning import FleetPlan, make_plan, plan_owners, refuse_shared
 from super_node.operations.fleet.roster import NotFoundError, Roster, folded
 from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, chain_warnings, validate
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
@@ -73,11 +73,18 @@ def new_service_id(roster: Roster, name: str) -> str:
 
 
 def plan_service(
-    roster: Roster, service_id: str, changed: Cells, *, new_owner: bool = False, token: str | None = None
+    roster: Roster,
+    service_id: str,
+    changed: Cells,
+    *,
+    new_owner: bool = False,
+    is_shared: bool = False,
+    token: str | None = None,
 ) -> FleetPlan:
     """Return the plan that adds a service, or that changes only these cells. Raises CellsError.
 
-    new_owner: whether an unknown name in the cell `owner` adds an owner, instead of being an error.
+    new_owner: the cell `owner` names an owner to add, instead of an existing owner.
+    is_shared: the new owner may get another owner's details.
     token: of the payouts, to compare an account's chain with."""
     cells = {"id": service_id, **changed}
     problems = []
@@ -92,11 +99,8 @@ def plan_service(
             cells["owner id"] = roster.owner(cells.pop("owner")).id
         except NotFoundError as error:
             problems.append(SheetProblem(1, "owner", str(error)))
-    elif new_owner:  # the new owner may have a name that another owner had before
-        owners = {
-            owner.id: msgspec.structs.replace(owner, edits_if_any=()) for owner in roster.owners.values()
-        }
-        roster = msgspec.structs.replace(roster, owners=owners)
+    elif new_owner:
+        cells["owner id"] = _new_owner_id(roster, cells.get("owner", ""))
 
     max_weight = roster.max_weight or MAX_WEIGHT_9
     sheet = _sheet(cells)
@@ -105,6 +109,7 @@ def plan_service(
         roster,
         max_weight=max_weight,
         is_upgraded=roster.is_upgraded,
+        answers=OwnerAnswers(sharing=[cells["owner id"]] if new_owner and is_shared else ()),
         overwrite=lambda _conflict: True,
     )
     if problems or plan.errors:
@@ -113,19 +118,50 @@ def plan_service(
     return plan
 
 
-def plan_owner(roster: Roster, owner_id: str, changed: Cells, *, token: str | None = None) -> FleetPlan:
+def _new_owner_id(roster: Roster, name: str) -> str:
+    """Return an id that no owner has. Raises CellsError if the name is empty or taken."""
+    key = folded(name)
+    owners = [owner for owner in roster.owners.values() if not owner.erased]
+    if not key or any(key in (folded(owner.name), owner.id) for owner in owners):
+        problem = "enter the name of a new owner, or empty the fields under “Only for a new owner”"
+        raise CellsError(SheetProblem(1, "owner", problem))
+    return new_ids([name], roster.owners, arguments.owner_id)[0]
+
+
+def plan_owner(
+    roster: Roster,
+    owner_id: str,
+    changed: Cells,
+    *,
+    is_renamed: bool = False,
+    is_shared: bool = False,
+    token: str | None = None,
+) -> FleetPlan:
     """Return the plan that changes only these cells of an owner. Raises CellsError.
 
-    token: as for plan_service."""
+    is_renamed: a new name is the same owner's. is_shared, token: as for plan_service."""
+    current = roster.owners[owner_id]
     sheet = _sheet({"id": _DRAFT.id, "owner id": owner_id, **changed})
-    of_cells = sheet.warnings + chain_warnings(sheet, token)
-    plan = FleetPlan(errors=sheet.errors, warnings=sheet.warnings)
-    (owner,) = plan_owners(plan, sheet.entries, roster, (), lambda _conflict: True)
+    plan = FleetPlan(errors=sheet.errors, warnings=sheet.warnings + chain_warnings(sheet, token))
 
-    problems = plan.errors + [warning for warning in plan.warnings if warning.column in OPTIONAL_COLUMNS]
-    if problems:
-        raise CellsError(*problems)
-    plan.warnings = [*of_cells, *newly_shared([(1, None, owner)], roster, ())]
+    # Unlike an old file, the form enters an erased owner's details on purpose.
+    unerased = msgspec.structs.replace(current, erased_if_true=msgspec.UNSET)
+    roster = msgspec.structs.replace(roster, owners=roster.owners | {owner_id: unerased})
+    answers = OwnerAnswers(
+        renamed_to=[entry.fields.get("owner", "") for entry in sheet.entries],
+        sharing=[owner_id] if is_shared else (),
+    )
+    (owner,) = plan_owners(plan, sheet.entries, [None], roster, answers, lambda _conflict: True)
+    refuse_shared(plan, [(1, None, owner)], roster, answers)
+
+    if plan.name_changes and not (is_renamed or current.erased):
+        message = (
+            f"this may be a rename or a sale. For a rename, which keeps all pay and history, choose "
+            f"“{RENAMED_LABEL}”. For a sale, edit each service instead, and enter the buyer as its new owner"
+        )
+        plan.errors.append(SheetProblem(1, "owner", message))
+    if plan.errors:
+        raise CellsError(*plan.errors)
     return plan
 
 

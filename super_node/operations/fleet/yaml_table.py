@@ -99,7 +99,8 @@ def _table(entries: list[_Node], unknown: list[str]) -> Table:
     if problems:
         raise TableError(*problems)
     columns = {column: key for key, column in known.items() if column}
-    return Table(columns, unknown + [key for key, column in known.items() if not column], rows)
+    unknown = unknown + [key for key, column in known.items() if not column]
+    return Table(columns, unknown, rows, separator=",")  # YAML's decimal mark is the point, as in such a CSV
 
 
 def _cell(column: str, node: _Node) -> str | None:

@@ -215,9 +215,8 @@ def _values(form: CorrectionForm, roster: Roster) -> CorrectedValues:
 
 @pages.form("/corrections/withdraw", Needs(*_READ, "FLEET PREVIEW", "FLEET WITHDRAW"), slow=True)
 def withdraw() -> Response:
-    """Parameters: `id`, `service` for only that service, and `onward` to undo a correction's settings too."""
+    """Parameters: `id`, and `service` for only that service."""
     cluster = visit.cluster
-    onward = "onward" in request.args
     roster = read_roster(cluster)
     form = WithdrawalForm()
     is_valid = form.validate_on_submit()
@@ -235,17 +234,16 @@ def withdraw() -> Response:
     outlook = Outlook(None, [])
     with refusals(form):
         outlook = withdrawals.preview_withdrawal(
-            cluster, roster, listed, onward=onward, progress=visit.progress
+            cluster, roster, listed, onward=True, progress=visit.progress
         )
         if is_valid:
-            withdrawals.withdraw(cluster, listed, form.data["reason"], onward=onward, progress=visit.progress)
+            withdrawals.withdraw(cluster, listed, form.data["reason"], onward=True, progress=visit.progress)
             return done(" ".join([message, *map(sentence, outlook.warnings)]), url_for("corrections.index"))
     return show(
         "corrections/withdraw.html",
         form=form,
         it=listed,
         outlook=outlook,
-        onward=onward,
         services=_services,
         name_of=service_label,
     )

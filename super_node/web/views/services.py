@@ -23,13 +23,14 @@ from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.follower import retire_command, set_command
 from super_node.operations import people
 from super_node.operations.fleet import single
-from super_node.operations.fleet.apply import warn_of_addresses
+from super_node.operations.fleet.apply import refuse_capped_points, warn_of_addresses
 from super_node.operations.fleet.export import owner_cells
 from super_node.operations.fleet.forecast import forecast
+from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL
 from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
 from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.planning import FleetPlan
-from super_node.operations.fleet.roster import Roster, folded, read_roster
+from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import SheetProblem
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
 from super_node.operations.fleet.single import CHECK_COLUMNS, CHECK_NUMBERS, Cells, CellsError, numbered
@@ -51,6 +52,7 @@ class CellsForm(Previewed):
     """Its fields are columns of a fleet file. shown: hashes of the cells when the form was opened."""
 
     shown = HiddenField()
+    shared = BooleanField(SHARED_LABEL, description="Another owner has the same account or other details.")
 
     def field_of(self, column: str | None) -> Field | None:
         """Return a column's field, if the form has one."""
@@ -175,6 +177,8 @@ for _number in CHECK_NUMBERS:
 class OwnerForm(CellsForm):
     """An owner's details. It has a field for each of the OWNER_COLUMNS."""
 
+    renamed = BooleanField(RENAMED_LABEL, description="The owner keeps all pay and history.")
+
 
 def _detail_field(field: OwnerField) -> Field:
     column = owner_column(field)
@@ -210,15 +214,19 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
                 seen, warnings = single.probe_service(visit.cluster, service, changed)
             else:
                 service_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
-                details = _new_owner_cells(form, roster)
+                details = _new_owner_cells(form)
                 is_new_owner = form.new_owner.data or bool(details)
                 plan = single.plan_service(
                     roster,
                     service_id,
                     changed | details,
                     new_owner=is_new_owner,
+                    is_shared=form.shared.data,
                     token=visit.settings.payouts.token,
                 )
+                refuse_capped_points(visit.cluster, visit.settings, plan)
+                if plan.errors:
+                    raise CellsError(*plan.errors)
                 warn_of_addresses(plan, visit.settings)
                 if not form.is_confirmed:
                     add_previews(visit.cluster, roster, plan, visit.progress)
@@ -240,18 +248,9 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
     )
 
 
-def _new_owner_cells(form: ServiceForm, roster: Roster) -> dict[str, str]:
-    """Return the details of a new owner. Raises CellsError, so that they never replace another owner's."""
+def _new_owner_cells(form: ServiceForm) -> dict[str, str]:
     typed = {field.name: (field.data or "").strip() for field in (form.email, form.account)}
-    cells = {column: cell for column, cell in typed.items() if cell}
-    if not cells:
-        return {}
-
-    name = folded(form.owner.data or "")
-    if not name or any(name in (folded(owner.name), owner.id) for owner in roster.owners.values()):
-        problem = "enter the name of a new owner, or empty the email and the account below"
-        raise CellsError(SheetProblem(1, "owner", problem))
-    return cells
+    return {column: cell for column, cell in typed.items() if cell}
 
 
 def _invite_new_owner(plan: FleetPlan) -> str:
@@ -310,6 +309,13 @@ def edit_owner(owner: str) -> Response:
     changed = form.merge(owner_cells(current))
     if form.is_submitted() and not form.errors:
         with form.refusals():
-            plan = single.plan_owner(roster, owner, changed, token=visit.settings.payouts.token)
+            plan = single.plan_owner(
+                roster,
+                owner,
+                changed,
+                is_renamed=form.renamed.data,
+                is_shared=form.shared.data,
+                token=visit.settings.payouts.token,
+            )
             return _save(plan, form["owner"], url_for("services.edit_owner", owner=owner))
     return show("owner_form.html", form=form, owner=current)

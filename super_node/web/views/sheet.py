@@ -16,7 +16,6 @@ from wtforms import (
     SelectChoice,
     SelectField,
     StringField,
-    TextAreaField,
     ValidationError,
 )
 from wtforms.validators import Optional
@@ -27,6 +26,7 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
+from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL, SOLD_LABEL, OwnerAnswers
 from super_node.operations.fleet.planning import FleetPlan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
@@ -111,10 +111,6 @@ class SheetForm(Form):
         description="Multiplies all weights, such as 100 for two decimals.",
     )
     round_weights = BooleanField("Round weights")
-    sharing = TextAreaField(
-        "Owners who share an account",
-        description="One name on each line. These may get the account or email of a service's former owner.",
-    )
     overwrite_all = BooleanField("Overwrite all changes that were made in the browser")
     carried = CarriedFile()
     shown = HiddenField()
@@ -177,7 +173,8 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
     if action == "download":
         return download("changes.csv", review_file(plan, prune=prune), CSV)
     if plan.errors:
-        refuse(form, None, "The sheet has errors, and is not applied. Correct them, and upload it again.")
+        fix = "or confirm the owners below" if plan.name_changes or plan.shared else "and upload it again"
+        refuse(form, None, f"The sheet has errors, and is not applied. Correct them, {fix}.")
     form.shown.data = plan.digest()
     return show(
         "sheet.html",
@@ -188,6 +185,8 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
         conflicts=sorted(plan.conflicts, key=lambda conflict: conflict.edit.field != OwnerField.ACCOUNT),
         sections={} if plan.errors else sections_of(plan, prune=prune),
         summary=summary(plan, prune=prune),
+        answers=_answers(),
+        labels={"renamed_to": RENAMED_LABEL, "sold_to": SOLD_LABEL, "sharing": SHARED_LABEL},
         most=MAX_LINES,
     )
 
@@ -216,11 +215,16 @@ def _run(operation: Callable[..., FleetPlan], form: SheetForm, sheet: FleetSheet
         visit.settings,
         sheet,
         prune=form.prune.data,
-        sharing=[each.strip() for each in (form.sharing.data or "").splitlines() if each.strip()],
+        answers=_answers(),
         overwrite=lambda conflict: form.overwrite_all.data or conflict.key in chosen,
         correction=correction,
         progress=visit.progress,
     )
+
+
+def _answers() -> OwnerAnswers:
+    """Return the choices under "Owners to confirm". Each field has owners' names."""
+    return OwnerAnswers(*(request.form.getlist(field) for field in OwnerAnswers._fields))
 
 
 def _apply(form: SheetForm, sheet: FleetSheet) -> FleetPlan | None:

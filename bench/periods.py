@@ -85,7 +85,7 @@ def _measure(run: Run, count: int) -> dict[str, Any]:
 def enroll(link: Link, count: int, url: str) -> None:
     """Enroll services that have owners, and a check of this URL."""
     owners = math.ceil(count / SERVICES_AN_OWNER)
-    commands = [["OWNER", "SET", f"owner-{n}", "ACCOUNT", _IBAN] for n in range(owners)]
+    commands = [["OWNER", "SET", f"owner-{n}", "ACCOUNT", _IBAN, "SHARED"] for n in range(owners)]
     commands += [
         ["FOLLOWER", "SET", f"web-{n}", "ENROLL", "OWNER", f"owner-{n % owners}", "CHECK", url]
         for n in range(count)

@@ -12,11 +12,12 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.correction_replies import audited_corrections
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.service_changes import corrected_value, first_batch, old_and_new
 from super_node.operations.service_history import term_change
-from super_node.runtime.asking import ClusterError
+from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.wording import moment_label, owner_label, period_label, service_label
 
 _MAX_SHOWN = 10  # in a sentence
@@ -111,7 +112,11 @@ def new_first_owners(roster: Roster, values: ValuesByService) -> Iterator[str]:
 
 
 def require_whole_first_tenure(
-    entries: Sequence[ListedAuditEntry], values: ValuesByService, span: Span, unpaid: Sequence[ListedPeriod]
+    cluster: Asker,
+    entries: Sequence[ListedAuditEntry],
+    values: ValuesByService,
+    span: Span,
+    unpaid: Sequence[ListedPeriod],
 ) -> None:
     """Raise ClusterError if a correction replaces a first owner, who would keep the earlier unpaid time.
 
@@ -132,12 +137,18 @@ def require_whole_first_tenure(
             if right_owner and right_owner != entry.new:
                 services.append(entry.follower or "")
 
+    services = [service for service in services if not _had_gap(cluster, service)]
     if services:
         raise ClusterError(
             f"the wrong first owner would keep the pay from before {moment_label(span[0])}, when these "
             f"services had no owner: {abridged(services, service_label)}. Correct "
             f"{period_label(first_period.name)} from its start, and onward"
         )
+
+
+def _had_gap(cluster: Asker, service: str) -> bool:
+    """Whether a service was without an owner between two owners. The pay for that time follows by itself."""
+    return any(not former.owner for former in LedgerClient(cluster).follower.info(service).former_owners)
 
 
 def _earliest_correctable(unpaid: Sequence[ListedPeriod], at_ms: int) -> ListedPeriod | None:

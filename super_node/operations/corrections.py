@@ -164,7 +164,7 @@ def preview_backdated(
     outlook = preview_commands(cluster, roster, commands, None, progress)
 
     entries, _ = read_audit(cluster, span[0])
-    require_whole_first_tenure(entries, values, span, unpaid_periods(cluster))
+    require_whole_first_tenure(cluster, entries, values, span, unpaid_periods(cluster))
     groups = {service: corrected.group for service, corrected in values.items()}
     warnings = list(overridden(entries, values, span, has_start=correction.begin > 0))
     warnings += mismatched_excuses(entries, groups, span)

@@ -11,6 +11,7 @@ from contextlib import suppress
 from itertools import chain
 from typing import NamedTuple
 
+from msgspec import to_builtins
 from msgspec.structs import replace
 
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry, ListedFollower
@@ -231,7 +232,8 @@ def preview_withdrawal(
         warnings.append("these points stay in the balance, but their period pays no money for them")
     warnings += _remaining_settings(roster, listed, onward=onward)
     if commands and listed.first.is_undo:
-        warnings += _after_an_undo(cluster, roster, listed)
+        _require_no_later_undo(cluster, listed)
+        warnings += _after_an_undo(roster, listed)
 
     outlook = preview_commands(cluster, roster, commands, listed.span if listed.is_excuse else None, progress)
     return Outlook(outlook.previews, outlook.warnings + warnings)
@@ -343,7 +345,7 @@ def _changes_before_repeats(cluster: Asker, listed: ExcuseOrCorrection) -> list[
     return own_changes
 
 
-def _after_an_undo(cluster: Asker, roster: Roster, listed: ExcuseOrCorrection) -> list[str]:
+def _after_an_undo(roster: Roster, listed: ExcuseOrCorrection) -> list[str]:
     """Return warnings about what has followed from an undo, and stays without it."""
     retired = []
     for service_id, record in listed.records.items():
@@ -351,19 +353,27 @@ def _after_an_undo(cluster: Asker, roster: Roster, listed: ExcuseOrCorrection) -
         if service and service.retired and record.replaced and record.values == CorrectedValues(weight=0):
             retired.append(service.name)
 
-    continued = {}
-    for row in LedgerClient(cluster).fleet.all_corrections():
-        is_later = (
-            row.follower in listed.records and row.record.at > listed.records[row.follower].at + SAME_ACT_MS
-        )
-        if is_later and _is_undo_in_force(row.record):
-            continued[row.follower] = service_label(row.follower)
+    if not retired:
+        return []
+    fix = "To pay them again, choose Undo beside each retirement on the page Corrections"
+    return [f"these services stay retired: {abridged(retired)}. {fix}"]
 
-    warnings = []
-    if retired:
-        fix = "To pay them again, choose Undo beside each retirement on the page Corrections"
-        warnings.append(f"these services stay retired: {abridged(retired)}. {fix}")
-    if continued:
-        fix = "If it concerns the same value, undo it first, and repeat it afterwards"
-        warnings.append(f"a later Undo may have built on this one: {abridged([*continued.values()])}. {fix}")
-    return warnings
+
+def _require_no_later_undo(cluster: Asker, listed: ExcuseOrCorrection) -> None:
+    """Raise ClusterError if a later undo of the same value may have taken its value from this undo."""
+    for row in LedgerClient(cluster).fleet.all_corrections():
+        own = listed.records.get(row.follower)
+        if own is None or row.record.at <= own.at + SAME_ACT_MS or not row.can_be_withdrawn:
+            continue
+        if _is_undo_in_force(row.record) and _terms_of(own) & _terms_of(row.record):
+            raise ClusterError(
+                f"the later Undo {row.record.id!r} of {service_label(row.follower)}, from "
+                f"{moment_label(row.record.at)}, builds on this one: undo it first, and repeat it afterwards"
+            )
+
+
+def _terms_of(record: Correction) -> set[str]:
+    """Return the names of the values that a correction sets. The weight 0 stands for an enrollment."""
+    if record.values == CorrectedValues(weight=0):
+        return {"enrolled"}
+    return set(to_builtins(record.values) or ())

@@ -164,3 +164,12 @@ def test_open_requests_are_bounded(book: Driver, monkeypatch: pytest.MonkeyPatch
     assert refused(book, "owner:ann", "REQUEST ACCOUNT", "r", "ann", IBAN, "")
     book.ok("REQUEST REJECT", "u", "no")
     assert by(book, "ann", "REQUEST ACCOUNT", "r", "ann", IBAN, "") == "OK"
+
+
+def test_another_owners_account_needs_shared(book: Driver) -> None:
+    assert by(book, "ann", "REQUEST ACCOUNT", "r", "ann", "bob@example.org", "") == "OK"
+    assert refused(book, "admin", "REQUEST ACCEPT", "r")
+    assert refused(book, "admin", "OWNER SET", "ann", "ACCOUNT", "Bob@example.org")
+    book.ok("OWNER SET", "ann", "ACCOUNT", "bob@example.org", "SHARED")
+    book.ok("OWNER SET", "ann", "ACCOUNT", "bob@example.org", "NAME", "SHARED")
+    book.ok("REQUEST ACCEPT", "r")

@@ -269,7 +269,7 @@ class Office(FaultyOffice):
     @action(2, is_old=True)
     def replace_account(self) -> None:
         owner, account = self.rng.choice([*ACCOUNTS]), self.rng.choice(OTHER_ACCOUNTS)
-        self._run(lambda: self.cluster.ask("OWNER", "SET", owner, "ACCOUNT", account))
+        self._run(lambda: self.cluster.ask("OWNER", "SET", owner, "ACCOUNT", account, "SHARED"))
         self.model.accounts[owner] = account
 
     @action(2, is_old=True)
@@ -459,7 +459,7 @@ class Office(FaultyOffice):
 
         def replace(words: Sequence[str]) -> None:
             if words[1] == step:
-                self.cluster.ok("OWNER", "SET", owner, "ACCOUNT", account)
+                self.cluster.ok("OWNER", "SET", owner, "ACCOUNT", account, "SHARED")
 
         with mock.patch.object(self.cluster, "before", replace):
             self._run(write, is_allowed=False)

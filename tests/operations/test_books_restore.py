@@ -54,7 +54,7 @@ def test_the_owners_whose_entries_may_be_missing_are_named(
     with new_client(server.uri) as client:
         cluster = FragileCluster(NEWEST, server.uri, client)
         for owner in ("ann", "bob", "cy"):
-            cluster.ok("OWNER", "SET", owner, "ACCOUNT", "other:cash")
+            cluster.ok("OWNER", "SET", owner, "ACCOUNT", "other:cash", "SHARED")
         cluster.ok("FOLLOWER", "SET", "a", "ENROLL", "OWNER", "ann")
         cluster.close_period()
         settings = PayoutSettings(period="day", currency="EUR", pool="300.00")

@@ -488,7 +488,7 @@ def test_the_commands_preview_correct_and_withdraw(tmp_path: Path) -> None:
         assert fleet.command("fleet", *words).code == 0
         assert fleet.earned(1) == before | {each["owner"]: each["after"] for each in shown}
         (listed,) = json.loads(fleet.command("fleet", "withdraw", "--json").out)["corrections"]
-        assert fleet.command("fleet", "withdraw", listed["id"], "--reason", "no").code == 0
+        assert fleet.command("fleet", "withdraw", listed["id"], "--onward", "--reason", "no").code == 0
         assert fleet.earned(1) == before
 
 

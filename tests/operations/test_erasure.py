@@ -193,10 +193,11 @@ def test_a_share_from_a_correction_is_not_stranded(net: Network) -> None:
 
 
 @pytest.mark.parametrize("owner_id", ["", "ann-meyer"])
-def test_an_old_sheet_warns_of_an_erased_owner(tmp_path: Path, owner_id: str) -> None:
+def test_an_old_sheet_cannot_store_an_erased_owner_again(tmp_path: Path, owner_id: str) -> None:
     admin = Admin(tmp_path, LocalCluster())
     admin.cluster.ok("OWNER", "SET", "ann-meyer", "NAME", "Ann Meyer")
     sheet = f"name,owner,owner id,email\nroof,Ann Meyer,{owner_id},ann@example.org\nbarn,Bob,,\n"
     assert "erased owner" not in admin.run(sheet, "--dry-run", "--json").out
     admin.cluster.ok("OWNER", "ERASE", "ann-meyer")
-    assert admin.run(sheet, "--dry-run", "--json").out.count("erased owner") == 1
+    assert "erased owner" in admin.errors(sheet)[2, "owner"]
+    assert ("add", "ann-2") in admin.apply(sheet.replace(f"Meyer,{owner_id},", "Meyer,ann-2,"))

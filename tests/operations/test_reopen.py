@@ -28,7 +28,7 @@ class Desk(FragileCluster):
         super().__init__(NEWEST, uri, client)
         self.ok("SETTINGS", "SET", "payouts.approval", "true")
         for owner in ("ann", "bob"):
-            self.ok("OWNER", "SET", owner, "ACCOUNT", IBAN)
+            self.ok("OWNER", "SET", owner, "ACCOUNT", IBAN, "SHARED")
             self.ok("MONEY", "ADJUST", owner, "10.00", "EUR", "bonus", owner)
         self.user = "max"
         self.payment = pay_owed(self, SETTINGS, "p").payments[0].id

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-import shlex
 from itertools import permutations
 
 import pytest
@@ -19,6 +17,8 @@ from super_node.operations.service_changes import find_batch
 from super_node.operations.undo_changes import UndoPlan
 from super_node.runtime.asking import ClusterError
 from tests.operations.test_corrections import Fleet
+from tests.operations.test_withdrawals import owed
+from tests.support.local_cluster import Result
 
 EVEN = {"ann": "300.00", "bob": "300.00", "cy": "300.00"}
 
@@ -251,33 +251,86 @@ def test_a_correction_warns_of_another_that_it_overrides(fleet: Fleet) -> None:
     assert "correction of a to weight 0" in warning
 
 
-def correct_first_owner(fleet: Fleet, period: int) -> list[str]:
-    words = ["--follower", "spare", "--period", fleet.period(period).name, "--onward", "--owner", "cy"]
-    return fleet.command("fleet", "correct", f"fix-{period}", *words, "--reason", "wrong", "--json").json[
-        "warnings"
-    ]
+def correct_first_owner(fleet: Fleet, period: int, owner: str = "cy") -> Result:
+    words = ["--follower", "spare", "--period", fleet.period(period).name, "--onward", "--owner", owner]
+    result = fleet.command("fleet", "correct", f"to-{owner}", *words, "--reason", "wrong", "--json")
+    fleet.now_ms += 5000
+    return result
 
 
-def test_the_command_in_the_warning_moves_a_wrong_first_owners_balance(fleet: Fleet) -> None:
+@pytest.fixture
+def wrongly_named(fleet: Fleet) -> Fleet:
+    """Bob has got a service without an owner, and thereby the 450 EUR of its paid period."""
     change(fleet, "FOLLOWER SET spare ENROLL WEIGHT 3", turns=4)
     fleet.pay(1)
     change(fleet, "FOLLOWER SET spare OWNER bob")
+    return fleet
 
-    warnings = correct_first_owner(fleet, 2)
-    assert not any("from its start" in text for text in warnings)
-    (warning,) = [text for text in warnings if "balance" in text]
-    assert "450.00 EUR" in warning
-    (command,) = re.findall("`(.*)`", warning)
+
+def test_a_first_owners_balance_follows_a_correction_and_its_withdrawal(wrongly_named: Fleet) -> None:
+    effects = correct_first_owner(wrongly_named, 2).json["effects"]
+    (balances,) = [effect["owners"] for effect in effects if effect["basis"] == "balance"]
+    assert {row["owner"]: row["after"] for row in balances} == {"bob": "0.00", "cy": "450.00"}
+    assert correct_first_owner(wrongly_named, 2).code == 0
+    assert owed(wrongly_named) == {"cy": "450.00"}
+
     for _ in range(2):
-        assert fleet.command(*shlex.split(command)).code == 0
-    owed = {balance.owner: balance.owed for balance in LedgerClient(fleet).money.all_balances(owed=True)}
-    assert owed == {"cy": "450.00"}
+        wrongly_named.withdraw("to-cy", onward=True)
+        assert owed(wrongly_named) == {"bob": "450.00"}
 
 
-def test_a_wrong_first_owner_does_not_silently_keep_an_earlier_unpaid_period(fleet: Fleet) -> None:
+@pytest.mark.parametrize(("first", "second", "heir"), [("cy", "ann", "ann"), ("ann", "cy", "cy")])
+def test_two_corrections_of_a_first_owner_are_withdrawn_in_any_order(
+    wrongly_named: Fleet, first: str, second: str, heir: str
+) -> None:
+    for owner in ("cy", "ann"):
+        correct_first_owner(wrongly_named, 2, owner)
+    for withdrawn, expected in ((first, heir), (second, "bob")):
+        wrongly_named.withdraw(f"to-{withdrawn}", onward=True)
+        wrongly_named.now_ms += 5000
+        assert owed(wrongly_named) == {expected: "450.00"}
+
+
+def test_a_backdated_sale_leaves_the_first_owners_balance(wrongly_named: Fleet) -> None:
+    begin = wrongly_named.now_ms - 1000
+    period = wrongly_named.period(2).name
+    wrongly_named.ask("FLEET", "CORRECT", "sale", "spare", period, "sold", "FROM", str(begin), "OWNER", "cy")
+    assert owed(wrongly_named) == {"bob": "450.00"}
+
+
+def test_the_pay_between_two_owners_passes_to_the_corrected_owner(fleet: Fleet) -> None:
+    change(fleet, "FOLLOWER SET spare ENROLL WEIGHT 3 OWNER ann", turns=0)
+    fleet.now_ms += 1
+    fleet.ask("FOLLOWER", "SET", "spare", "OWNER", "")
+    fleet.live(4)
+    change(fleet, "FOLLOWER SET spare OWNER bob")
+    assert correct_first_owner(fleet, 2).code == 0
+    fleet.pay(1)
+    assert [*owed(fleet)] == ["cy"]
+
+
+def test_a_wrong_first_owner_cannot_keep_an_earlier_unpaid_period(fleet: Fleet) -> None:
     change(fleet, "FOLLOWER SET spare ENROLL WEIGHT 3", turns=4)
     change(fleet, "FOLLOWER SET spare OWNER bob")
-    assert any(f"correct {fleet.period(1).name} from" in text for text in correct_first_owner(fleet, 2))
+    refused = correct_first_owner(fleet, 2)
+    assert refused.code == 1 and f"Correct {fleet.period(1).name} from" in refused.err
 
-    assert not any("keeps" in text for text in correct_first_owner(fleet, 1))
+    assert correct_first_owner(fleet, 1).code == 0
     assert fleet.earned(1) == {"ann": "150.00", "bob": "150.00", "cy": "600.00"}
+
+
+def test_a_withdrawal_ends_at_a_later_change_to_the_same_value() -> None:
+    right, wrong = Fleet(rate="30"), Fleet(rate="30")
+    for fleet in (right, wrong):
+        fleet.live(1)
+        if fleet is wrong:
+            fleet.correct(CorrectedValues(weight=7), onward=True)
+        fleet.live(3)
+        change(fleet, "FOLLOWER SET a WEIGHT 3", turns=2)
+        change(fleet, "FOLLOWER SET a WEIGHT 7", turns=6)
+
+    for _ in range(2):
+        wrong.withdraw("fix", onward=True)
+        assert service_a(wrong) == service_a(right)
+        assert [*map(wrong.earned, range(1, 5))] == [*map(right.earned, range(1, 5))]
+    assert not any(listed.keeps_settings for listed in withdrawals.list_corrections(wrong))

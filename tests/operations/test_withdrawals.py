@@ -15,6 +15,7 @@ from super_node.operations.payouts import recompute, runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import set_plan
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST, Rules
 from tests.operations.test_corrections import TURN_MS, Fleet
 from tests.support.local_cluster import SLOW_POLICY, LocalCluster
@@ -34,9 +35,11 @@ def test_a_withdrawal_names_the_paid_period_and_takes_it_after_the_undo(paid: in
     fleet.live(7)
     fleet.correct(CorrectedValues(weight=7), onward=True)
     payout = fleet.pay(paid)
-    fleet.withdraw("fix")
+    with pytest.raises(ClusterError, match=r"weight 7.*--onward"):
+        fleet.withdraw("fix")
+    fleet.withdraw("fix", onward=True)
     assert of_ann(fleet, paid, 3 - paid) == [210, 30]
-    assert f"in {payout.period.name} it stays" in fleet.warnings[0] and "weight 7" in fleet.warnings[1]
+    assert f"in {payout.period.name} it stays" in fleet.warnings[0]
     assert recompute.differences(Settlement(fleet, fleet.period(paid)), payout.recorded) == []
 
     runs.undo(fleet, payout.name)

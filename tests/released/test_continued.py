@@ -97,7 +97,7 @@ def withdraw(cluster: LocalCluster) -> None:
 
 
 def pay_bonus(cluster: LocalCluster) -> None:
-    cluster.ok("OWNER", "SET", "zoe", "NAME", "Zoe", "ACCOUNT", IBAN)
+    cluster.ok("OWNER", "SET", "zoe", "NAME", "Zoe", "ACCOUNT", IBAN, "SHARED")
     books.adjust(cluster, SETTINGS, "zoe", "25.00", "EUR", "a bonus", "later-3")
     pay_owed(cluster, SETTINGS, "later-4")
 

@@ -77,7 +77,7 @@ def test_only_what_was_shown_is_applied(olga: Operator) -> None:
         (SHEET.replace(IBAN, IBAN[:-1] + "1"), "2 IBAN"),
         (SHEET.replace("s3cret", "${PATH}"), "2 header"),
         (SHEET.replace(",2", ",2.5"), "“Weight factor” 2"),
-        (f"name,owner,iban\nroof,bob,{IBAN}", "Owners who share an account”"),
+        (f"name,owner,iban\nroof,bob,{IBAN}", "Shared on purpose”"),
         ("name,url\n", "every service"),
         ("%PDF", "PDF"),
     ],
@@ -149,10 +149,41 @@ def test_an_owner_is_edited(olga: Operator) -> None:
     stale = olga.get(ANN)
     page = olga.send(ANN, "Save", owner="Bob", email="x", account="DE00", owner_town="Bonn")
     assert page.invalid == ["owner", "email", "account", "owner_country"]
-    olga.send(page, "Save", owner="Ann Müller", email="", account=OTHER_IBAN, owner_country="de")
+    page = olga.send(page, "Save", owner="Ann Müller", email="", account=OTHER_IBAN, owner_country="de")
+    assert page.invalid == ["owner"] and "Same owner, new name" in page.text
+    olga.send(page, "Save", renamed="y")
     olga.send(stale, "Save", email="ann@example.org")
     ann = olga.owner("Ann Müller")
     assert (ann.id, ann.email, ann.account, ann.country) == ("ann", "ann@example.org", OTHER_IBAN, "DE")
+
+
+def test_a_form_gives_another_owner_s_account_only_on_purpose(olga: Operator) -> None:
+    for url, values in (("/owners/bob/edit", {}), ("/services/new", {"name": "mill", "owner": "Cy"})):
+        page = olga.send(url, "Save", account=IBAN, **values)
+        assert page.invalid == ["account"] and b'name="shared"' in page.body
+        olga.send(page, "Save", shared="y")
+    assert olga.owner("bob").account == olga.owner("Cy").account == IBAN
+
+
+def test_a_new_owner_is_never_an_existing_owner(olga: Operator) -> None:
+    olga.send(ANN, "Save", email="ann@example.org")
+    olga.send("/services/new", "Save", name="mill", owner="Cy", email="ann@example.org", account=OTHER_IBAN)
+    assert (olga.owner("ann").account, olga.owner("Cy").account) == (IBAN, OTHER_IBAN)
+    assert olga.send("/services/new", "Save", name="hut", owner="ann", new_owner="y").invalid == ["owner"]
+
+
+@pytest.mark.parametrize(
+    ("choices", "owner_id"), [({"renamed_to": "Cy"}, "ann"), ({"sold_to": "Cy", "sharing": "Cy"}, "Cy")]
+)
+def test_a_sheet_s_new_name_is_confirmed_on_the_page(
+    olga: Operator, choices: dict[str, str], owner_id: str
+) -> None:
+    page = olga.preview(SHEET.replace("ann", "Cy"))
+    for field, name in choices.items():
+        assert page.code == 422 and f'name="{field}" value="{name}"' in page.body.decode()
+        page = olga.send(page, "Update the preview", **{field: name})
+    olga.send(page, "Apply")
+    assert olga.service("roof").owner == olga.owner("Cy").id == owner_id
 
 
 def test_an_announcement_is_posted_corrected_and_removed(olga: Operator) -> None:

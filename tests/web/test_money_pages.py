@@ -58,7 +58,7 @@ class Club(LocalCluster):
     def open(self) -> None:
         """Enroll the services, and let the first day end."""
         for number, name in enumerate((ANN, BOB), 1):
-            self.ok("OWNER", "SET", f"o-{number}", "NAME", name, "ACCOUNT", IBAN)
+            self.ok("OWNER", "SET", f"o-{number}", "NAME", name, "ACCOUNT", IBAN, "SHARED")
             self.ok("FOLLOWER", "SET", f"s-{number}", "ENROLL", "OWNER", f"o-{number}", "WEIGHT", number)
         if self.machine.rules == NEWEST:
             self.set_plan()

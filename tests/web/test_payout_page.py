@@ -100,8 +100,8 @@ def test_undo_all_is_one_warning_and_its_task_has_the_amount_of_the_page(
 def test_many_changed_accounts_or_unpaid_services_are_one_row(club: Club, tess: Visitor) -> None:
     make(tess)
     for number in range(3, 33):
-        club.ok("OWNER", "SET", f"p-{number}", "ACCOUNT", "other:cash")
-        club.ok("OWNER", "SET", f"p-{number}", "ACCOUNT", NEW_IBAN)
+        club.ok("OWNER", "SET", f"p-{number}", "ACCOUNT", "other:cash", "SHARED")
+        club.ok("OWNER", "SET", f"p-{number}", "ACCOUNT", NEW_IBAN, "SHARED")
         club.ok("FOLLOWER", "SET", f"s-{number}", "ENROLL", "OWNER", f"p-{number}")
     club.day(s_1=3, s_2=3)
 

@@ -21,7 +21,7 @@ def begin(local: LocalNetwork, **plan: Any) -> str:
     """Pay a month of the services a to d, of which a and b are in the valley. Return the next month."""
     cluster = local.cluster
     for name in "abcd":
-        cluster.ok("OWNER", "SET", f"o{name}", "ACCOUNT", IBAN)
+        cluster.ok("OWNER", "SET", f"o{name}", "ACCOUNT", IBAN, "SHARED")
         group = "valley" if name in "ab" else ""
         cluster.ok("FOLLOWER", "SET", name, "ENROLL", "OWNER", f"o{name}", "GROUP", group)
     cluster.set_plan(**{"pool": "400"} | plan)

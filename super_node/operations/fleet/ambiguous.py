@@ -27,7 +27,6 @@ _UNMISTAKABLE = ("age", "pin")  # other data does not resemble a JSONPath or a d
 _EFFECTS = {  # of the options that other data can be valid for
     "connect": "probes go to this address in place of the URL's host",
     "insecure": "the certificate is not verified",
-    "age": "the response must have a timestamp at this JSONPath",
 }
 _STORED_OPTIONS: dict[str, Callable[[EndpointReply], object]] = {
     "peers": lambda check: check.peers,
@@ -60,7 +59,7 @@ def ignored_options(
             if any(row.doubts[column].resembles for row, _ in filled):
                 errors.append(problem)
             else:
-                warnings.append(problem._replace(message=f"is ignored: it {problem.message}"))
+                warnings.append(problem._replace(message=f"is ignored, and {problem.message}"))
             continue
 
         for row, _ in filled:
@@ -68,10 +67,13 @@ def ignored_options(
                 errors.append(SheetProblem(row.row, column, error))
 
         has_path = any(_has_json_path(row, column) for row, _ in filled)
-        if column in _EFFECTS and not (is_in_use or has_path or column in explicit):
+        if column in (*_EFFECTS, "age") and not (is_in_use or has_path or column in explicit):
             first_row, _ = filled[0]
-            message = f"is read as the check option {column.upper()}, so {_EFFECTS[column]}. {RENAME_COLUMN}"
-            warnings.append(SheetProblem(first_row.row, column, message))
+            if column == "age":  # prose such as "about 5m" is a valid path and duration
+                errors.append(_in_doubt(first_row, column, "no path begins with $"))
+            else:
+                message = f"is read as the check option {column.upper()}, so {_EFFECTS[column]}"
+                warnings.append(SheetProblem(first_row.row, column, f"{message}. {RENAME_COLUMN}"))
     return ignored
 
 

@@ -28,6 +28,12 @@ def admin(tmp_path: Path) -> Admin:
     return Admin(tmp_path, LocalCluster())
 
 
+@pytest.fixture
+def paid_by_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    for key, value in {"POOL": "100", "CURRENCY": "EUR", "BASIS": "time"}.items():
+        monkeypatch.setenv(f"SUPER_NODE_PAYOUTS__{key}", value)
+
+
 def test_a_dry_run_prints_the_plan_and_writes_nothing(admin: Admin) -> None:
     sent: list[Sequence[str]] = []
     admin.cluster.before = sent.append
@@ -50,10 +56,10 @@ def test_renames_transfers_and_accounts(admin: Admin) -> None:
     admin.apply(FLEET)
     later = FLEET.replace("north-000", "Leuchtturm").replace("Jörg Weiß", "Jörg Berg")
     later = later.replace("42,Ann Meyer", "42,Jörg Berg").replace(IBAN, OTHER_IBAN)
-    marked = admin.run(later, "--dry-run").out.split("! ")[1:]
+    marked = admin.run(later, "--dry-run", "--renamed-to", "Jörg Berg").out.split("! ")[1:]
     assert len(marked) == 3
     assert f"{IBAN} -> {OTHER_IBAN}" in marked[-1]
-    assert admin.apply(later) == {
+    assert admin.apply(later, "--renamed-to", "Jörg Berg") == {
         ("change", "ann-meyer"): {"account": (IBAN, OTHER_IBAN)},
         ("change", "jorg-weiss"): {"name": ("Jörg Weiß", "Jörg Berg")},
         ("change", "north-000"): {"name": ("north-000", "Leuchtturm")},
@@ -64,7 +70,8 @@ def test_renames_transfers_and_accounts(admin: Admin) -> None:
 def test_a_url_alone_does_not_give_a_follower_to_another_owner(admin: Admin) -> None:
     admin.apply("name,url,owner\na,HOST,Ann\n")
     assert "a in the column id" in admin.errors("name,url,owner\nb,HOST,Bob\n")[2, "name"]
-    assert admin.apply("id,name,url,owner\na,b,HOST,Bob\n")["change", "a"]["owner"] == ("Ann", "Bob")
+    changes = admin.apply("id,name,url,owner\na,b,HOST,Bob\n", "--sold-to", "Bob")
+    assert changes["change", "a"]["owner"] == ("Ann", "Bob")
 
 
 def test_stored_secrets_do_not_follow_a_url_to_another_host(admin: Admin) -> None:
@@ -79,8 +86,8 @@ def test_stored_secrets_do_not_follow_a_url_to_another_host(admin: Admin) -> Non
 
 def test_a_shared_url_is_no_rename(admin: Admin) -> None:
     admin.apply("name,url\na,HOST\nb,HOST\n")
-    assert "a in the column id" in admin.run("name,url\nc,HOST\n", "--dry-run").err
-    assert [*admin.apply("name,url\nc,HOST\n")] == [("add", "c")]
+    assert "a for a rename" in admin.errors("name,url\nc,HOST\n")[2, "name"]
+    assert [*admin.apply("id,name,url\nc,c,HOST\n")] == [("add", "c")]
 
 
 def test_an_absent_column_keeps_a_field_and_an_empty_cell_clears_it(admin: Admin) -> None:
@@ -113,11 +120,32 @@ def test_every_error_is_reported_with_its_place(admin: Admin) -> None:
     }
 
 
-def test_an_unknown_column_is_named(admin: Admin) -> None:
-    result = admin.run("name,wieght\na,3\n")
-    assert result.code == 0
-    assert "'wieght'" in result.err
-    assert "'weight'" in result.err
+@pytest.mark.parametrize(
+    ("header", "meant"),
+    [("weigth", "weight"), ("Weight (GB)", "weight"), ("ibna", "iban"), ("grup", "group"), ("ulr", "url")],
+)
+def test_a_near_miss_of_a_column_is_refused(admin: Admin, header: str, meant: str) -> None:
+    assert repr(meant) in admin.errors(f"name,{header}\na,3\n")[None, None]
+    assert not admin.run(f"name,#{header}\na,3\n").err
+
+
+def test_a_near_miss_is_refused_in_one_service_of_a_yaml_file(admin: Admin) -> None:
+    assert admin.errors("[{name: a, weight: 2}, {name: b, weigth: 9}]", suffix=".yaml")
+
+
+def test_other_columns_are_named_and_ignored(admin: Admin) -> None:
+    result = admin.run("name,weight,height,site,country,comment,contact,notes\na,1,2,3,4,5,6,7\n")
+    assert (result.code, result.err.count("unknown and ignored")) == (0, 6)
+
+
+@pytest.mark.parametrize(("typed", "advice"), [("1,250", "1250 or 1.25"), ("1.500", "1500 or 1.5")])
+def test_a_workbook_s_text_with_two_readings_is_refused(admin: Admin, typed: str, advice: str) -> None:
+    book = openpyxl.Workbook()
+    for row in (["name", "weight"], ["barn", 2], ["mill", typed]):
+        book.active.append(row)
+    book.save(admin.folder / "fleet.xlsx")
+    result = admin.cluster.command("fleet", "apply", admin.folder / "fleet.xlsx")
+    assert (result.code, advice in result.err, "--scale-weights" in result.err) == (2, True, False)
 
 
 def test_warnings_of_a_forbidden_address_and_of_a_missing_url(admin: Admin) -> None:
@@ -140,6 +168,7 @@ def test_a_cluster_with_rules_9_keeps_its_bound_on_weights(tmp_path: Path, rewar
 
 
 @pytest.mark.parametrize("suffix", [".csv", ".xlsx", ".yaml"])
+@pytest.mark.usefixtures("paid_by_time")
 def test_an_export_keeps_every_digit_of_a_weight(admin: Admin, suffix: str) -> None:
     weights, path = [10**18, 10**18 - 1, 2**53 + 1, 10**15 - 1], admin.folder / f"export{suffix}"
     admin.apply("name,weight\n" + "".join(f"s{at},{each}\n" for at, each in enumerate(weights)))
@@ -161,6 +190,7 @@ def test_an_export_keeps_every_digit_of_a_weight(admin: Admin, suffix: str) -> N
         ("58919321.227459277523263965", "40000.000000000000000001"),
     ],
 )
+@pytest.mark.usefixtures("paid_by_time")
 def test_the_error_for_stakes_names_options_that_import_them(admin: Admin, stakes: tuple[str, str]) -> None:
     text = f"name,weight\na,{stakes[0]}\nb,{stakes[1]}\n"
     (advice,) = {each.rpartition(": use ")[2] for each in admin.errors(text).values()}
@@ -177,13 +207,13 @@ def test_a_weight_is_never_rounded_to_zero(admin: Admin) -> None:
 
 
 @pytest.mark.parametrize(("basis", "rows"), [("points", [3]), ("time", [])])
-def test_capped_points_cause_a_warning_if_they_are_paid(
+def test_capped_points_are_refused_if_they_are_paid(
     admin: Admin, monkeypatch: pytest.MonkeyPatch, basis: str, rows: list[int]
 ) -> None:
     for key, value in {"POOL": "100", "CURRENCY": "EUR", "BASIS": basis}.items():
         monkeypatch.setenv(f"SUPER_NODE_PAYOUTS__{key}", value)
     result = admin.run(f"name,weight\na,{10**8}\nb,{10**8 + 1}\n", "--json")
-    assert (result.code, [each["row"] for each in json.loads(result.out)["warnings"]]) == (0, rows)
+    assert (result.code, [each["row"] for each in json.loads(result.out)["errors"]]) == (2 * len(rows), rows)
 
 
 @pytest.mark.parametrize(

@@ -78,7 +78,7 @@ def test_a_buyer_inherits_nothing_after_a_transfer_in_the_browser(admin: Admin, 
     in_browser(admin, "FOLLOWER SET Roof OWNER Bob")
     sold = OLD.replace("Ann", buyer) + "Mill,HOST/mill,Ann,,,,,,1\n"
     messages = admin.errors(sold, *KEEP).values()
-    assert ["former owner 'Ann'" in each for each in messages] == [True, True]
+    assert ["of 'Ann'" in each for each in messages] == [True, True]
     assert admin.apply(sold, *KEEP, "--allow-shared", buyer)
 
 

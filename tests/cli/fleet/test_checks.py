@@ -92,7 +92,7 @@ def test_connect_tells_a_new_member_from_a_renamed_member(admin: Admin) -> None:
 
 def test_other_data_in_connect_does_not_prevent_a_rename(admin: Admin) -> None:
     admin.apply("name,url\na,HOST/1\nb,HOST/2")
-    assert list(admin.apply("name,url,connect\nc,HOST/1,127.0.0.2\nb,HOST/2,fiber")) == [("change", "a")]
+    assert list(admin.apply("name,url,connect\nc,HOST/1,dsl\nb,HOST/2,fiber")) == [("change", "a")]
 
 
 def test_a_new_row_without_a_url_is_pointed_to_push_reports(admin: Admin) -> None:
@@ -150,10 +150,7 @@ def test_each_line_is_a_condition_or_a_message_except_for_tcp(admin: Admin) -> N
         ("connect", ("00:1a:2b:3c:4d:5e", "10:30")),
         ("pin", ("560001", "")),
         ("peers", ("12", "7")),
-        ("peers", ("roof", "barn")),
         ("connect", ("fiber", "dsl")),
-        ("connect", ("127.0.0.2", "ask Ann")),
-        ("insecure", ("no", "yes")),
     ],
 )
 def test_other_data_in_a_column_is_ignored_with_a_warning(
@@ -163,13 +160,23 @@ def test_other_data_in_a_column_is_ignored_with_a_warning(
     assert checks(admin) == (Check(HOST),)
 
 
+@pytest.mark.parametrize(
+    ("column", "cells"),
+    [("peers", ("roof", "barn")), ("connect", ("127.0.0.2", "ask Ann")), ("insecure", ("no", "yes"))],
+)
+def test_a_column_that_may_be_an_option_is_refused(admin: Admin, column: str, cells: tuple[str, str]) -> None:
+    (message,) = admin.errors(f"name,url,{column}\na,HOST,{cells[0]}\nb,HOST,{cells[1]}").values()
+    assert f"'check {column}'" in message
+
+
 def test_an_age_that_could_be_prose_is_not_read_silently(admin: Admin) -> None:
-    assert "AGE" in warnings(admin, "name,url,age\na,HOST,about 5m")["age"]
+    assert "'check age'" in admin.errors("name,url,age\na,HOST,about 5m")[2, "age"]
 
 
 def test_other_data_may_have_any_shape_and_clears_nothing(admin: Admin) -> None:
     admin.apply("name,url,age\na,HOST,$.time 2m")
-    assert list(admin.apply("name,age,pin,PIN\na,,1,2\nb,3,,")) == [("add", "b")]
+    assert list(admin.apply("name,age,pin\na,,1\nb,3,")) == [("add", "b")]
+    assert "keep one" in admin.errors("name,pin,PIN\na,1,2")[None, None]
     assert "peers" in warnings(admin, "- {name: a, peers: [b, c]}", suffix=".yaml")
 
 
@@ -210,7 +217,7 @@ def test_the_sheets_of_the_guide_are_valid(admin: Admin) -> None:
         plan_of(admin.cluster, read_fleet_table(text.encode(), f"f.{kind}")) for kind, text in guide_sheets()
     ]
     assert [each.errors for each in plans] == [[]] * 4
-    assert [it.column for each in plans for it in each.warnings] == ["name", "connect", "name", "insecure"]
+    assert [it.column for each in plans for it in each.warnings] == ["connect", "insecure"]
 
 
 def test_fresh_warns_of_mixed_groups_and_of_few_services(admin: Admin) -> None:

@@ -91,10 +91,8 @@ def test_a_buyer_does_not_inherit_the_seller_s_details(admin: Admin) -> None:
     admin.apply(f"{HEAD}a,Ann,{ANN}b,Ann,,\nc,Bob,,\n")
     for buyer in ("Zoe", "Bob"):
         assert {*admin.errors(f"{HEAD}a,{buyer},{ANN}b,Ann,,\n")} == {(2, "account"), (2, "email")}
-    assert [*admin.errors(f"{HEAD}a,Zoe,zoe@example.org,{IBAN}\nb,Zoe,,\n")] == [
-        (2, "account"),
-        (3, "account"),
-    ]
+    sold = f"{HEAD}a,Zoe,zoe@example.org,{IBAN}\nb,Zoe,,\n"
+    assert [*admin.errors(sold, "--sold-to", "Zoe")] == [(2, "account")]
     admin.apply(f"{HEAD}a,Zoe,zoe@example.org,{OTHER_IBAN}\nb,Ann,{ANN}")
     assert accounts(admin) == {"Ann": IBAN, "Bob": "", "Zoe": OTHER_IBAN}
     admin.apply(f"{HEAD}a,Ann,{ANN}")
@@ -105,30 +103,71 @@ def test_owners_can_share_an_account(admin: Admin) -> None:
     shared = f"{HEAD}a,Ann,{ANN}b,Zoe,{ANN}"
     assert admin.errors(shared, "--allow-shared", "Bob")
     admin.apply(shared, "--allow-shared", "zoe")
-    copied = admin.run(f"{shared}c,Bob,{ANN}")
-    assert (copied.code, "same account" in copied.err) == (0, True)
+    assert [*admin.errors(f"{shared}c,Bob,{ANN}")] == [(4, "account")]
+    admin.apply(f"{shared}c,Bob,{ANN}", "--allow-shared", "Bob")
+    assert admin.apply(admin.cluster.command("fleet", "export").out) == {}
     assert accounts(admin) == {"Ann": IBAN, "Zoe": IBAN, "Bob": IBAN}
+
+
+def test_a_first_sheet_cannot_repeat_an_account_but_two_accounts_can_be_swapped(admin: Admin) -> None:
+    sheet = "name,owner,account\na,Ann,{}\nb,Bob,{}\n"
+    assert [*admin.errors(sheet.format(IBAN, IBAN))] == [(3, "account")]
+    admin.apply(sheet.format(IBAN, OTHER_IBAN))
+    admin.apply(sheet.format(OTHER_IBAN, IBAN))
+    assert accounts(admin) == {"Ann": OTHER_IBAN, "Bob": IBAN}
 
 
 def test_an_heir_can_take_over_all_followers_and_the_account(admin: Admin) -> None:
     admin.apply(f"{HEAD}a,Ann,{ANN}")
-    assert admin.apply(f"{HEAD}a,Zoe,{ANN}", "--allow-shared", "Zoe")["change", "a"] == {
-        "owner": ("Ann", "Zoe")
-    }
+    changes = admin.apply(f"{HEAD}a,Zoe,{ANN}", "--sold-to", "Zoe", "--allow-shared", "Zoe")
+    assert changes["change", "a"] == {"owner": ("Ann", "Zoe")}
 
 
-@pytest.mark.parametrize("head", [HEAD, f"owner id,{HEAD}"])
-def test_a_rename_warns_that_it_may_be_a_sale_and_can_be_undone(admin: Admin, head: str) -> None:
-    start = f"{head}{'ann,' * (head != HEAD)}a"
-    admin.apply(f"{start},Ann,{ANN}")
-    for options in (["--dry-run"], ["--dry-run", "--json"], []):
-        done = admin.run(f"{start},Zoe Novak,{ANN}", *options)
-        assert (done.code, "account, e-mail address, history" in done.out + done.err) == (0, True)
-    assert accounts(admin) == {"Zoe Novak": IBAN}
-    assert "sale" not in admin.run(f"{start},Zoe Novak,{ANN}").err
-    admin.apply(f"{start},Ann,{ANN}")
-    assert not admin.run(f"{HEAD}a,Zoe Novak,zoe@example.org,{OTHER_IBAN}\n").err
-    assert accounts(admin) == {"Ann": IBAN, "Zoe Novak": OTHER_IBAN}
+def test_an_email_address_identifies_no_owner(admin: Admin) -> None:
+    admin.apply(f"{HEAD}a,Ann,{ANN}")
+    admin.apply(f"{HEAD}b,Zoe,ann@example.org,{OTHER_IBAN}\n")
+    assert accounts(admin) == {"Ann": IBAN, "Zoe": OTHER_IBAN}
+
+
+@pytest.mark.parametrize(
+    "sheet",
+    [
+        f"{HEAD}a,Zoe,{ANN}b,Zoe,,\n",
+        f"{HEAD}a,Zoe,ann@example.org,{OTHER_IBAN}\n",
+        "name,owner\na,Zoe\nb,Zoe\n",
+        f"owner id,{HEAD}Ann,a,Zoe,zoe@example.org,{OTHER_IBAN}\n",
+    ],
+)
+def test_a_new_name_is_refused_until_it_is_called_a_rename(admin: Admin, sheet: str) -> None:
+    admin.apply(f"{HEAD}a,Ann,{ANN}b,Ann,,\n")
+    assert "--renamed-to Zoe" in admin.errors(sheet)[2, "owner"]
+    assert admin.errors(sheet, "--renamed-to", "Zoe", "--sold-to", "Zoe")
+    assert [*admin.apply(sheet, "--renamed-to", "Zoe")] == [("change", "Ann")]
+    assert admin.apply(admin.cluster.command("fleet", "export").out) == {}
+
+
+@pytest.mark.parametrize(
+    ("sheet", "options"),
+    [
+        ("name,owner\na,Zoe\n", ["--sold-to", "Zoe"]),
+        ("name,owner,owner id\na,Zoe,zoe\n", []),
+        (f"{HEAD}a,Zoe,zoe@example.org,{OTHER_IBAN}\n", []),
+    ],
+)
+def test_a_sale_leaves_the_seller_as_they_are(admin: Admin, sheet: str, options: list[str]) -> None:
+    admin.apply(f"{HEAD}a,Ann,{ANN}")
+    assert admin.errors("name,owner,owner id\na,Zoe,Ann\n", "--sold-to", "Zoe")
+    assert admin.apply(sheet, *options)["change", "a"] == {"owner": ("Ann", "Zoe")}
+    assert accounts(admin)["Ann"] == IBAN
+
+
+def test_a_rename_needs_one_former_name_and_one_new_name(admin: Admin) -> None:
+    admin.apply("name,owner\na,Ann\nb,Ann\nc,Bob\n")
+    assert admin.errors("name,owner\na,Zoe\nb,Zoe\nc,Zoe\n", "--renamed-to", "Zoe")
+    divided = "name,owner\na,Zoe\nb,Cy\n"
+    assert admin.errors(divided, "--renamed-to", "Zoe", "--renamed-to", "Cy")
+    changes = admin.apply(divided, "--renamed-to", "Zoe", "--sold-to", "Cy")
+    assert [*changes] == [("change", "Ann"), ("add", "Cy"), ("change", "b")]
 
 
 def test_each_kind_of_account_may_have_its_own_column(admin: Admin) -> None:
@@ -157,7 +196,7 @@ def test_a_dividing_line_is_no_follower(admin: Admin) -> None:
 
 def test_a_formula_for_an_empty_cell_makes_no_owner(admin: Admin) -> None:
     lookup = "<f>Owners!B2</f>"
-    for column, formula, code in (("owner", lookup, 2), ("owner", "", 0), ("group", lookup, 0)):
+    for column, formula, code in (("owner", lookup, 2), ("owner", "", 0), ("group", lookup, 2)):
         rows = text_row("name", column) + f"<row>{text_cell('a')}<c>{formula}<v>0</v></c></row>"
         assert apply_bytes(admin, zipped(workbook_parts(rows))).code == code
 

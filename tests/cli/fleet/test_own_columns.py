@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
@@ -40,9 +39,9 @@ def test_a_service_of_0_9_changes_only_on_request(
     tmp_path: Path, plain: str, explicit: str, cell: str
 ) -> None:
     old, renamed = (f"name,url,owner,fresh,{header}\n{ROW},{cell}" for header in (plain, explicit))
-    assert upgraded(tmp_path).apply(old) == {}
+    assert upgraded(tmp_path).errors(old)
     admin = upgraded(tmp_path, NEWEST)
-    assert admin.apply(old) == {}
+    assert admin.errors(old)
     assert admin.apply(renamed) == upgraded(tmp_path, 10, NEWEST).apply(old) != {}
     assert admin.apply(admin.cluster.command("fleet", "export").out) == {}
 
@@ -53,10 +52,10 @@ def test_a_later_service_takes_the_plain_column(tmp_path: Path) -> None:
     assert [*admin.apply("name,connect\na,\nb,127.0.0.2")] == [("change", "b")]
 
 
-def test_own_data_need_not_be_text_or_in_one_column(tmp_path: Path) -> None:
+def test_an_owner_s_detail_must_be_text_and_in_one_column(tmp_path: Path) -> None:
     admin = upgraded(tmp_path, NEWEST)
-    assert admin.apply("followers: [{name: a, owner: Ann, payee name: [x, y]}]", suffix=".yaml") == {}
-    assert admin.apply("name,owner,owner city,payee city\na,Ann,Bonn,Kiel") == {}
+    assert admin.errors("followers: [{name: a, owner: Ann, payee name: [x, y]}]", suffix=".yaml")
+    assert admin.errors("name,owner,owner city,payee city\na,Ann,Bonn,Kiel")
 
 
 @pytest.mark.parametrize("placeholder", ["-", "N/A"])
@@ -65,15 +64,13 @@ def test_a_placeholder_is_an_empty_cell(tmp_path: Path, placeholder: str) -> Non
     admin.apply(f"name,url,connect\na,HOST,127.0.0.2\nb,HOST,{placeholder}")
     checks = [each.checks[0] for each in read_roster(admin.cluster).followers.values()]
     assert [each.as_dict().get("connect") for each in checks] == ["127.0.0.2", None]
-    assert [*admin.errors("name,url,check connect\nc,HOST,not an address")] == [(2, "connect")]
+    assert [*admin.errors("name,url,check connect\nc,HOST/c,not an address")] == [(2, "connect")]
 
 
-def test_a_copied_name_is_noticed(tmp_path: Path) -> None:
+def test_a_copied_name_is_refused(tmp_path: Path) -> None:
     admin, rows = upgraded(tmp_path, NEWEST), "name,url,id\n{0},HOST,{1}\n{0},http://127.0.0.2:9,"
     assert [*admin.errors(rows.format("a", ""))] == [(3, "name")]
     assert admin.apply(rows.format("a", "a"))
     admin = Admin(tmp_path, LocalCluster())
-    for count in (1, 0):
-        warnings = json.loads(admin.run(rows.format("b", ""), "--json").out)["warnings"]
-        assert [each["column"] for each in warnings].count("name") == count
+    assert [*admin.errors(rows.format("b", ""))] == [(3, "name")]
     assert "one spelling" in admin.errors("name,url\nHall roof,HOST/1\nhall roof,HOST/2")[3, "name"]

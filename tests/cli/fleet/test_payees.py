@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 import pytest
@@ -28,12 +27,6 @@ def details(admin: Admin) -> tuple[str, ...]:
     return ann.holder, ann.street, ann.building, ann.postcode, ann.town, ann.country
 
 
-def warned(admin: Admin, text: str) -> list[str]:
-    result = admin.run(text, "--json")
-    assert result.code == 0, result
-    return [each["column"] for each in json.loads(result.out)["warnings"] if each["column"]]
-
-
 def test_a_missing_column_changes_nothing_and_an_empty_cell_clears(admin: Admin) -> None:
     assert admin.apply("name,owner,country,address,city,street,holder\na,Ann,France,x,Paris,y,z\n") == {}
     assert details(admin) == STORED
@@ -54,13 +47,12 @@ def test_a_missing_column_changes_nothing_and_an_empty_cell_clears(admin: Admin)
         ("name,account holder\na,One\n", "account holder"),
     ],
 )
-def test_a_problem_warns_and_keeps_the_details(admin: Admin, text: str, column: str) -> None:
-    assert warned(admin, text) == [column]
-    assert details(admin) == STORED
+def test_an_invalid_detail_is_refused(admin: Admin, text: str, column: str) -> None:
+    assert [refused for _, refused in admin.errors(text)] == [column]
 
 
-def test_a_sale_warns_of_the_former_owners_details(admin: Admin) -> None:
-    assert len(warned(admin, f"{HEAD}a,Ann,{ANN}b,Bob,{ANN}")) == 2
+def test_a_buyer_does_not_inherit_the_holder_or_the_address(admin: Admin) -> None:
+    assert [*admin.errors(f"{HEAD}a,Ann,{ANN}b,Bob,{ANN}")] == [(3, "account holder"), (3, "owner street")]
 
 
 @pytest.mark.parametrize("suffix", [".csv", ".xlsx", ".yaml"])

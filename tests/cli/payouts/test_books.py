@@ -149,7 +149,7 @@ def test_the_first_export_has_the_current_account_and_a_repeat_has_the_same_byte
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", NEW_IBAN, "HOLDER", "Bob Holder")
     office.pay("first", "--sepa", "a.xml", "--execute-on", "2030-01-02")
     assert transfers("a.xml")[1] == (NEW_IBAN, "200.00") and "Bob Holder" in Path("a.xml").read_text()
-    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", IBAN, "HOLDER", "Another")
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", IBAN, "HOLDER", "Another", "SHARED")
     office.pay("first", "--sepa", "b.xml")
     assert Path("b.xml").read_bytes() == Path("a.xml").read_bytes()
     office.plan(POOL.replace("payer_name: Net", "payer_name: Web, payer_id: B123"))

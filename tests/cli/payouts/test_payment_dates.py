@@ -149,7 +149,7 @@ def test_the_dates_survive_a_snapshot_and_a_restore(server: EmbeddedServer, lost
         cluster = FragileCluster(NEWEST, server.uri, client)
         cluster.now_ms = moment("2030-12-29T15:00")
         for owner in ("ann", "bob"):
-            cluster.ok("OWNER", "SET", owner, "ACCOUNT", IBAN)
+            cluster.ok("OWNER", "SET", owner, "ACCOUNT", IBAN, "SHARED")
             cluster.ok("MONEY", "ADJUST", owner, "10.00", "EUR", "bonus", owner)
         ann = pay_owed(cluster, SETTINGS, "p").payments[0].id
 

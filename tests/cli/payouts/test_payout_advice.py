@@ -35,8 +35,8 @@ def run_quoted(office: Office, advice: str, file: str = "") -> None:
 
 
 def set_accounts(office: Office, ann: str, bob: str) -> None:
-    office.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", ann)
-    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", bob)
+    office.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", ann, "SHARED")
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", bob, "SHARED")
 
 
 # --- Standard error

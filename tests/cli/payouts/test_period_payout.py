@@ -83,7 +83,7 @@ def test_a_period_pays_the_same_whenever_it_is_typed_and_only_once(office: Offic
     assert (paid["state"], office.ledger.known("a").claimed) == ("new", 8 * 10 - 5)
 
     office.plan(POOL.replace("300", "900"))
-    office.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", OTHER_IBAN)
+    office.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", OTHER_IBAN, "SHARED")
     again = office.pay("first")
     paid["owners"][0]["account"] = OTHER_IBAN  # a payment that is not exported goes to the current account
     assert (again["state"], again["owners"], again["sha256"]) == ("complete", paid["owners"], paid["sha256"])
@@ -116,7 +116,7 @@ def test_small_amounts_and_those_without_an_account_or_owner_are_carried(office:
     assert amounts(first, "carried") == {"ann": "100.00", "bob": "200.00", "service:c": "100.00"}
     assert first["total"] == "0.00"
 
-    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", IBAN)
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", IBAN, "SHARED")
     office.cluster.ok("FOLLOWER", "SET", "c", "OWNER", "ann")
     period = office.day()
     second = office.pay("second", "--period", period)

@@ -23,7 +23,7 @@ from super_node.operations.fleet.sheet_cells import COLUMNS, decode
 from super_node.tables.reader import Row, Table
 from tests.cli.fleet.fleet_support import HOST, plan_of
 from tests.support.examples import examples
-from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster
+from tests.support.local_cluster import IBAN, LocalCluster
 
 _PIECES = [
     *"aA0 ,;:'\"=+-@#$\\{}é\u00a0\u200b\u200d\u2028\ufffd\uffff東😀",
@@ -113,7 +113,7 @@ def _read(content: bytes, suffix: str) -> Table:
 def test_an_export_applies_without_a_change(owners: tuple[list[str], ...], commands: list[list[str]]) -> None:
     cluster = LocalCluster()
     for owner, fields in zip(("o", "O", "007"), owners, strict=True):
-        cluster.ok("OWNER", "SET", owner, *fields)
+        cluster.ok("OWNER", "SET", owner, *fields, "SHARED")
     for command in commands:
         cluster.do(*command)
     for suffix in (".csv", ".xlsx", ".yaml"):
@@ -155,11 +155,15 @@ def _table(rows: list[dict[str, str]]) -> Table:
 
 
 def _sheet(rows: list[tuple[str, str, str, str, str]], emails: tuple[str, ...], account: str) -> Table:
-    """The last letter of an owner's name decides its e-mail address."""
+    """The last letter of an owner's name decides its e-mail address and its account."""
     return _table(
         [
             {"name": name, "id": its_id, "url": url, "owner": owner, "weight": weight}
-            | ({"email": emails[ord(owner[-1]) % 3], "account": account} if owner else {})
+            | (
+                {"email": emails[ord(owner[-1]) % 3], "account": f"{ord(owner[-1])}{account}"}
+                if owner
+                else {}
+            )
             for name, its_id, url, owner, weight in rows
         ]
     )
@@ -176,12 +180,12 @@ SHEETS = st.builds(
     _sheet,
     st.lists(_ROW, min_size=1, max_size=5, unique_by=lambda row: row[0]),
     st.tuples(*[st.sampled_from(["", "a@example.org", "b@example.org"])] * 3),
-    st.sampled_from([IBAN, OTHER_IBAN]),
+    st.sampled_from(["@example.org", "@example.com"]),
 )
 
 
 def _sharing_a_url(*names: str) -> tuple[Table, bool]:
-    return _table([{"name": name, "url": HOST} for name in names]), True
+    return _table([{"id": name, "name": name, "url": HOST} for name in names]), True
 
 
 @settings(max_examples=examples(150))

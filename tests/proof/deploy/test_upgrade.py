@@ -126,7 +126,7 @@ class Network:
     def cause_mail(self) -> None:
         """Trigger a mail by changing Dee's account. Dee owns no service, so no payout is affected."""
         self.account_changes += 1
-        self.ask("OWNER", "SET", "dee", "ACCOUNT", (ANN, BOB)[self.account_changes % 2])
+        self.ask("OWNER", "SET", "dee", "ACCOUNT", f"dee-{self.account_changes}@example.org")
 
     def mailed(self, owner: str, pattern: str) -> list[Any]:
         """Return all matches in the bodies of an owner's mails."""

@@ -77,7 +77,7 @@ class Upgrade(Office):
     def cause_mail(self) -> None:
         """Change the account of Dee, who has no service."""
         self.changes += 1
-        self.tell("OWNER", "SET", "dee", "ACCOUNT", (ANN, BOB)[self.changes % 2])
+        self.tell("OWNER", "SET", "dee", "ACCOUNT", f"dee-{self.changes}@example.org")
 
     def wait_for_mail(self) -> None:
         def mailed() -> int:

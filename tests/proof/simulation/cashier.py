@@ -50,7 +50,9 @@ class Cashier:
             return
         pause_ms = rng.uniform(0.1, 0.4) * simulation.scenario.service.policy.interval_ms
         simulation.at(simulation.now + pause_ms, partial(self.act, rng))
-        lines = [f"OWNER SET {each} ACCOUNT a@example.org" for each in OWNERS if each not in self._accounts]
+        lines = [
+            f"OWNER SET {each} ACCOUNT {each}@example.org" for each in OWNERS if each not in self._accounts
+        ]
         lines += self._pay(rng) if rng.random() < 0.6 else []
         if self._accounts:
             choices = self._adjust, self._move, self._set_plan, *[self._follow_up, self._settle] * 2

@@ -179,7 +179,7 @@ def typed(
     )
     if kind < 0.5:
         run = rng.choice(("one", "two"))
-        rows = [f"OWNER SET {owner} ACCOUNT {rng.choice('ab')}@example.org"]
+        rows = [f"OWNER SET {owner} ACCOUNT {owner}-{rng.choice('ab')}@example.org"]
         for each in rng.sample(names, min(2, len(names))):
             check = rng.choice(("", "", f"CHECK {rng.choice(urls)}"))
             terms = f"GROUP {rng.choice(GROUPS)} OWNER {rng.choice(OWNERS)} WEIGHT {rng.choice((1, 2))}"

@@ -176,16 +176,16 @@ def test_an_undo_can_be_undone(fleet: Fleet) -> None:
     assert fleet.earned(1) == EVEN
 
 
-def test_undoing_an_undo_warns_of_what_stays(fleet: Fleet) -> None:
+def test_undos_are_undone_from_the_latest_and_name_what_stays(fleet: Fleet) -> None:
     sheet = change(fleet, "FOLLOWER WEIGHT a 5", "FOLLOWER SET d ENROLL OWNER cy")
     later = change(fleet, "FOLLOWER WEIGHT a 2")
     undo(fleet, sheet)
     undo(fleet, later)
+    with pytest.raises(ClusterError, match="undo-2"):
+        fleet.withdraw("undo", onward=True)
+    fleet.withdraw("undo-2", onward=True)
     fleet.withdraw("undo", onward=True)
-    assert [text.partition(".")[0] for text in fleet.warnings] == [
-        "these services stay retired: d",
-        "a later Undo may have built on this one: a",
-    ]
+    assert [text.partition(".")[0] for text in fleet.warnings] == ["these services stay retired: d"]
 
 
 def test_an_old_period_with_joined_weights_must_be_corrected_before_an_undo(fleet: Fleet) -> None:

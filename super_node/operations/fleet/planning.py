@@ -199,7 +199,8 @@ def make_plan(
 
     services = [roster.followers.get(follower_id) for follower_id in matching.ids]
     owners = plan_owners(plan, entries, services, roster, answers, overwrite)
-    _refuse_wrong_sheet(plan, sheet, prune=prune)
+    row_exists = [service is not None for service in services]
+    _refuse_wrong_sheet(plan, sheet, row_exists, prune=prune)
     rows = _matched_rows(entries, owners, matching, roster)
 
     # A buyer's details apply even if the transfer does not.
@@ -434,25 +435,38 @@ def _plan_followers(
     return changes
 
 
-def _refuse_wrong_sheet(plan: FleetPlan, sheet: FleetSheet, *, prune: bool) -> None:
-    """Refuse a table that may not be the whole fleet."""
+def _refuse_wrong_sheet(plan: FleetPlan, sheet: FleetSheet, row_exists: list[bool], *, prune: bool) -> None:
+    """Refuse a table that is probably not the fleet. row_exists: whether each row is an existing follower."""
     option = worded("--prune", page="“Retire missing services”")
     noun = follower_noun()
     if prune and plan.missing and not sheet.entries:
         message = f"has no rows, so {option} would retire every {noun}: list the {noun}s to keep"
         plan.errors.append(SheetProblem(None, None, message))
 
-    own_fit = _fit(sheet.headers)
-    if rivals := [name for name, columns in sheet.rivals.items() if _fit(columns) >= own_fit]:
-        message = f"the fleet may be on the sheet {sheet.name!r}, or on the sheet {rivals[0]!r}"
-        fix = worded("choose one with --sheet NAME", page="enter the “Worksheet” under “More options”")
-        plan.errors.append(SheetProblem(None, None, f"{message}: {fix}"))
+    if not sheet.rivals:
+        return
+    existing_count = row_exists.count(True)
+    if 2 * existing_count > len(row_exists):
+        return
+
+    rival = max(sheet.rivals, key=lambda name: _fleet_columns(sheet.rivals[name]))
+    own_fit = _fleet_columns(sheet.headers)
+    rival_fit = _fleet_columns(sheet.rivals[rival])
+    if prune and len(plan.missing) > existing_count and rival_fit >= own_fit:
+        doubt = f"would retire {counted(len(plan.missing), noun)}"
+    elif any(rival_fit) and not any(own_fit):
+        doubt = "has neither URLs nor owners"
+    else:
+        return
+
+    message = f"the sheet {sheet.name!r} comes first and {doubt}, so the fleet may be on the sheet {rival!r}"
+    fix = worded("choose one with --sheet NAME", page="enter the “Worksheet” under “More options”")
+    plan.errors.append(SheetProblem(None, None, f"{message}: {fix}"))
 
 
-def _fit(columns: Collection[str]) -> int:
-    """Return how many signs of a fleet a table has: URLs, and names with owners."""
-    has_owners = "name" in columns and ("owner" in columns or "owner id" in columns)
-    return ["url" in columns, has_owners].count(True)
+def _fleet_columns(columns: Collection[str]) -> tuple[bool, bool]:
+    """Return whether a table has URLs, and whether it has names with owners. A higher result fits better."""
+    return "url" in columns, "name" in columns and ("owner" in columns or "owner id" in columns)
 
 
 def _refuse_guessed_letters(plan: FleetPlan) -> None:

@@ -13,11 +13,12 @@ from super_node.operations import people
 from super_node.remote.cluster import connect
 from super_node.runtime.asking import fields
 from super_node.settings import load_settings
+from tests.proof.year.world import iban
 from tests.support.cluster import Cluster, running
 from tests.support.visitors import Visitor
 from tests.support.waiting import eventually
 from tests.support.zones import node_ending_on_demand
-from tests.web.test_money_pages import IBAN, click, export, make
+from tests.web.test_money_pages import click, export, make
 
 pytestmark = [pytest.mark.process, pytest.mark.alone, pytest.mark.timeout(900)]
 
@@ -57,7 +58,7 @@ def preview_everything(cluster: Cluster, operator: Visitor) -> None:
 
 def test_no_import_preview_or_payout_causes_an_election(tmp_path: Path) -> None:
     plan = {"period": "day", "currency": "EUR", "pool": 500_000, "steps": {0: 1}, "min_measured_percent": 0}
-    rows = (f"Dach {n},Müller {n % OWNERS},{IBAN}\n" for n in range(SERVICES))
+    rows = (f"Dach {n},Müller {n % OWNERS},{iban(n % OWNERS)}\n" for n in range(SERVICES))
     sheet = "fleet.csv", "".join(["name,owner,account\n", *rows]).encode()
     program, rewards = (
         node_ending_on_demand(tmp_path / "end"),

@@ -57,8 +57,9 @@ class Club(LocalCluster):
 
     def open(self) -> None:
         """Enroll the services, and let the first day end."""
+        shared = ["SHARED"] if self.machine.rules == NEWEST else []
         for number, name in enumerate((ANN, BOB), 1):
-            self.ok("OWNER", "SET", f"o-{number}", "NAME", name, "ACCOUNT", IBAN, "SHARED")
+            self.ok("OWNER", "SET", f"o-{number}", "NAME", name, "ACCOUNT", IBAN, *shared)
             self.ok("FOLLOWER", "SET", f"s-{number}", "ENROLL", "OWNER", f"o-{number}", "WEIGHT", number)
         if self.machine.rules == NEWEST:
             self.set_plan()
@@ -304,7 +305,7 @@ def test_safe_files_in_parts_paypal_and_a_payment_by_hand(
 ) -> None:
     monkeypatch.setattr(safe, "MAX_ROWS", 1)
     for number, account in enumerate((WALLET, WALLET, "cy@example.org", "TR330006100519786457841326"), 1):
-        club.ok("OWNER", "SET", f"o-{number}", "ACCOUNT", account)
+        club.ok("OWNER", "SET", f"o-{number}", "ACCOUNT", account, "SHARED")
         club.ok("MONEY", "ADJUST", f"o-{number}", 5, "EUR", "bonus", number)
     payout = make(tess)
     assert " 5.00 EUR by hand" in tess.get(payout).text

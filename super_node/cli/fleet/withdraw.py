@@ -30,7 +30,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--follower", action="append", metavar="NAME", help="only for this name or id (repeatable)"
     )
     parser.add_argument(
-        "--onward", action="store_true", help="also undo the values that the correction has set from then on"
+        "--onward", action="store_true", help="required if the correction has set values from then on"
     )
     add_dry_run(parser)
     add_json(parser)

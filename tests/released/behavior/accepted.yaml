@@ -131,3 +131,50 @@
   releases: [0.11.0]
   now:
     pay with a repeated variable: {exit: 2}
+
+- why: A copied row with a forgotten name made two services one, which was paid once.
+  scenario: books
+  releases: [0.10.0, 0.11.0, 0.12.0, 0.13.0]
+  now:
+    add a second check: {exit: 2}
+
+- why: A copied row with a forgotten name made two services one, which was paid once.
+  scenario: upgrade
+  releases: [0.10.0, 0.11.0, 0.12.0, 0.13.0]
+  now:
+    use a name twice: {exit: 2}
+
+- why: It ignored a column that may have held a check's option.
+  scenario: upgrade
+  releases: [0.9.0, 0.10.0]
+  now:
+    apply the unchanged dashes: {exit: 2}
+
+- why: It ignored columns that may have held checks' options. The refused sheet no longer adds the service n.
+  scenario: upgrade
+  releases: [0.9.0]
+  now:
+    apply the unchanged sheet: {exit: 2}
+    apply the longer sheet: {exit: 2}
+    export the fleet:
+      text:
+      - name,url,owner,email,account,weight,id,group,status,text,within,cert,method,body,header,json,fresh,redirects,send
+      - a,https://127.0.0.1/a,Ann,,DE02120300000000202051,1,a,,,,,,,,,,,,
+      - b,https://127.0.0.1/b,Bob,,NL91ABNA0417164300,1,b,,,,,,,,,,$.height 5,,
+      - p,https://127.0.0.1/p,Pia,,pia@example.org,1,p,,,,,,,,,,$.height 5,,
+      - x,http://127.0.0.1/x,,,,1,x,,,,,,,,,,,,
+      - y,http://127.0.0.1/y,,,,1,y,,,,,,,,,,,,
+    pay January:
+      total: '600.00'
+      owners:
+      - owner='Ann' amount='200.00' carried='0.00'
+      - owner='Bob' amount='200.00' carried='0.00'
+      - owner='Pia' amount='200.00' carried='0.00'
+      - owner='service:x' amount='0.00' carried='400.00'
+      - owner='service:y' amount='0.00' carried='400.00'
+      jan.xml:
+      - '2027-02-02'
+      - DE89370400440532013000
+      - Jan-3A43A31B1AFCDF0B 200.00 Ann DE02120300000000202051 Payout Jan for 2027-01
+      - Jan-E1AC7D61548E59A9 200.00 Bob NL91ABNA0417164300 Payout Jan for 2027-01
+      - sha256 46dc7ed5c205954e

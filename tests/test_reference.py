@@ -563,7 +563,7 @@ def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> N
         "4.00": [],
         "8.00": ["REWARD PAID {name}", "MONEY RECONCILE DEBIT a {id}"],
     }
-    commands = [f"OWNER SET q ACCOUNT {ACCOUNT}", "MONEY ADJUST q 100 EUR a q"]
+    commands = [f"OWNER SET q ACCOUNT {ACCOUNT} SHARED", "MONEY ADJUST q 100 EUR a q"]
     for amount, fate in fates.items():
         name, result = f"q-{amount}", compute(plan, 1, (), {"q": Payee("q", "q", ACCOUNT, None, amount)})
         commands += [f"MONEY OWED {name} {as_json(plan)} run", *recording(name, "0" * 64, result)]

@@ -266,10 +266,14 @@ class Office(FaultyOffice):
     def back_up(self) -> None:
         self.cluster.back_up()
 
+    def _set_account(self, owner: str, account: str) -> None:
+        shared = ["SHARED"] if self.cluster.machine.rules >= Rules.OWN_ACCOUNTS else []
+        self.cluster.ask("OWNER", "SET", owner, "ACCOUNT", account, *shared)
+
     @action(2, is_old=True)
     def replace_account(self) -> None:
         owner, account = self.rng.choice([*ACCOUNTS]), self.rng.choice(OTHER_ACCOUNTS)
-        self._run(lambda: self.cluster.ask("OWNER", "SET", owner, "ACCOUNT", account, "SHARED"))
+        self._run(lambda: self._set_account(owner, account))
         self.model.accounts[owner] = account
 
     @action(2, is_old=True)
@@ -459,7 +463,7 @@ class Office(FaultyOffice):
 
         def replace(words: Sequence[str]) -> None:
             if words[1] == step:
-                self.cluster.ok("OWNER", "SET", owner, "ACCOUNT", account, "SHARED")
+                self._set_account(owner, account)
 
         with mock.patch.object(self.cluster, "before", replace):
             self._run(write, is_allowed=False)

@@ -26,7 +26,7 @@ from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import DatabaseSettings, PayoutSettings
 from tests.released.kept import CLUSTER
 from tests.released.test_released import RELEASES, Kept
-from tests.support.local_cluster import DAILY, IBAN, LocalCluster
+from tests.support.local_cluster import DAILY, LocalCluster
 
 SETTINGS = PayoutSettings(currency="EUR")
 
@@ -97,7 +97,7 @@ def withdraw(cluster: LocalCluster) -> None:
 
 
 def pay_bonus(cluster: LocalCluster) -> None:
-    cluster.ok("OWNER", "SET", "zoe", "NAME", "Zoe", "ACCOUNT", IBAN, "SHARED")
+    cluster.ok("OWNER", "SET", "zoe", "NAME", "Zoe", "ACCOUNT", "zoe@example.org")
     books.adjust(cluster, SETTINGS, "zoe", "25.00", "EUR", "a bonus", "later-3")
     pay_owed(cluster, SETTINGS, "later-4")
 

@@ -105,7 +105,7 @@ def test_a_tokens_contract_is_left_out_and_stays_due(office: Office, token: str,
     office.pay("first", "--paid")
     assert payments(office, "first") == {"ann": "paid", "bob": "due"}
 
-    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS, "SHARED")
     shown(office, "money", "return", payments(office, "first", "id")["bob"], "--reason", "wrong address")
     office.pay("rest", "--owed", "--safe", "rest.csv")
     assert Path("rest.csv").read_text().endswith(f"{ADDRESS},200.00,")

@@ -36,7 +36,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     change.description = (
         "Change one value on all nodes. A key of the pay plan applies from the running period. "
         "notify.mail_server and web.url are checked as in `setup`. If the check fails, the command asks in a "
-        "terminal; with --json or without a terminal, it saves the value and prints a warning."
+        "terminal; with --json or without a terminal, it fails unless --yes is given."
     )
     change.add_argument("key", metavar="KEY", help="a key of config.yaml, such as web.title")
     change.add_argument(
@@ -44,6 +44,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="VALUE",
         help="as in config.yaml; `null` removes an optional value, and `-` reads it from standard input",
     )
+    change.add_argument("--yes", action="store_true", help="save the value even if it fails its check")
     for each in (show, change):
         add_json(each)
         add_config(each)
@@ -114,11 +115,13 @@ def _set(cluster: Asker, own: Settings, options: argparse.Namespace) -> int:
 
         findings = check_value(cluster, own, key, value)
         warnings += findings.warnings
-        if findings.failure and is_interactive() and not options.json:
-            if not _is_confirmed(f"{key} fails its check from this machine: {findings.failure}"):
-                return failed("settings", f"{key} is unchanged")
-        elif findings.failure:
-            warnings.append(f"{key} is saved, but fails its check from this machine: {findings.failure}")
+        failure = f"fails its check from this machine: {findings.failure}"
+        if findings.failure and options.yes:
+            warnings.append(f"{key} is saved, but {failure}")
+        elif findings.failure and (options.json or not is_interactive()):
+            return failed("settings", printable(f"{key} {failure.rstrip('.')}. To save it anyway, add --yes"))
+        elif findings.failure and not _is_confirmed(f"{key} {failure}"):
+            return failed("settings", f"{key} is unchanged")
 
     changed = shared.change(cluster, key, value, own)
     warnings += changed.warnings

@@ -10,10 +10,12 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import re
+import stat
 import sys
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
+from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout, suppress
 from typing import Any, TextIO, cast
 
 _NOT_ASCII = re.compile(r"[^\x00-\x7f]+")
@@ -70,10 +72,19 @@ def json_for(stream: TextIO, document: str) -> str:
     return _NOT_ASCII.sub(lambda found: json.dumps(found[0])[1:-1], document)
 
 
+def make_stdout_private() -> None:
+    """If standard output is a regular file, let only its owner read the accounts and amounts that follow."""
+    with suppress(OSError):  # the stream has no descriptor, or the file belongs to another user
+        descriptor = sys.stdout.fileno()
+        if stat.S_ISREG(os.fstat(descriptor).st_mode):
+            os.fchmod(descriptor, 0o600)
+
+
 def print_csv(lines: Iterable[str]) -> None:
     """Print CSV without altering a cell: in the stream's encoding if that is possible, or else in UTF-8.
 
     Warn of a first cell that a spreadsheet would evaluate. It stays as it is, because programs read it."""
+    make_stdout_private()
     text, encoding = "".join(lines), sys.stdout.encoding or "utf-8"
     if formula := re.search(r"(?m)^-[^,\n]+", text):
         _warn(

@@ -11,7 +11,7 @@ import msgspec
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState, unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
-from super_node.ledger.money.plans import PlanFile, PlanSource
+from super_node.ledger.money.plans import PlanFile
 from super_node.ledger_client import LedgerClient
 from super_node.operations.effects import Basis, Effect, Preview
 from super_node.operations.payouts.lookups import read_groups
@@ -69,7 +69,11 @@ def choose_plan(
 
     variables, ignored = effective_variables(planned, settings, pool, variables)
     if ignored:
-        warnings.append(_repetition_warning(planned, variables, ignored))
+        problem = (
+            f"repeats config.yaml, but period {planned.period} has another plan: unset it to pay the "
+            "period's plan, or give --pool to pay another amount"
+        )
+        raise ConfigError(ignored, problem, "environment")
 
     chosen = variables.apply(plan, settings, pool)
     unit = planned.change.unit
@@ -114,8 +118,7 @@ def effective_variables(
 
     A variable that repeats config.yaml usually comes from an environment file that the nodes read too, so it
     is as outdated as config.yaml. Raises ConfigError."""
-    may_be_outdated = planned.is_set_by_command or _keeps_jobs_of_0_10(planned, variables)
-    if not (variables.repeated and may_be_outdated) or (plan := planned.plan) is None:
+    if not variables.repeated or (plan := planned.plan) is None:
         return variables, ""
 
     effective = variables.without_repeated()
@@ -127,26 +130,6 @@ def effective_variables(
     if is_same:
         return variables, ""
     return effective, PlanVariables(variables.keys - effective.keys).names
-
-
-def _repetition_warning(planned: PeriodPlan, variables: PlanVariables, ignored: str) -> str:
-    """Return the warning about ignored variables. Raises ConfigError unless the cluster has been upgraded."""
-    if not _keeps_jobs_of_0_10(planned, variables):
-        problem = (
-            "repeats config.yaml, whose plan `plan set` or `settings set` has replaced: unset it to pay the "
-            "period's plan, or give --pool to pay another amount"
-        )
-        raise ConfigError(ignored, problem, "environment")
-    return (
-        f"the environment ({ignored}) only repeats config.yaml, so it does not change the plan of period "
-        f"{planned.period}: unset it. To pay other amounts, give --pool or use "
-        f"`plan set FILE --from {planned.period}`"
-    )
-
-
-def _keeps_jobs_of_0_10(planned: PeriodPlan, variables: PlanVariables) -> bool:
-    """Whether the cluster may have jobs from 0.10.0, which always paid the period's plan."""
-    return variables.is_upgraded or not planned.has_rules_11
 
 
 def differing_files(planned: PeriodPlan) -> list[str]:
@@ -299,7 +282,7 @@ def _approval(
 ) -> tuple[bool, list[str]]:
     """Return whether approval is on after `plan set`, and warnings. requested: None without the key.
 
-    A file without the key undoes only what an earlier `plan set` has turned on."""
+    A file without the key changes nothing."""
     is_dated = before.approval_source is None
     if requested:
         is_early = not (is_dated or before.approval) and before.period in before.coming
@@ -307,10 +290,10 @@ def _approval(
     if not before.shows_approval:
         return False, []
 
-    if not is_dated:
-        if requested is None and before.approval_source != PlanSource.COMMAND:
-            return True, []
-        if before.period in before.coming or before.next_period in [period.name for period in periods]:
-            return True, ["approval stays on, because only the running period's plan can turn it off"]
-    why = worded("the file lacks `approval: true`, so ", page="")
-    return False, [f"{why}payouts no longer require a second user"]
+    if requested is None:
+        return True, []
+
+    begun = [period.name for period in periods]
+    if not is_dated and (before.period in before.coming or before.next_period in begun):
+        return True, ["approval stays on, because only the running period's plan can turn it off"]
+    return False, ["payouts no longer require a second user"]

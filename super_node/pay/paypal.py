@@ -20,7 +20,8 @@ _DECIMALS = dict.fromkeys(_WITH_CENTS.split(), 2) | {"HUF": 0, "JPY": 0, "TWD": 
 
 def plan_mismatch(currency: str, decimals: int) -> PlanMismatch | None:
     """Return None if PayPal takes the currency with that many decimals."""
-    if problem := wrong_unit(PayoutSettings(), currency):
+    if currency not in _DECIMALS:
+        problem = f"PayPal does not pay in {currency} (payouts.currency)"
         return PlanMismatch(f"{problem}; it pays only in {', '.join(sorted(_DECIMALS))}")
     if decimals > _DECIMALS[currency]:
         return PlanMismatch(f"PayPal does not take {currency} with {decimals} decimals", _DECIMALS[currency])
@@ -29,11 +30,6 @@ def plan_mismatch(currency: str, decimals: int) -> PlanMismatch | None:
 
 def check(_settings: PayoutSettings, _currency: str) -> None:
     """Accept all settings: the file has no details of the payer."""
-
-
-def wrong_unit(_settings: PayoutSettings, currency: str) -> str:
-    """Reject the currencies that PayPal does not have."""
-    return "" if currency in _DECIMALS else f"PayPal does not pay in {currency} (payouts.currency)"
 
 
 def why_not(payment: Transfer) -> str:

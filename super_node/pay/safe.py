@@ -7,33 +7,27 @@ chain, so this module rejects the mismatches that it can recognize without one.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from decimal import Decimal
 
 from super_node.ledger.enrollment.account_syntax import ETHEREUM
-from super_node.pay.currency_units import display
-from super_node.pay.transfers import PayerError, PaymentOrder, Transfer, total_of
+from super_node.pay.transfers import PayerError, PaymentOrder, Transfer
 from super_node.pay.variables import VARIABLE_PREFIX
-from super_node.runtime.rules import Rules
-from super_node.runtime.wording import worded
 from super_node.settings import PayoutSettings, iso_currency
 
 ACCOUNT = ETHEREUM
 MAX_ROWS = 500
 NATIVE = "native"
-HEADER = b"token_type,token_address,receiver,amount,id"
+_HEADER = b"token_type,token_address,receiver,amount,id"
 _NATIVE_DECIMALS = 18
 _COINS_WITH_ISO_CODES = ("MNT", "RON")  # of the chains Mantle and Ronin
 
 # Widely used tokens, by their addresses in lower case.
-_ON_ETHEREUM = {
+KNOWN_TOKENS = {
     "0xa0b86991c6218b36c1d19d4a2e9eb0ce3606eb48": "USDC",
     "0xdac17f958d2ee523a2206206994597c13d831ec7": "USDT",
     "0x6b175474e89094c44da98b954eedeac495271d0f": "DAI",
     "0x1abaea1f7c830bd89acc67ec4af516284b1bc33c": "EURC",
     "0xc02aaa39b223fe8d0a0e5c4f27ead9083c756cc2": "WETH",
     "0x2260fac5e5542a773aa44fbcfedf7c193bc2c599": "WBTC",
-}
-KNOWN_TOKENS = _ON_ETHEREUM | {
     "0xaf88d065e77c8cc2239327c5edb3a432268e5831": "USDC",  # Arbitrum
     "0x833589fcd6edb6e08f4c7c32d4f71b54bda02913": "USDC",  # Base
     "0x0b2c639c533813f4aa9d7837caf62653d097ff85": "USDC",  # Optimism
@@ -47,7 +41,7 @@ def plan_mismatch(_currency: str, _decimals: int) -> None:
 
 
 def check(settings: PayoutSettings, currency: str) -> None:
-    """Raise ValueError unless a token is set for the payout's currency."""
+    """Raise ValueError unless the token may be worth one unit of the payout's currency."""
     if (settings.currency or "").upper() != currency.upper():
         # Only a variable takes precedence over `settings set`.
         raise ValueError(
@@ -60,6 +54,9 @@ def check(settings: PayoutSettings, currency: str) -> None:
         if _may_be_coin(settings, currency):
             problem += f", or `{NATIVE}` if {currency} is the chain's own coin"
         raise PayerError("token", problem)
+    if sent := _other_unit(settings, currency):
+        problem = f"is {sent}, but the payout is in {currency}, and nothing is converted"
+        raise PayerError("token", f"{problem}: give {_right_token(currency)}")
 
 
 def _other_unit(settings: PayoutSettings, currency: str) -> str:
@@ -71,61 +68,6 @@ def _other_unit(settings: PayoutSettings, currency: str) -> str:
     if iso_currency(symbol) and symbol.upper() not in _COINS_WITH_ISO_CODES:  # as in native:EUR
         return "the chain's own coin"
     return symbol if _unit(symbol) != _unit(currency) else ""
-
-
-def wrong_unit(settings: PayoutSettings, currency: str) -> str:
-    """Return why the token is not the payout's currency; "" if it may be."""
-    if _may_be_on_gnosis(settings, currency) or not (sent := _other_unit(settings, currency)):
-        return ""
-    token = worded("payouts.token", page="the token")
-    return (
-        f"the payout is in {currency}, but {token} is {sent}, and nothing is converted: "
-        f"set {token} to {_right_token(currency)}"
-    )
-
-
-def _may_be_on_gnosis(settings: PayoutSettings, currency: str) -> bool:
-    """Whether the settings are right for Gnosis Chain, whose coin is a dollar, without naming it."""
-    return settings.token == NATIVE and currency.upper() in ("USD", "DAI")
-
-
-def chain_warning(token: str | None) -> str:
-    """Return the warning for an account that was given with the prefix eth:; "" if the token is known to be
-    on Ethereum."""
-    if token and token.lower() in _ON_ETHEREUM:
-        return ""
-    return (
-        "the prefix eth: means Ethereum, but a payout may use a token on another chain, where a contract "
-        "wallet may not exist: make sure that the address can receive on the chain of the payout"
-    )
-
-
-def takes_any_unit(rules: int) -> bool:
-    """Return whether a payout of this rules version gets its file even in a wrong unit, as in 0.9.0."""
-    return rules < Rules.PAYOUT_RULES
-
-
-def payable(payments: Sequence[Transfer]) -> list[Transfer]:
-    """Return the payments that belong in a Safe file."""
-    return [payment for payment in payments if Decimal(payment.amount) and ACCOUNT.fullmatch(payment.account)]
-
-
-def unit_warning(order: PaymentOrder, file: str, payments: Sequence[Transfer]) -> str:
-    """Return the warning for a file that has these payments in a wrong unit; "" if the unit may be right."""
-    currency = order.currency
-    total = total_of(payments)
-    if not payments or not (sent := _other_unit(order.settings, currency)):
-        return ""
-    if _may_be_on_gnosis(order.settings, currency):
-        return (
-            f"WRONG UNIT? {file} sends {display(total)} of {sent} for {display(total, currency)}. Sign it "
-            f"only if that coin is a dollar, as on Gnosis Chain. The token `{NATIVE}:xDAI` confirms that"
-        )
-    return (
-        f"WRONG UNIT? {file} sends {display(total)} of {sent} for {display(total, currency)}: "
-        "nothing is converted. It is written only because this payout is from release 0.9.0. Do not sign it "
-        f"unless one token is worth 1 {currency}: correct payouts.token, and export to another file"
-    )
 
 
 def _right_token(currency: str) -> str:
@@ -160,4 +102,4 @@ def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> byt
     token = order.settings.token or ""
     columns = f"{NATIVE}," if token.startswith(NATIVE) else f"erc20,{token}"
     rows = [f"{columns},{payment.account},{payment.amount},".encode() for payment in payments]
-    return b"\n".join([HEADER, *rows])
+    return b"\n".join([_HEADER, *rows])

@@ -61,8 +61,8 @@ def recipient(payment: Transfer) -> str:
 
 def plan_mismatch(currency: str, decimals: int) -> PlanMismatch | None:
     """Return None if the plan is in euros and cents."""
-    if problem := wrong_unit(PayoutSettings(), currency):
-        return PlanMismatch(problem)
+    if currency != "EUR":
+        return PlanMismatch(f"SEPA transfers are in EUR, and the payout is in {currency} (payouts.currency)")
     if decimals > 2:
         return PlanMismatch(f"SEPA does not take EUR with {decimals} decimals", max_decimals=2)
     return None
@@ -111,13 +111,6 @@ def _check_payer_address(address: Address) -> None:
                 f"does not fit a SEPA file: give up to {length} characters, "
                 "counted in Latin letters, with at least one letter or digit",
             )
-
-
-def wrong_unit(_settings: PayoutSettings, currency: str) -> str:
-    """Reject every currency but the euro."""
-    if currency == "EUR":
-        return ""
-    return f"SEPA transfers are in EUR, and the payout is in {currency} (payouts.currency)"
 
 
 def why_not(payment: Transfer) -> str:

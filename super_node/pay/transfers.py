@@ -73,9 +73,6 @@ class Format(Protocol):
     def check(self, settings: PayoutSettings, currency: str, /) -> None:
         """Raise ValueError, which names the key and the fix, if the payer's details do not fit."""
 
-    def wrong_unit(self, settings: PayoutSettings, currency: str, /) -> str:
-        """Return why the file's amounts would be in another unit than the currency; "" if they would not."""
-
     def why_not(self, payment: Transfer, /) -> str:
         """Return why the format cannot carry a payment to its kind of account; "" if it can."""
 

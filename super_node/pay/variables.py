@@ -20,12 +20,11 @@ _PLAN_KEYS = frozenset(Plan.__struct_fields__)
 class PlanVariables(NamedTuple):
     """The keys of the plan that variables set. change_file: config.yaml alone gives other settings.
 
-    repeated: the keys that only repeat config.yaml. is_upgraded: the cluster began before 0.11.0."""
+    repeated: the keys that only repeat config.yaml."""
 
     keys: frozenset[str] = frozenset()
     change_file: bool = False
     repeated: frozenset[str] = frozenset()
-    is_upgraded: bool = False
 
     @property
     def names(self) -> str:

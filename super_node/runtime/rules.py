@@ -154,6 +154,11 @@ class Rules(IntEnum):
 
     SOLD_LOGINS = 14  # a transfer ends the login of the service's access file
 
+    PLANNED_POINTS = 14  # no payout of points begins while a period with a pay plan waits for its payout
+    GROUP_POOLS = 14  # under approval, PERIOD OVERRIDE may change the amounts of a plan's pools
+    APPROVED_TOKENS = 14  # a second user approves the token of every Safe file
+    CHAINLESS_ACCOUNTS = 14  # the prefix eth: is rejected like that of any other chain
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

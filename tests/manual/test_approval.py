@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from pathlib import Path
 
+from tests.cli.payouts.test_books import terminal
 from tests.manual.example import Example, close_november, table_text, transfers
 from tests.support.local_network import LocalNetwork
 
@@ -44,10 +45,13 @@ def test_on_the_command_line(local: LocalNetwork) -> None:
 
     local.cluster.user = "tina"
     make.check(run)
-    assert run(*approve.arguments).code == 1
+    with terminal("y"):
+        assert run(*approve.arguments).code == 1
     assert run(*export.arguments).code == 1
 
     local.cluster.user = "olaf"
-    approve.check(run)
+    assert run(*approve.arguments).code == 1
+    with terminal("y"):
+        approve.check(run)
     export.check(run)
     assert transfers(Path(export.arguments[-1]).read_bytes()) == PAYMENTS

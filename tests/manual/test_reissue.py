@@ -70,10 +70,10 @@ def test_a_reissue_says_why_its_file_has_less_than_the_payout(local: LocalNetwor
     payment = local.run("money", "payments", "--json").json["payments"][0]
     assert local.run("money", "return", payment["id"], "--reason", "closed").code == 0
 
-    assert "still has" in local.run(*export.arguments).out
+    assert "--reissue" in local.run(*export.arguments).err
     assert "1 returned payment" in local.run(*reissue.arguments).out
     assert len(transfers(Path("november-new.xml").read_bytes())) == 2
-    assert "still has" not in local.run("payout", "November", "--sepa", "copy.xml").out
+    assert local.run("payout", "November", "--sepa", "copy.xml").code == 0
     assert "file with 2 payments" in local.visitor("treasurer").get("/payouts/payout?name=November").text
 
 

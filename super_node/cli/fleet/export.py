@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from super_node.cli.output import failed, progress_bar
+from super_node.cli.streams import make_stdout_private
 from super_node.operations.fleet.export import SUFFIXES, export, export_file
 from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.remote.cluster import connect
@@ -41,6 +42,7 @@ def run(options: argparse.Namespace) -> int:
         stage("writing", None)
         content = export_file(roster, path.suffix.lower()) if path else export(roster, ".csv")
     if path is None:
+        make_stdout_private()
         sys.stdout.buffer.write(content)
         return 0
     try:

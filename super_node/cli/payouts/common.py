@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from datetime import date
 from pathlib import Path
 from typing import Any
@@ -25,7 +25,7 @@ _MAX_PRINTED = 20  # concerns with one code
 
 
 class DeclinedError(Exception):
-    """The user has not confirmed a step."""
+    """The user has not confirmed a step. The message says why."""
 
 
 def parse_date(text: str) -> date:
@@ -62,15 +62,15 @@ def is_terminal() -> bool:
     return bool(sys.stdin and sys.stdin.isatty() and sys.stderr.isatty())
 
 
-def confirm(warnings: Sequence[str], question: str) -> None:
-    """Print the warnings. In a terminal, raise DeclinedError unless the user answers the question with
-    yes."""
-    for each in warnings:
-        warn(each)
-    if is_terminal():
-        print(printable(f"{question} [y/N] "), end="", file=sys.stderr, flush=True)
-        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-            raise DeclinedError
+def confirm(question: str, *, is_answered: bool) -> None:
+    """Raise DeclinedError unless the user answers the question with yes. is_answered: by --yes."""
+    if is_answered:
+        return
+    if not is_terminal():
+        raise DeclinedError(f"there is no terminal for the question '{question}' To answer it, add --yes")
+    print(printable(f"{question} [y/N] "), end="", file=sys.stderr, flush=True)
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise DeclinedError("you did not confirm")
 
 
 def warn_if_empty(config: Path, settings: Settings) -> None:

@@ -25,6 +25,7 @@ from super_node.cli.payouts.common import (
     with_advice,
 )
 from super_node.cli.payouts.spreadsheet import SpreadsheetError
+from super_node.cli.streams import make_stdout_private
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations import books
@@ -131,6 +132,8 @@ def run(options: argparse.Namespace) -> int:
     """Return 0, or 1 if a request fails. Raises ConfigError."""
     settings, command = client_settings(options.config), f"money {options.subcommand}"
     warn_if_empty(options.config, settings)
+    if options.json:
+        make_stdout_private()
     try:
         with connect(settings, RETRY_S) as cluster:
             shared = read_if_possible(cluster)

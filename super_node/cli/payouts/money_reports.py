@@ -44,9 +44,7 @@ def balances(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
         shown = [[*texts, *map(display, money)] for texts, money in (*rows, *sums)]
         print_table(head, shown, right=amounts, title=title if rows else f"no {title}")
     if options.xlsx is not None:
-        write_xlsx(
-            options.xlsx, title, head, ([*texts, *map(Decimal, money)] for texts, money in rows), private=True
-        )
+        write_xlsx(options.xlsx, title, head, ([*texts, *map(Decimal, money)] for texts, money in rows))
 
 
 def _sums(rows: list[list[str]]) -> list[str]:
@@ -59,7 +57,7 @@ def _sums(rows: list[list[str]]) -> list[str]:
 def _export(table: book_tables.BookTable, options: argparse.Namespace) -> bool:
     """Serve --xlsx and --csv. Return whether the table was printed."""
     if options.xlsx is not None:
-        write_xlsx(options.xlsx, *table, private=True)
+        write_xlsx(options.xlsx, *table)
     if options.json or not options.csv:
         return False
     print_csv(table.csv_lines())

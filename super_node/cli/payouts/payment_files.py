@@ -1,7 +1,6 @@
 """The options --sepa, --safe and --paypal of `super-node payout`: files to upload to a bank or a wallet.
 
-An existing file is never changed or deleted, because it may be the only record of what was uploaded. The
-exception is a Safe file with only its header, which stands in for a file in a wrong unit.
+An existing file is never changed or deleted, because it may be the only record of what was uploaded.
 """
 
 from __future__ import annotations
@@ -22,7 +21,6 @@ from super_node.operations.payouts.payment_files import (
     PaymentFileError,
     PaymentFiles,
 )
-from super_node.pay import safe
 from super_node.pay.currency_units import display
 from super_node.runtime.formatting import counted
 from super_node.runtime.private_files import check_writable, write_private
@@ -112,15 +110,9 @@ def _part_names(first: Path) -> re.Pattern[str]:
 
 
 def _existing(first: Path) -> list[Path]:
-    """Return the existing parts, except for a Safe file without rows, which may be replaced."""
+    """Return the existing parts."""
     names = _part_names(first)
-    return sorted(
-        each for each in first.parent.iterdir() if names.fullmatch(each.name) and not _is_blank(each)
-    )
-
-
-def _is_blank(path: Path) -> bool:
-    return path.is_file() and path.stat().st_size == len(safe.HEADER) and path.read_bytes() == safe.HEADER
+    return sorted(path for path in first.parent.iterdir() if names.fullmatch(path.name))
 
 
 def _refuse_other_files(first: Path, contents: dict[str, bytes]) -> None:

@@ -18,7 +18,7 @@ from super_node.cli.options import (
     add_xlsx,
     command_line,
 )
-from super_node.cli.output import failed, is_interactive, print_json, print_table, step_bar
+from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts import payment_files, period_payout
 from super_node.cli.payouts.common import (
     RETRY_S,
@@ -35,14 +35,14 @@ from super_node.cli.payouts.common import (
     with_advice,
 )
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
-from super_node.cli.streams import print_csv
+from super_node.cli.streams import make_stdout_private, print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.operations.payouts.concern import Concern
 from super_node.operations.payouts.concerns import of_points, of_undoing
 from super_node.operations.payouts.payment_files import PaymentFileError
-from super_node.operations.payouts.points_payout import pay_points, preview_points
+from super_node.operations.payouts.points_payout import pay_points, preview_points, require_no_plan
 from super_node.operations.payouts.runs import Run, RunState, mark_paid, similar_payouts, undo
 from super_node.operations.payouts.statements import StatementError
 from super_node.operations.settings import read_if_possible
@@ -62,7 +62,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.description = (
         "Pay the owners for a closed period, as in `payout 2027-11 --period 2027-11 --sepa november.xml`. "
         "With --owed, pay what the books owe. Without either, claim every service's points, and print them; "
-        "a terminal asks first if there is a pay plan. The command is idempotent: with the same NAME it "
+        "that is refused if there is a pay plan. The command is idempotent: with the same NAME it "
         "resumes an interrupted payout or prints the same list again, and never pays twice."
     )
     parser.add_argument("name", metavar="NAME", help="name of the payout, such as 2026-11")
@@ -119,6 +119,12 @@ def _add_steps(group: OptionGroup) -> None:
         metavar="DATE",
         help="with --paid, the day on which the money was sent (default: today)",
     )
+    group.add_argument(
+        "--yes",
+        action="store_true",
+        help="answer yes to the question before an approval, or before a step that pays twice if the money "
+        "was already sent; without a terminal, such a step fails otherwise",
+    )
 
 
 def run(options: argparse.Namespace) -> int:
@@ -128,6 +134,8 @@ def run(options: argparse.Namespace) -> int:
     name = options.name
     try:
         _check_options(options)
+        if options.json:
+            make_stdout_private()
         warn_if_empty(options.config, settings)
         with gc_paused(), connect(settings, RETRY_S) as cluster:
             warn_if_superseded(read_if_possible(cluster))
@@ -147,8 +155,8 @@ def run(options: argparse.Namespace) -> int:
                 )
             else:
                 period_payout.run(cluster, settings, options, existing)
-    except DeclinedError:
-        return failed("payout", "stopped, because you did not confirm")
+    except DeclinedError as error:
+        return failed("payout", printable(f"stopped, because {error}"))
     except _UsageError as error:
         failed("payout", error)
         return 2
@@ -226,11 +234,6 @@ def _list_kind(options: argparse.Namespace) -> str:
     return "payout"
 
 
-def _may_ask(options: argparse.Namespace) -> bool:
-    """A script that reads the list may run in a terminal too, and must not wait for an answer."""
-    return is_interactive() and not (options.dry_run or options.json or options.csv)
-
-
 def _pay_points(
     cluster: Asker, settings: Settings, options: argparse.Namespace, existing: PayoutDescription | None
 ) -> None:
@@ -245,12 +248,11 @@ def _pay_points(
     if existing and options.undo and existing.state == PayoutStatus.TO_PAY:
         concerns = of_undoing(cluster, [existing])
     elif not (existing or options.undo or options.paid):
-        concerns = of_points(cluster, settings.payouts)
+        require_no_plan(settings.payouts)
+        concerns = of_points(cluster)
     print_concerns(concerns)
     if concerns and options.undo:
-        confirm([], f"Undo payout {name}?")
-    elif _may_ask(options) and any(concern.code == ConcernCode.NO_PERIOD for concern in concerns):
-        confirm([], "To pay money, add --period; `payouts` lists the periods. Claim all points instead?")
+        confirm(f"Undo payout {name}?", is_answered=options.yes)
 
     with step_bar() as progress:
         progress(f"payout {name}", 0, 0)

@@ -16,6 +16,7 @@ from super_node.cli.payouts.common import (
     warn_if_superseded,
     with_advice,
 )
+from super_node.cli.streams import make_stdout_private
 from super_node.database.documents import to_date
 from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
@@ -54,6 +55,8 @@ def run(options: argparse.Namespace) -> int:
     """Print a line for each payout. Return 0, or 1 if a request fails. Raises ConfigError."""
     settings = client_settings(options.config)
     warn_if_empty(options.config, settings)
+    if options.json:
+        make_stdout_private()
     try:
         with connect(settings, RETRY_S) as cluster, step_bar() as progress:
             warn_if_superseded(read_if_possible(cluster))

@@ -16,7 +16,6 @@ from super_node.cli.payouts import payment_files, statements
 from super_node.cli.payouts.common import (
     concerns_as_json,
     confirm,
-    is_terminal,
     payment_as_json,
     print_concerns,
     print_state,
@@ -100,11 +99,10 @@ def run(
         check_target(options.xlsx, f"{kind} {name}")
     if options.statements is not None:
         statements.check(options.statements, name, dry_run=options.dry_run)
-    may_ask = existing is None and not options.dry_run and is_terminal()
-    if may_ask and (undone := before_paying(cluster, period_name(options.period or ""), name)):
-        confirm([each.text for each in undone], "Pay again?")
+    if existing is None and not options.dry_run:
+        _confirm_paying_again(cluster, options)
     shared = read_if_possible(cluster)
-    variables = read_variables(options.config, settings.payouts, is_upgraded=shared.upgraded)
+    variables = read_variables(options.config, settings.payouts)
     settings, request = _with_shared(shared, settings, request)
     payout = _pay(cluster, settings, options, existing, variables)
     _print(cluster, options, kind, payout)
@@ -114,7 +112,7 @@ def run(
         payout = _approve(cluster, settings, options, payout)
     export = None
     if request.names:
-        export, found = _write_payment_files(cluster, settings, payout, request, found)
+        export, found = _write_payment_files(cluster, settings, options, payout, request, found)
         _print_lines(options, payment_files.lines(export))
     has_lists = options.json or options.csv or options.xlsx
     if has_lists and export:  # the lists must have the new states
@@ -140,7 +138,16 @@ def run(
         }
         print_json(shown | money_list.json_fields(payout.period, payout.plan, payout.listed))
     elif payout.run.to_pay and not options.csv:
-        _print_next_steps(options, payout, export)
+        _print_next_steps(options, payout)
+
+
+def _confirm_paying_again(cluster: Asker, options: argparse.Namespace) -> None:
+    """Ask before a new payout replaces an undone one whose money may have been sent."""
+    if options.yes:  # the review prints the same warnings
+        return
+    if about_undone := before_paying(cluster, period_name(options.period or ""), options.name):
+        print_concerns(about_undone)
+        confirm("Pay again?", is_answered=False)
 
 
 def _review(cluster: Asker, options: argparse.Namespace, payout: PeriodPayout) -> changes.Review:
@@ -166,7 +173,7 @@ def _approve(
     token = downloads.token_to_approve(cluster, settings.payouts, payout)
     with_token = f", with the Safe token {printable(token)}" if token else ""
     total = display(payout.result.totals.total, payout.plan.currency)
-    confirm([], f"Approve {total} to these accounts{with_token}?")
+    confirm(f"Approve {total} to these accounts{with_token}?", is_answered=options.yes)
     with step_bar() as progress:
         waiting = approvals.approve(cluster, payout, progress, token)
     _print_lines(options, [f"approved payout {payout.name}{with_token}"])
@@ -199,20 +206,15 @@ def _with_shared(shared: Shared, own: Settings, request: FileRequest) -> tuple[S
     return with_values(own, taken), request._replace(inherited=shared.inherited(own, keep))
 
 
-def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout, export: Export | None) -> None:
-    command, when = command_line(options.config, "payout", payout.name), "once the money is sent"
+def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout) -> None:
+    command = command_line(options.config, "payout", payout.name)
     if payout.books and payout.needs_approval:
         if payout.books.needs_two_approvals:
             print(f"{approvals.LOST_MAKER}, so it needs two approvals")
         print(printable(f"before the export, {payout.books.next_approver} must run: {command} --approve"))
     elif options.approve:
         print(f"to export it, add a file's option to: {command}")
-    has_file = bool(payout.books and payout.books.exports) or bool(
-        export and any(each.payments for each in export.files)
-    )
-    if export and export.left_out and not has_file:
-        when = "no payment is in a file, so only once you have paid all of them by hand"
-    print(f"{when}: {command} --paid\nto undo the payout: {command} --undo")
+    print(f"once the money is sent: {command} --paid\nto undo the payout: {command} --undo")
 
 
 def _pay(
@@ -264,7 +266,12 @@ def _print_lines(options: argparse.Namespace, lines: Iterable[str]) -> None:
 
 
 def _write_payment_files(
-    cluster: Asker, settings: Settings, payout: PeriodPayout, request: FileRequest, printed: list[Concern]
+    cluster: Asker,
+    settings: Settings,
+    options: argparse.Namespace,
+    payout: PeriodPayout,
+    request: FileRequest,
+    printed: list[Concern],
 ) -> tuple[Export, list[Concern]]:
     """Return what was written, and the concerns including those about the files."""
     with step_bar() as progress:
@@ -273,8 +280,8 @@ def _write_payment_files(
     found = with_files(printed, draft, settings.payouts)
     elsewhere = {*(each.text for each in printed), *draft.files.export.warnings}
     print_concerns(each for each in found if each.text not in elsewhere)
-    if draft.files.risks:
-        confirm([], "Write this file?")
+    if draft.doubts:
+        confirm("Write this file?", is_answered=options.yes)
     with step_bar() as progress:
         files = exports.record_files(cluster, settings.payouts, draft, progress)
     payment_files.write(request, files)
@@ -302,7 +309,7 @@ def _write_lists(
         print_csv(to_csv(money_list.HEAD, rows(typed=False)))
     if options.xlsx is not None:
         notes = list_notes(kind, payout)
-        write_xlsx(options.xlsx, f"{kind} {name}", money_list.HEAD, rows(typed=True), notes, private=True)
+        write_xlsx(options.xlsx, f"{kind} {name}", money_list.HEAD, rows(typed=True), notes)
     if options.statements is not None:
         with step_bar() as progress:
             assembled = assemble_statements(

@@ -10,7 +10,7 @@ from super_node.pay.variables import NO_VARIABLES, UNIT_KEYS, VARIABLE_PREFIX, P
 from super_node.settings import ConfigError, PayoutSettings, load_settings
 
 
-def read_variables(config: Path, settings: PayoutSettings, *, is_upgraded: bool) -> PlanVariables:
+def read_variables(config: Path, settings: PayoutSettings) -> PlanVariables:
     """Return what this process's environment has contributed to the plan in the settings."""
     keys = {}  # by variable
     for name in os.environ:
@@ -21,7 +21,7 @@ def read_variables(config: Path, settings: PayoutSettings, *, is_upgraded: bool)
         return NO_VARIABLES
 
     others = {name: value for name, value in os.environ.items() if name not in keys}
-    variables = PlanVariables(frozenset(keys.values()), change_file=True, is_upgraded=is_upgraded)
+    variables = PlanVariables(frozenset(keys.values()), change_file=True)
     try:
         in_file = load_settings(config, others, check_security=False).payouts
     except ConfigError:

@@ -20,17 +20,13 @@ def write_xlsx(
     head: Sequence[str],
     rows: Iterable[Sequence[Cell]],
     notes: Iterable[tuple[str, Cell]] = (),
-    *,
-    private: bool = False,
 ) -> None:
-    """Write the table as to_xlsx does. Raises SpreadsheetError, also where check_target does.
-
-    private: only its owner may read the file, as every file with accounts requires."""
+    """Write the table as to_xlsx does. Raises SpreadsheetError, also where check_target does."""
     check_target(path, title)
     content = io.BytesIO()
     try:
         to_xlsx(content, title, head, rows, notes)
-        write_private(path, content.getvalue(), mode=0o600 if private else 0o666)
+        write_private(path, content.getvalue())
     except OSError as problem:
         raise SpreadsheetError(f"{path}: {problem.strerror or problem}") from problem
     except TooManyRowsError as problem:

@@ -48,7 +48,7 @@ def parse_account(raw: bytes, rules: int = NEWEST) -> str:
     if raw.lower().startswith(OTHER.encode()):
         return _other_account(raw)
 
-    raw = _without_chain(raw)
+    raw = _without_chain(raw, rules)
     text = raw.decode("latin-1")
     if not text or _is_wallet_or_paypal(text):
         return text
@@ -64,7 +64,7 @@ def parse_account(raw: bytes, rules: int = NEWEST) -> str:
 def _parse_account_before_rules_11(raw: bytes, rules: int) -> str:
     """Parse an account, which can begin with neither other: nor IBAN:."""
     if rules >= Rules.PASTED_ACCOUNTS:
-        raw = _without_chain(_SPACES.sub(b" ", raw).strip())
+        raw = _without_chain(_SPACES.sub(b" ", raw).strip(), rules)
 
     text = raw.strip().decode("latin-1")
     if not text or _is_wallet_or_paypal(text):
@@ -97,20 +97,14 @@ def _other_account(raw: bytes) -> str:
     return OTHER + text
 
 
-def names_ethereum(raw: bytes) -> bool:
-    """Whether an account was typed with the prefix eth:, which parse_account drops."""
-    prefixed = _ON_CHAIN.fullmatch(_SPACES.sub(b" ", raw).strip())
-    return prefixed is not None and prefixed[1].lower() == b"eth"
-
-
-def _without_chain(raw: bytes) -> bytes:
-    """Remove the prefix eth:. Reject another chain, because a contract wallet may exist only there."""
+def _without_chain(raw: bytes, rules: int) -> bytes:
+    """Reject a chain's prefix, because a contract wallet may exist only there. Older rules remove eth:."""
     prefixed = _ON_CHAIN.fullmatch(raw)
     if prefixed is None:
         return raw
 
     chain = prefixed[1].decode()
-    if chain.lower() != "eth":
+    if rules >= Rules.CHAINLESS_ACCOUNTS or chain.lower() != "eth":
         raise RefusedError(
             f"ERR invalid account: the address is for the chain '{chain}', and an account has no "
             "chain: remove the prefix if the owner can receive at this address on the chain that you pay on"

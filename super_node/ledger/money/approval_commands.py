@@ -129,8 +129,8 @@ def before_export(ledger: Ledger, context: Context, book: PayoutBook, file: Paym
 def _require_token(ledger: Ledger, context: Context, book: PayoutBook, token: str) -> None:
     """Raise RefusedError unless another user has approved the token.
 
-    Two cases keep working, but are reported: a script for 0.10.0, which may have the token only where it
-    exports, and the download of a payout that was approved under 0.10.0, which approved no tokens."""
+    Before Rules.APPROVED_TOKENS, two exports were only reported: one from the command line, and that of a
+    payout that was approved under 0.10.0, which approved no tokens."""
     user = context.actor.user
     for approved in book.tokens:
         if approved.key.lower() == token and approved.user != user:
@@ -139,7 +139,7 @@ def _require_token(ledger: Ledger, context: Context, book: PayoutBook, token: st
     was_approved_under_0_10 = book.approved is not None and book.approved.at < ledger.upgraded_at
     is_exempt = was_approved_under_0_10 or not context.actor.in_browser
     has_other_token = any(approved.key.lower() != token for approved in book.tokens)
-    if has_other_token or not is_exempt:
+    if context.rules >= Rules.APPROVED_TOKENS or has_other_token or not is_exempt:
         how = "on the payout's page" if context.actor.in_browser else "with `payout NAME --approve`"
         raise RefusedError(
             f"ERR payout '{book.name}' has a new token: a user other than {user} must approve it {how}"

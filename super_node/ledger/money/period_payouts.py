@@ -118,20 +118,32 @@ def start(
 def override(
     ledger: Ledger, context: Context, name: PayoutName, raw_period: bytes, raw_plan: bytes, run: RunId
 ) -> PayoutSummary:
-    """An approver relies on the period's plan, so a cluster that requires approval refuses it."""
+    """An approver relies on the period's plan, so a cluster that requires approval takes only other pools."""
     plan = _valid_plan(raw_plan)
     if name in ledger.payouts:
         return payouts.describe_payout(ledger, name)
 
     period = _payable_period(ledger, context, raw_period)
-    if ledger.requires_approval(context.at_ms):
+    change = ledger.plans.at(period.begins_at)
+    changes_only_pools = change is not None and _without_pools(change.plan) == _without_pools(plan)
+    is_approvable = changes_only_pools and context.rules >= Rules.GROUP_POOLS
+    if ledger.requires_approval(context.at_ms) and not is_approvable:
         raise RefusedError("ERR payouts require approval, so only `plan set` can change a period's plan")
     _begin(ledger, context, name, run, OfPeriod(period.name, plan))
 
-    change = ledger.plans.at(period.begins_at)
     before = {"name": name, "plan": change.plan if change else None}
     ledger.audit(context, AuditAction.PAYOUT_PLAN, before, {"name": name, "plan": plan})
     return payouts.describe_payout(ledger, name)
+
+
+def _without_pools(text: str) -> Plan | None:
+    """Return a plan with 0 in each pool that it has."""
+    plan = read_plan(text)
+    if plan is None:
+        return None
+    replace = msgspec.structs.replace
+    budgets = tuple(replace(budget, pool=budget.pool and "0") for budget in plan.budgets or ())
+    return replace(plan, pool=plan.pool and "0", budgets=budgets)
 
 
 def _payable_period(ledger: Ledger, context: Context, raw: bytes) -> Period:

@@ -87,6 +87,7 @@ def start(
 ) -> PayoutSummary:
     """The caller has begun the payout if the reply has the caller's `run`."""
     if name not in ledger.payouts:
+        _require_no_pay_plan(ledger, context)
         begin_payout(ledger, context, name, minimum, members=members, run=run)
     return describe_payout(ledger, name)
 
@@ -108,6 +109,7 @@ def claim_batch(
     if payout is None:
         minimum = _parse_minimum(ledger, context, raw_minimum)
         _check_batch_start(name, begin, 0, len(ledger.followers.in_order))
+        _require_no_pay_plan(ledger, context)
         payout = begin_payout(ledger, context, name, minimum, members=True, run="")
 
     _check_batch_start(name, begin, payout.done, payout.total)
@@ -132,7 +134,7 @@ def claim_batch(
 )
 def due(
     ledger: Ledger,
-    _context: Context,
+    context: Context,
     name: PayoutName,
     begin: BatchStart,
     minimum: MinimumPoints = 1,
@@ -143,6 +145,7 @@ def due(
     record = ledger.payout_records.get(name)
     members = True
     if payout is None:
+        _require_no_pay_plan(ledger, context)
         payout = PayoutProgress(len(ledger.followers.in_order), minimum)
         members = _parse_selection(selection)
     elif record is not None:
@@ -356,6 +359,25 @@ def _describe_without_record(ledger: Ledger, name: str) -> PayoutSummary:
 
 
 # --- The steps of a payout
+
+
+def _require_no_pay_plan(ledger: Ledger, context: Context) -> None:
+    """Raise RefusedError if whole balances have points of a period that a pay plan has yet to pay.
+
+    That period's payout would then lack the points, or pay for the same time again."""
+    if context.rules < Rules.PLANNED_POINTS:
+        return
+
+    paid_periods = payouts_by_period(ledger)
+    for period in ledger.periods.begun(context.at_ms):
+        if period.expired_at or period.name in paid_periods:
+            continue
+        change = ledger.plans.at(period.begins_at)
+        if change is not None and change.plan:
+            raise RefusedError(
+                f"ERR a payout of points would take what the pay plan pays for period {period.name}: "
+                f"run `payout NAME --period {period.name}` once that period has ended"
+            )
 
 
 def _check_batch_start(name: str, begin: int, done: int, total: int) -> None:

@@ -20,10 +20,9 @@ from super_node.operations.fleet.lease import FleetLease, RejectedError
 from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.planning import FleetChange, FleetPlan, make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
-from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, chain_warnings
+from super_node.operations.fleet.sheet import FleetSheet, SheetProblem
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.operations.plans import find_plan
-from super_node.operations.settings import in_force
 from super_node.runtime.asking import BatchAsker, ClusterError
 from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, begin_step, quiet
@@ -144,9 +143,6 @@ def _compare(
     )
     if plan.errors:
         return plan, roster
-
-    if sheet.on_ethereum:
-        plan.warnings += chain_warnings(sheet, in_force(cluster, settings).payouts.token)
 
     has_capped_weight = any((entry.weight or 0) > uncapped for entry in sheet.entries)
     if has_capped_weight and _pays_points(cluster, settings.payouts):

@@ -22,7 +22,7 @@ from super_node.checks.jsonpath import compile_path
 from super_node.clients.accounts import email_warning, verify
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.account_syntax import names_ethereum, parse_account, parse_email
+from super_node.ledger.enrollment.account_syntax import parse_account, parse_email
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_parser import parse_check
@@ -47,7 +47,6 @@ from super_node.operations.fleet.sheet_cells import (
     resembles_option,
     split_option,
 )
-from super_node.pay import safe
 from super_node.runtime.numbers import parse_number, parse_whole
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.threads import free_in_steps
@@ -147,7 +146,6 @@ class FleetSheet(msgspec.Struct):
     rivals: Mapping[str, Collection[str]] = {}  # see Table
     is_doubtful: bool = False  # see Table
     explicit: set[str] = set()  # the columns of EXPLICIT_NAMES that cannot hold other data
-    on_ethereum: dict[str, int] = {}  # the first row of each account that has the prefix eth:
 
 
 def read_sheet(
@@ -279,14 +277,6 @@ def _why_ignored(header: str, table: Table) -> str:
     return f"the column {header[:80]!r} is unknown and ignored{did_you_mean(header, lacking)}"
 
 
-def chain_warnings(sheet: FleetSheet, token: str | None) -> list[SheetProblem]:
-    """Return a warning for each account with the prefix eth:, if the token may be on another chain."""
-    message = safe.chain_warning(token)
-    if not message:
-        return []
-    return [SheetProblem(row, "account", message) for row in sheet.on_ethereum.values()]
-
-
 def follower_noun() -> str:
     """Return what a message calls a row's subject."""
     return worded("follower", page="service")
@@ -353,7 +343,6 @@ class _RowReader:
                 self._reject(entry, column, reason(error))
                 entry.has_invalid_url |= column == "url"
         self._warn_of_emails(entry)
-        self._note_chain(entry, row)
         cells = row.cells
         if not cells.get("name") and not cells.get("id"):
             self._reject(entry, "name", f"is empty: give the {follower_noun()}'s name, or delete the row")
@@ -370,11 +359,6 @@ class _RowReader:
         for column in ("email", "account"):
             if warning := email_warning(entry.fields.get(column, "")):
                 self._sheet.warnings.append(SheetProblem(entry.row, column, warning))
-
-    def _note_chain(self, entry: SheetEntry, row: Row) -> None:
-        account = entry.fields.get("account")
-        if account and names_ethereum(as_bytes(decode("account", row.cells["account"]))):
-            self._sheet.on_ethereum.setdefault(account, row.line)
 
     def _reject(self, entry: SheetEntry, column: str, message: str) -> None:
         self._sheet.errors.append(SheetProblem(entry.row, column, message))

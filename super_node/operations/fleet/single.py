@@ -26,7 +26,7 @@ from super_node.operations.fleet.lease import FleetLease
 from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, PAYEE_COLUMNS
 from super_node.operations.fleet.planning import FleetPlan, make_plan, plan_owners
 from super_node.operations.fleet.roster import NotFoundError, Roster, folded
-from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, chain_warnings, validate
+from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, validate
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
 from super_node.operations.fleet.trial import TrialResult, probe_from_all
 from super_node.runtime.asking import Asker, BatchAsker
@@ -72,13 +72,10 @@ def new_service_id(roster: Roster, name: str) -> str:
     return new_ids([name], roster.followers, arguments.outside_id)[0]
 
 
-def plan_service(
-    roster: Roster, service_id: str, changed: Cells, *, new_owner: bool = False, token: str | None = None
-) -> FleetPlan:
+def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: bool = False) -> FleetPlan:
     """Return the plan that adds a service, or that changes only these cells. Raises CellsError.
 
-    new_owner: whether an unknown name in the cell `owner` adds an owner, instead of being an error.
-    token: of the payouts, to compare an account's chain with."""
+    new_owner: whether an unknown name in the cell `owner` adds an owner, instead of being an error."""
     cells = {"id": service_id, **changed}
     problems = []
     if current := roster.followers.get(service_id):
@@ -109,16 +106,13 @@ def plan_service(
     )
     if problems or plan.errors:
         raise CellsError(*problems, *plan.errors)
-    plan.warnings += chain_warnings(sheet, token)
     return plan
 
 
-def plan_owner(roster: Roster, owner_id: str, changed: Cells, *, token: str | None = None) -> FleetPlan:
-    """Return the plan that changes only these cells of an owner. Raises CellsError.
-
-    token: as for plan_service."""
+def plan_owner(roster: Roster, owner_id: str, changed: Cells) -> FleetPlan:
+    """Return the plan that changes only these cells of an owner. Raises CellsError."""
     sheet = _sheet({"id": _DRAFT.id, "owner id": owner_id, **changed})
-    of_cells = sheet.warnings + chain_warnings(sheet, token)
+    of_cells = list(sheet.warnings)
     plan = FleetPlan(errors=sheet.errors, warnings=sheet.warnings)
     (owner,) = plan_owners(plan, sheet.entries, roster, (), lambda _conflict: True)
 

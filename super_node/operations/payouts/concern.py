@@ -51,7 +51,6 @@ class ConcernCode(StrEnum):
 
     PLAN = auto()
     DECIMALS = auto()
-    NO_PERIOD = auto()
     BACK_PAY = auto()
     EARLIER_PERIODS = auto()
     LATE_EXCUSE = auto()
@@ -68,7 +67,6 @@ class ConcernCode(StrEnum):
     STILL_DUE = auto()
     FORGOTTEN = auto()
     PAST_DATE = auto()
-    TOKEN = auto()
     FILE = auto()
 
 
@@ -117,7 +115,6 @@ _NEED_CONSENT = {
     ConcernCode.ALREADY_PAID,
     ConcernCode.IMPORTED,
     ConcernCode.PAST_DATE,
-    ConcernCode.TOKEN,
     ConcernCode.FILE,
 }
 

@@ -7,7 +7,6 @@ import re
 import zipfile
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from datetime import date
 from decimal import Decimal
 from itertools import chain
@@ -21,7 +20,7 @@ from super_node.ledger.money.journal import sum_of
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import OwnerTotals, amount_columns
-from super_node.operations.payouts import approvals, money_list, runs
+from super_node.operations.payouts import approvals, money_list
 from super_node.operations.payouts.exports import (
     MAIN_KEYS,
     Draft,
@@ -43,7 +42,7 @@ from super_node.operations.payouts.token_accounts import contracts_among
 from super_node.pay.period_text import period_span
 from super_node.pay.statement import ANONYMOUS_FILE
 from super_node.pay.transfers import PayerError, Transfer
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress
 from super_node.settings import ConfigError, PayoutSettings, settings_from
 
@@ -83,10 +82,13 @@ class PlannedFile(NamedTuple):
 
     @property
     def awaits_download(self) -> bool:
-        """Whether it is a file that has a payment to send, and that would pay nobody twice."""
-        if not self.format or any(payment.state == PaymentState.PAID for payment in self.payments):
-            return False
-        return any(_is_unsent(payment) for payment in self.payments)
+        """Whether it is a file that has a payment to send."""
+        return bool(self.format) and any(_is_unsent(payment) for payment in self.payments)
+
+    @property
+    def has_open_payments(self) -> bool:
+        """Whether a copy or a reissue could have a payment."""
+        return any(payment.state.is_open for payment in self.payments)
 
 
 class SendingPlan(NamedTuple):
@@ -99,9 +101,7 @@ class SendingPlan(NamedTuple):
 
 def plan_sending(cluster: Asker, books: BookedPayout, payments: Sequence[ListedPayment]) -> SendingPlan:
     """Return how a payout's payments are sent, or were to be sent before an undo. Raises ClusterError."""
-    contracts = set()
-    if not books.is_imported:  # its files have every payment
-        contracts = contracts_among(cluster, [payment.account for payment in payments], books)
+    contracts = contracts_among(cluster, [payment.account for payment in payments], books)
 
     payable = []
     unpayable = []
@@ -133,7 +133,7 @@ def _planned_files(books: BookedPayout, payments: Iterable[ListedPayment]) -> li
     by_format: dict[str, list[ListedPayment]] = {form: [] for form in exports}
     for payment in payments:
         is_unsent = _is_unsent(payment)
-        if not (payment.file or payment.recipient or is_unsent):
+        if not (payment.file or is_unsent):
             continue
         form = _format_for(Transfer(payment.owner, "", payment.account, payment.amount), usable)
         if payment.file is None and exports[form]:  # the file was made without it
@@ -204,13 +204,11 @@ def with_details(
     }
     file_settings = settings_from({"payouts": section}).payouts
     try:
-        check_format(form, file_settings, payout.plan, payout.plan_origin, needs_unit=False)
+        check_format(form, file_settings, payout.plan, payout.plan_origin)
     except PayerError as error:
         raise ConfigError(f"payouts.{error.key}", error.problem) from error
     except ValueError as error:
         raise PaymentFileError(str(error)) from error
-    if form == "safe" and (problem := FORMATS[form].wrong_unit(file_settings, payout.plan.currency)):
-        raise ConfigError("payouts.token", problem)
     return file_settings
 
 
@@ -225,14 +223,8 @@ def payment_file(cluster: Asker, settings: PayoutSettings, draft: Draft, progres
     """Record a draft of one format. Return its file, or an archive if it has several parts.
 
     Raises ClusterError, PlanError and PaymentFileError."""
-    (form,) = draft.files.contents
-    if not draft.files.transfers[form]:
-        raise PaymentFileError("no payment is left for this file")
     if record_files(cluster, settings, draft, progress) is not draft.files:
         raise ChangedError("another file of this payout has just been downloaded: check the payout first")
-    if draft.payout.books and not draft.unrecorded:
-        with suppress(OldRulesError, NoPermissionError):  # 0.11.0 repeats a file without this command
-            LedgerClient(cluster).money.repeat(draft.payout.name, runs.new_run_id(), form)
     return drafted_file(draft)
 
 

@@ -1,7 +1,8 @@
 """Exports a payout: `draft_files` assembles the files, and `record_files` records them.
 
-A file is recorded before it reaches the user, unless that user may only read. A recorded file is assembled
-again from what the books have of it, so it has the same bytes unless the request has another date or payer.
+A file is recorded before it reaches the user. A recorded file is assembled again from what the books have of
+it, so it has the same bytes unless the request has another date or payer. Such a copy is refused once the
+books know that one of its payments must not be sent.
 """
 
 from __future__ import annotations
@@ -23,7 +24,6 @@ from super_node.ledger.money.book_replies import (
     Recipient,
 )
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, WITH_OWN_IDS, PaymentFile
-from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import approvals, money_list, payment_files, runs, token_accounts
@@ -39,7 +39,7 @@ from super_node.operations.payouts.payment_files import (
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
 from super_node.pay import safe, sepa
 from super_node.pay.transfers import PaymentOrder, Transfer
-from super_node.runtime.asking import Asker, NoPermissionError
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import moment_label, owner_label, payout_label, worded
 from super_node.settings import PayoutSettings
@@ -67,6 +67,7 @@ class Draft(NamedTuple):
     unrecorded: list[PaymentFile]
     issue: int  # of a new SEPA file
     concerns: list[Concern]  # about the accounts
+    doubts: list[Concern]  # that only the user can settle, before they get the files
 
 
 def draft_files(
@@ -80,78 +81,166 @@ def draft_files(
     books = payout.books
     recorded = payout.recorded
     assert recorded is not None
-    if books is not None and books.is_superseded:  # the ledger cannot refuse the repeat of a recorded file
+    if books is None:
+        raise PaymentFileError(
+            "no file was written, because the cluster records an export only once all nodes are upgraded: "
+            "`status` lists them"
+        )
+    if books.is_superseded:  # the ledger cannot refuse the repeat of a recorded file
         raise PaymentFileError(lineage.REFUSAL)
 
     order = request.order(
         payout.name, payout.period.name, payout.plan.currency, recorded.begun_at or 0, settings
     )
-    order = order._replace(
-        issue=_issue(cluster, payout, request, order), seed=books.file_seed if books else ""
-    )
-    if books is None or books.is_imported:
-        return _draft_without_books(
-            cluster, payout, request, order, any_unit=safe.takes_any_unit(recorded.rules)
-        )
+    order = order._replace(issue=_issue(cluster, payout, request, order), seed=books.file_seed)
+    accounts = [payment.account for payment in payout.payments]
+    contracts = token_accounts.contracts_among(cluster, accounts, books, settings.token)
+    if books.is_imported:
+        draft = _draft_imported(cluster, payout, request, order, contracts)
+    else:
+        draft = _draft_booked(cluster, payout, request, order, contracts)
+
+    _check_payments(cluster, draft, contracts)
+    if draft.unrecorded and not books.is_imported:
+        approvals.require_approval(books)
+        if not books.exports:
+            approvals.check_amounts(cluster, payout, progress)
+    return draft
+
+
+def _draft_booked(
+    cluster: Asker, payout: PeriodPayout, request: FileRequest, order: PaymentOrder, contracts: Container[str]
+) -> Draft:
+    """Assemble the files of a payout whose exports the books have all recorded."""
+    assert payout.books is not None and payout.recorded is not None
 
     # A format that was exported before is either repeated or reissued. It takes no further payments.
-    latest = _latest_exports(books, request)
+    latest = _latest_exports(payout.books, request)
     repeated = {}
     for format_name, export in latest.items():
         if to_repeat := _to_repeat(payout, request, order, export):
             repeated[format_name] = to_repeat
-    payment_files.check(request, settings, payout.plan, payout.plan_origin, skip=repeated)
+    payment_files.check(request, order.settings, payout.plan, payout.plan_origin, skip=repeated)
 
     already_exported: dict[str, tuple[PaymentOrder, Sequence[Transfer]]] = {}
     for format_name in sorted(latest.keys() - repeated):
         reissued = _exported_in(payout, format_name)
-        _check_reissue(request.names[format_name], reissued)
+        _check_reissue(payout, request.names[format_name], reissued)
         already_exported[format_name] = (order, _transfers(reissued))
     for format_name, export in repeated.items():
         already_exported[format_name] = _as_recorded(cluster, order, export)
+        _check_copy(payout, format_name, *already_exported[format_name])
 
     # The other formats take the payments that no file has yet.
     waiting = [payment for payment in payout.payments if payment.file is None]
-    accounts = [payment.account for payment in payout.payments]
-    contracts = token_accounts.contracts_among(cluster, accounts, books, settings.token)
-    new_transfers = _transfers(waiting)
-    payable = [transfer for transfer in new_transfers if transfer.account not in contracts]
-    files = payment_files.assemble(request, order, payable, already_exported=already_exported)
-
-    concerns = _contracts_in(files, contracts)
-    for transfer in new_transfers:
-        if transfer.account in contracts:
-            files.export.left_out.append(LeftOut(transfer.owner, transfer.amount, token_accounts.REASON))
-            concerns.append(token_accounts.left_out(transfer.owner, transfer.account))
-    files.export.left_out.extend(_left_out(payment) for payment in waiting if payment.recipient is None)
+    files = payment_files.assemble(
+        request, order, _transfers(waiting), contracts=contracts, already_exported=already_exported
+    )
+    files.export.left_out.extend(_left_out(payment) for payment in waiting if not _may_send(payment))
+    files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated))
 
     unrecorded = [
         _file(request, order, format_name)
         for format_name in files.used_formats
         if format_name not in repeated
     ]
-    payees = {transfer.owner for transfer in files.all_transfers}
-    if unrecorded:
-        approvals.require_approval(books)
-        if not books.exports:
-            approvals.check_amounts(cluster, payout, progress)
-        balances = LedgerClient(cluster).money.all_balances(owed=True)
-        files.risks.extend(overdrawn(balances, payout, payees))
-
-    files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated, payees))
-    if recorded.paid_at and any(file.format not in latest for file in unrecorded):
+    doubts = []
+    if payout.recorded.paid_at and any(file.format not in latest for file in unrecorded):
         text = (
             f"{payout_label(payout.name)} is marked as paid, so its owners may have been paid by hand: "
             "upload the file only if they have not"
         )
-        files.risks.append(warning(ConcernCode.ALREADY_PAID, text))
-    return Draft(payout, request, files, unrecorded, order.issue, concerns)
+        doubts.append(warning(ConcernCode.ALREADY_PAID, text))
+    return Draft(payout, request, files, unrecorded, order.issue, _to_contracts(waiting, contracts), doubts)
 
 
-def _contracts_in(files: PaymentFiles, contracts: Container[str]) -> list[Concern]:
-    """Return a concern for each payment to a token's contract that an earlier export has put into a file."""
-    transfers = [transfer for transfer in files.all_transfers if transfer.account in contracts]
-    return [token_accounts.in_file(transfer.owner, transfer.account) for transfer in transfers]
+def _to_contracts(payments: Iterable[ListedPayment], contracts: Container[str]) -> list[Concern]:
+    """Return a concern for each of these payments that is left out because it goes to a token's contract."""
+    transfers = [transfer for transfer in _transfers(payments) if transfer.account in contracts]
+    return [token_accounts.left_out(transfer.owner, transfer.account) for transfer in transfers]
+
+
+def _check_payments(cluster: Asker, draft: Draft, contracts: Container[str]) -> None:
+    """Raise PaymentFileError if the files have no payment, or one that the books know to be wrong."""
+    payout = draft.payout
+    payees = {transfer.owner for transfer in draft.files.all_transfers}
+    if not payees:
+        _refuse_paid(payout, payout.payments if all(map(_is_paid, payout.payments)) else [])
+        raise PaymentFileError(payment_files.why_no_file(draft.files.export.left_out))
+
+    payments = [payment for payment in payout.payments if payment.owner in payees]
+    if lost := [payment for payment in payments if payment.account in contracts]:
+        raise PaymentFileError(
+            f"these payments go to a token's own contract, from which nobody can spend: {_named(lost)}. "
+            f"Unless they were sent, {_how_to_take_out(lost)}"
+        )
+
+    balances = LedgerClient(cluster).money.all_balances(owed=True)
+    if concern := overdrawn(balances, payout, payees):
+        raise PaymentFileError(concern.text)
+
+
+def _check_copy(
+    payout: PeriodPayout, format_name: str, order: PaymentOrder, transfers: Sequence[Transfer]
+) -> None:
+    """Raise PaymentFileError unless a recorded file may still be sent as it is."""
+    payees = {transfer.owner for transfer in transfers}
+    payments = [payment for payment in payout.payments if payment.owner in payees]
+    exported = _exported_in(payout, format_name)
+    if not all(map(_may_send, payments)):
+        _check_reissue(payout, "this file", exported)
+        settled = [payment for payment in payments if not _may_send(payment)]
+        fix = worded("add --reissue, with a new file name", page="reissue the file")
+        raise PaymentFileError(
+            f"the file has payments that are paid or returned: {_named(settled)}. For a file with only the "
+            f"other payments, {fix}"
+        )
+
+    if format_name == "safe":
+        try:
+            safe.check(order.settings, order.currency)
+        except ValueError as error:
+            fix = worded("Then add --reissue, with a new file name", page="Reissue the file with that token")
+            raise PaymentFileError(f"in the recorded file, {error}. {fix}") from error
+
+
+def _refuse_paid(payout: PeriodPayout, paid: Sequence[ListedPayment]) -> None:
+    """Raise PaymentFileError for a file that could only have these paid payments."""
+    if not paid:
+        return
+    fix = worded(
+        f"To pay what is owed now, run `payout NAME --owed` with a new name. If the money was not sent, run "
+        f"`money reopen {paid[0].id} --all --reason TEXT` first",
+        page="If the money was not sent, choose “Change” beside a payment first",
+    )
+    raise PaymentFileError(
+        f"a file of {payout_label(payout.name)} would pay again what is already paid: {_named(paid)}. {fix}"
+    )
+
+
+def _is_paid(payment: ListedPayment) -> bool:
+    return payment.state == PaymentState.PAID
+
+
+def _may_send(payment: ListedPayment) -> bool:
+    """Whether a file may have the payment: it is open, and its account was not replaced after an export."""
+    return payment.state.is_open and payment.recipient is not None
+
+
+def _named(payments: Iterable[ListedPayment]) -> str:
+    return money_list.abridged([f"{owner_label(payment.owner)} ({payment.id})" for payment in payments])
+
+
+def _how_to_take_out(payments: Iterable[ListedPayment]) -> str:
+    """Return how to get a file without these payments, and how their owners are paid then."""
+    again = "repeat this command"
+    if any(payment.file for payment in payments):
+        again += " with --reissue and a new file name"
+    return worded(
+        f"run `money return PAYMENT --reason TEXT` for each, and {again}; `payout NAME --owed` then pays "
+        "what these owners are still owed",
+        page="mark each of these payments as returned first, and then pay what is owed",
+    )
 
 
 def _latest_exports(books: BookedPayout, request: FileRequest) -> dict[str, ListedTransaction]:
@@ -169,12 +258,11 @@ def _earlier_files(
     order: PaymentOrder,
     latest: dict[str, ListedTransaction],
     repeated: dict[str, ListedTransaction],
-    payees: set[str],
 ) -> Iterator[str]:
-    """Warn of the formats that were exported before. Both tables are by format. payees: of the new files."""
+    """Warn of the formats that were exported before. Both tables are by format."""
     for format_name, export in (latest | repeated).items():
         yield from _repeat_warnings(
-            payout, _file(request, order, format_name), export, payees, is_same=format_name in repeated
+            payout, _file(request, order, format_name), export, is_same=format_name in repeated
         )
         if export is not latest[format_name]:
             yield f"a later export has replaced {request.names[format_name]}: do not upload both"
@@ -224,9 +312,9 @@ def _left_out(payment: ListedPayment) -> LeftOut:
 
 def overdrawn(
     balances: Iterable[ListedBalance], payout: PeriodPayout, owners: Container[str]
-) -> Iterator[Concern]:
-    """Warn of owners who are no longer owed their payment, as after a deduction or a confirmed earlier
-    transfer."""
+) -> Concern | None:
+    """Return the concern about those of these owners who are no longer owed their whole payment, as after a
+    deduction or a confirmed earlier transfer."""
     negative = {}
     for balance in balances:
         if (
@@ -237,43 +325,35 @@ def overdrawn(
             negative[balance.owner] = balance.owed
     payments = [payment for payment in payout.payments if payment.owner in negative]
     if not payments:
-        return
+        return None
 
     named = money_list.abridged(
         [f"{owner_label(payment.owner)} {negative[payment.owner]} ({payment.id})" for payment in payments]
     )
-    fix = worded(
-        "run `money return PAYMENT --reason TEXT` before the export",
-        page="mark the payment as returned before you send it",
+    text = (
+        f"these owners now have a negative balance, so no file may have their payments: {named}. Unless a "
+        f"payment was sent, set it off against the balance: {_how_to_take_out(payments)}"
     )
-    text = f"these owners now have a negative balance: {named}. To set the payment off against it, {fix}"
-    yield warning(ConcernCode.OVERDRAWN, text, [payment.owner for payment in payments])
+    return Concern(ConcernCode.OVERDRAWN, text, [payment.owner for payment in payments])
 
 
-def _check_reissue(file: str, reissued: Sequence[ListedPayment]) -> None:
-    """Raise PaymentFileError unless these payments can be reissued. A new file must not have a replaced
-    account, and without that payment, --paid would mark what was never sent."""
-    replaced = []
-    for payment in reissued:
-        is_in_transit = payment.state.is_open and payment.state.is_sent
-        is_unconfirmed = is_in_transit or payment.action == JournalAction.SETTLE
-        if payment.recipient is None and is_unconfirmed:
-            replaced.append(f"{owner_label(payment.owner)} ({payment.id})")
+def _check_reissue(payout: PeriodPayout, file: str, exported: Sequence[ListedPayment]) -> None:
+    """Raise PaymentFileError unless the open ones among a format's exported payments can be reissued.
+
+    A new file must not have a replaced account, and without that payment, --paid would mark what was never
+    sent."""
+    replaced = [payment for payment in exported if payment.state.is_open and payment.recipient is None]
     if replaced:
         raise PaymentFileError(
-            f"these accounts were replaced after the export: {money_list.abridged(replaced)}. "
-            "If the bank has not executed the first file, "
-            + worded(
-                "run `money return PAYMENT --reason TEXT` for each, and repeat this command; "
-                "`payout NAME --owed` then pays them",
-                page="mark each of these payments as returned first, and then pay what is owed",
-            )
+            f"these accounts were replaced after the export: {_named(replaced)}. "
+            f"If the bank has not executed the first file, {_how_to_take_out(replaced)}"
         )
 
-    if not any(payment.recipient for payment in reissued):
+    if not any(map(_may_send, exported)):
+        _refuse_paid(payout, [payment for payment in exported if _is_paid(payment)])
         raise PaymentFileError(
-            f"no payment is left for {file}, because all are paid or returned"
-            + worded(": `payout NAME --owed` with a new name pays the returned ones", page="")
+            f"no payment is left for {file}, because all are returned"
+            + worded(": `payout NAME --owed` with a new name pays them", page="")
         )
 
 
@@ -299,16 +379,9 @@ def _to_repeat(
     if wanted.name == latest.file.name and wanted.settings in used_settings:
         return latest  # these settings are its own, or the outdated ones that it has corrected
 
-    if all(_is_confirmed(payment) for payment in _exported_in(payout, wanted.format)):
-        return latest  # each transfer is confirmed, so the file can only be a copy for the archive
     if _has_other_payer(order, wanted.format, recorded_details(latest)):
         return None
     return latest
-
-
-def _is_confirmed(payment: ListedPayment) -> bool:
-    """Whether a payment is paid, and not only because its whole payout was marked as paid."""
-    return payment.state == PaymentState.PAID and payment.action != JournalAction.SETTLE
 
 
 def _has_other_payer(order: PaymentOrder, format_name: str, recorded: PayoutSettings | None) -> bool:
@@ -335,7 +408,7 @@ def _transfers(payments: Iterable[ListedPayment]) -> list[Transfer]:
     transfers = []
     for payment in payments:
         recipient = payment.recipient
-        if recipient is not None:
+        if recipient is not None and _may_send(payment):
             transfers.append(
                 Transfer(payment.owner, recipient.name, recipient.account, payment.amount, recipient.address)
             )
@@ -378,7 +451,7 @@ def _as_recorded(
 
 
 def _repeat_warnings(
-    payout: PeriodPayout, file: PaymentFile, earlier: ListedTransaction, payees: set[str], *, is_same: bool
+    payout: PeriodPayout, file: PaymentFile, earlier: ListedTransaction, *, is_same: bool
 ) -> Iterator[str]:
     """Yield the warnings for a file that repeats an earlier export (is_same) or replaces it."""
     assert earlier.file is not None
@@ -395,70 +468,45 @@ def _repeat_warnings(
         advice = worded(": --reissue takes those of the settings", page="")
         yield f"{file.name} keeps the payer's details of that export{advice}"
 
-    changed = []
-    for payment in _exported_in(payout, file.format):
-        if is_same and payment.owner not in payees:  # a reissue has left it out
-            continue
-        if payment.recipient is None:
-            change = _change_since_export(payment.state)
-            changed.append(f"{owner_label(payment.owner)} ({change})")
-    if changed:
-        verb = "still has" if is_same else "leaves out"
-        yield f"{file.name} {verb} the payments that have changed since: {money_list.abridged(changed)}"
+    settled = [payment for payment in _exported_in(payout, file.format) if not _may_send(payment)]
+    if settled and not is_same:
+        changed = [f"{owner_label(payment.owner)} ({payment.state})" for payment in settled]
+        yield f"{file.name} leaves out the payments that have changed since: {money_list.abridged(changed)}"
 
 
-def _change_since_export(state: PaymentState) -> str:
-    """Return why a new file may not have a payment that an earlier file has."""
-    is_known = state.name in PaymentState.__members__
-    if is_known and not runs.is_unconfirmed(state):
-        return state
-    return "account replaced"
-
-
-def _draft_without_books(
-    cluster: Asker, payout: PeriodPayout, request: FileRequest, order: PaymentOrder, *, any_unit: bool
+def _draft_imported(
+    cluster: Asker, payout: PeriodPayout, request: FileRequest, order: PaymentOrder, contracts: Container[str]
 ) -> Draft:
     """Assemble the files of a payout that was made without the books. They may have been uploaded, so they
-    must not change unless they are reissued."""
+    keep their ids, accounts and payer's details unless they are reissued."""
+    assert payout.books is not None
     if not request.reissue:
         defaults = PayoutSettings()
         newer = {key: getattr(defaults, key) for key in chain.from_iterable(_KEYS_SINCE_0_10.values())}
         order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
-    payment_files.check(request, order.settings, payout.plan, payout.plan_origin, any_unit=any_unit)
-    transfers = [Transfer(row.owner, row.name, row.account, row.amount) for row in payout.result.payments]
-    files = payment_files.assemble(request, order, transfers, any_unit=any_unit)
+    payment_files.check(request, order.settings, payout.plan, payout.plan_origin)
+    files = payment_files.assemble(request, order, _transfers(payout.payments), contracts=contracts)
+    files.export.left_out.extend(_left_out(payment) for payment in payout.payments if not _may_send(payment))
 
     accounts = {owner.id: owner.account for owner in LedgerClient(cluster).owner.list_all()}
-    replaced = []
-    for transfer in files.all_transfers:
-        current_account = accounts.get(transfer.owner, transfer.account)
-        if current_account != transfer.account:
-            replaced.append(transfer.owner)
+    payees = {transfer.owner for transfer in files.all_transfers}
+    in_files = [payment for payment in payout.payments if payment.owner in payees]
+    replaced = [
+        payment for payment in in_files if accounts.get(payment.owner, payment.account) != payment.account
+    ]
     if replaced:
-        text = (
-            "the accounts of these owners were replaced after the payout: "
-            f"{money_list.abridged(replaced, owner_label)}. The file has the former accounts, as "
-            "release 0.9.0 wrote it. If it was never uploaded, undo the payout and make it again"
+        raise PaymentFileError(
+            f"this payout keeps accounts that were replaced after it was made: {_named(replaced)}. "
+            f"If the bank has not executed an earlier file, {_how_to_take_out(replaced)}"
         )
-        files.risks.append(warning(ConcernCode.REPLACED_ACCOUNT, text, replaced))
-
-    returned = [payment.owner for payment in payout.payments if payment.state == PaymentState.RETURNED]
-    if returned:
-        text = (
-            f"do not upload a file with these returned payments: {money_list.abridged(returned, owner_label)}"
-        )
-        files.risks.append(warning(ConcernCode.IMPORTED, text, returned))
 
     unrecorded = []
-    if payout.books:
-        for format_name in files.used_formats:
-            file = _file(request, order, format_name)
-            if not _is_recorded(payout.books, file, order.issue):
-                unrecorded.append(file)
-
-    in_files = [transfer.account for transfer in files.all_transfers]
-    contracts = token_accounts.contracts_among(cluster, in_files, payout.books, order.settings.token)
-    return Draft(payout, request, files, unrecorded, order.issue, _contracts_in(files, contracts))
+    for format_name in files.used_formats:
+        file = _file(request, order, format_name)
+        if not _is_recorded(payout.books, file, order.issue):
+            unrecorded.append(file)
+    concerns = _to_contracts(payout.payments, contracts)
+    return Draft(payout, request, files, unrecorded, order.issue, concerns, doubts=[])
 
 
 def _is_recorded(books: BookedPayout, file: PaymentFile, issue: int) -> bool:
@@ -476,25 +524,22 @@ def record_files(
 ) -> PaymentFiles:
     """Record the drafted files, and return them. Raises ClusterError, PlanError and PaymentFileError."""
     payout = draft.payout
+    assert payout.books is not None
     for done, file in enumerate(draft.unrecorded):
-        assert payout.books is not None
         if file.format == "safe":  # if the ledger refuses this token, the next approver is shown it
             with suppress(NoPermissionError):
                 approvals.approve_token(cluster, payout.books, settings.token or "")
-        try:
-            is_first = _export(cluster, payout.books, done, file, draft, progress)
-        except NoPermissionError:
-            if draft.request.reissue and not payout.books.is_imported:
-                raise
-            draft.files.export.warnings.append(  # 0.9.0 lets a user export who may only read
-                f"this user may not record an export, so the books do not know {file.name}, and neither "
-                "--paid nor --undo considers it: repeat this command as a user with +period|commit"
-            )
-            continue
+        is_first = _export(cluster, payout.books, done, file, draft, progress)
         if not is_first:  # its file is now the one to repeat
             request = draft.request._replace(reissue=False)
             new_draft = draft_files(cluster, settings, with_books(cluster, payout), request)
             return record_files(cluster, settings, new_draft, progress)
+
+    new_formats = {file.format for file in draft.unrecorded}
+    for format_name in draft.files.used_formats:
+        if format_name not in new_formats:
+            with suppress(OldRulesError):  # 0.11.0 repeats a file without this command
+                LedgerClient(cluster).money.repeat(payout.name, runs.new_run_id(), format_name)
     return draft.files
 
 

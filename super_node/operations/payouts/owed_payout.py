@@ -72,6 +72,8 @@ def pay_owed(
             for concern in warnings:
                 problem += f"; {concern.text}"
             raise ClusterError(problem)
+        if not existing:
+            payment_files.check_payments(cluster, files, settings, result)
 
         payout, run = _begin(cluster, name, plan)
         if result.back_pay:  # only from now on can no other payout take it

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from pathlib import PurePath
@@ -12,11 +12,14 @@ import msgspec
 
 from super_node.clients import accounts
 from super_node.ledger.enrollment.account_syntax import OTHER
-from super_node.operations.payouts.concern import Concern, ConcernCode, warning
+from super_node.operations.payouts import token_accounts
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.plan_advice import plan_advice
 from super_node.pay import paypal, safe, sepa
+from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan
 from super_node.pay.transfers import Format, PayerError, PaymentOrder, PlanMismatch, Transfer, parts, total_of
+from super_node.runtime.asking import Asker
 from super_node.runtime.wording import owner_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
@@ -87,7 +90,6 @@ class PaymentFiles(NamedTuple):
 
     export: Export
     contents: dict[str, dict[str, bytes]]  # by format and file name
-    risks: list[Concern]  # warnings that the user must see before they get the files
     transfers: dict[str, Sequence[Transfer]]  # by format
 
     @property
@@ -108,33 +110,27 @@ def check(
     plan: Plan,
     origin: PlanOrigin,
     *,
-    any_unit: bool = False,
     skip: Collection[str] = (),
 ) -> None:
-    """Raise PaymentFileError if a requested format cannot express the plan. any_unit: as for `assemble`.
+    """Raise PaymentFileError if a requested format cannot express the plan.
+
     skip: the formats whose files do not depend on these settings."""
     if request.execute_on is not None and "sepa" not in request.names:
         raise PaymentFileError("--execute-on is the date of a SEPA file: add --sepa FILE")
-    # Beside other formats, `assemble` leaves out the payments in a wrong unit, and the other owners are paid.
-    needs_unit = len(request.names) == 1 and not any_unit
     for name in request.names:
         if name in skip:
             continue
         try:
-            check_format(name, settings, plan, origin, needs_unit=needs_unit)
+            check_format(name, settings, plan, origin)
         except ValueError as error:
             raise PaymentFileError(worded(f"--{name}: {error}", page=str(error))) from error
 
 
-def check_format(
-    name: str, settings: PayoutSettings, plan: Plan, origin: PlanOrigin, *, needs_unit: bool
-) -> None:
+def check_format(name: str, settings: PayoutSettings, plan: Plan, origin: PlanOrigin) -> None:
     """Raise ValueError if a format cannot express the plan, or PayerError for one of the payer's details."""
     if mismatch := FORMATS[name].plan_mismatch(plan.currency, plan.decimals):
         raise ValueError(mismatch_text(mismatch, origin))
     FORMATS[name].check(settings, plan.currency)
-    if needs_unit and (problem := FORMATS[name].wrong_unit(settings, plan.currency)):
-        raise ValueError(problem)
 
     if name == "sepa":
         _verify_checksum("payer_iban", sepa.compact(settings.payer_iban))
@@ -169,80 +165,81 @@ def _verify_checksum(key: str, account: str) -> None:
         raise PayerError(key, "has an invalid checksum: copy it again from its source") from None
 
 
+def check_payments(
+    cluster: Asker, request: FileRequest, settings: PayoutSettings, result: PayoutResult
+) -> None:
+    """Raise PaymentFileError if no requested file could have a payment of a new payout."""
+    if not request.names:
+        return
+
+    payments = [Transfer(row.owner, row.name, row.account, row.amount) for row in result.payments]
+    contracts = token_accounts.contracts_among(
+        cluster, [row.account for row in payments], None, settings.token
+    )
+    taken, left_out = _assign(request, result.totals.currency, payments, contracts, already_exported=())
+    if not any(taken.values()):
+        fix = f"To make the payout without a file, omit --{' and --'.join(request.names)}"
+        raise PaymentFileError(f"{why_no_file(left_out)}. {fix}")
+
+
+def why_no_file(left_out: Sequence[LeftOut]) -> str:
+    """Return why none of the requested files has a payment."""
+    problem = worded("no file was written, because no payment fits", page="no payment is left for this file")
+    reasons = [f"{owner_label(payment.owner)} ({payment.reason})" for payment in left_out]
+    return f"{problem}: {abridged(reasons) or 'the payout pays nobody'}"
+
+
 def assemble(
     request: FileRequest,
     order: PaymentOrder,
     payments: Sequence[Transfer],
     *,
-    any_unit: bool = False,
+    contracts: Container[str] = (),
     already_exported: Mapping[str, tuple[PaymentOrder, Sequence[Transfer]]] | None = None,
 ) -> PaymentFiles:
-    """Return the requested files, after `check` has passed. any_unit: see safe.takes_any_unit.
+    """Return the requested files, after `check` has passed. contracts: the accounts that are a token.
 
     already_exported: what the formats have that were exported before. They take none of `payments`."""
     already_exported = already_exported or {}
-    unfit = {name: _why_unfit(name, request, order, is_exported=name in already_exported) for name in FORMATS}
-    if any_unit and "safe" in request.names:
-        unfit["safe"] = ""
-    taken, left_out = _assign(payments, unfit)
+    taken, left_out = _assign(request, order.currency, payments, contracts, already_exported)
 
     export = Export(currency=order.currency, files=[], left_out=left_out, warnings=[])
-    files = PaymentFiles(export=export, contents={}, risks=[], transfers={})
+    files = PaymentFiles(export=export, contents={}, transfers={})
     for name, first_file in request.names.items():
         file_order, transfers = already_exported.get(name, (order, taken[name]))
         files.transfers[name] = transfers
-        # Scripts expect the file, so a wrong unit gives a file without rows.
-        is_blank = (
-            name == "safe" and name not in already_exported and bool(unfit[name] and safe.payable(payments))
-        )
-        _add_files(files, name, first_file, file_order, is_blank=is_blank)
-        if name == "safe" and (risk := safe.unit_warning(file_order, first_file, transfers)):
-            files.risks.append(warning(ConcernCode.TOKEN, risk))
+        _add_files(files, name, first_file, file_order)
 
     sepa_order, sepa_transfers = already_exported.get("sepa", (order, taken["sepa"]))
     export.warnings.extend(_sepa_warnings(sepa_order, sepa_transfers))
     return files
 
 
-def _why_unfit(name: str, request: FileRequest, order: PaymentOrder, *, is_exported: bool) -> str:
-    """Return why a format takes no payments; "" if it takes them."""
-    if is_exported:
-        return worded(
-            f"the --{name} file was written without it: see `money return`",
-            page="the file was made without it",
-        )
-    if problem := FORMATS[name].wrong_unit(order.settings, order.currency):
-        return problem
-    if name not in request.names:
-        return f"its account requires --{name}"
-    return ""
-
-
-def _add_files(files: PaymentFiles, name: str, first: str, order: PaymentOrder, *, is_blank: bool) -> None:
+def _add_files(files: PaymentFiles, name: str, first: str, order: PaymentOrder) -> None:
     """Encode a format's transfers in as many files as it requires. first: the name of the first file."""
     transfers = files.transfers[name]
     export = files.export
     files.contents[name] = {}
-    for number, part in enumerate([[]] if is_blank else parts(FORMATS[name], transfers), 1):
+    for number, part in enumerate(parts(FORMATS[name], transfers), 1):
         file = first
         if number > 1:
             file = str(PurePath(first).with_stem(f"{PurePath(first).stem}-{number}"))
         files.contents[name][file] = FORMATS[name].encode(order, number, part)
-        token = order.settings.token if name == "safe" and part else None
+        token = order.settings.token if name == "safe" else None
         export.files.append(FileSummary(name, file, len(part), total_of(part), token))
 
-    if is_blank:
-        export.warnings.append(f"{first} has only its header: correct payouts.token, and repeat the command")
-    elif not transfers:
-        export.warnings.append(
-            worded(f"{first} was not written: no payment fits --{name}", page="no payment fits this file")
-        )
+    if not transfers:
+        export.warnings.append(f"{first} was not written: no payment fits --{name}")
 
 
 def _assign(
-    payments: Sequence[Transfer], unfit: Mapping[str, str]
+    request: FileRequest,
+    currency: str,
+    payments: Sequence[Transfer],
+    contracts: Container[str],
+    already_exported: Container[str],
 ) -> tuple[dict[str, list[Transfer]], list[LeftOut]]:
-    """Return each format's payments, and the others. unfit: why a format takes none, or ""."""
+    """Return each format's payments, and the others. already_exported: the formats that take no more."""
     taken: dict[str, list[Transfer]] = {name: [] for name in FORMATS}
     left_out = []
     for payment in payments:
@@ -254,8 +251,19 @@ def _assign(
             reason = "its account is paid by hand, from the list"
         elif not name:  # the payout was restored from a list without accounts
             reason = "the payout has no valid account for it"
+        elif payment.account in contracts:
+            reason = token_accounts.REASON
+        elif name in already_exported:
+            reason = worded(
+                f"the --{name} file was written without it: see `money return`",
+                page="the file was made without it",
+            )
+        elif mismatch := FORMATS[name].plan_mismatch(currency, 0):
+            reason = mismatch.problem
+        elif name not in request.names:
+            reason = worded(f"its account requires --{name}", page="its account requires another format")
         else:
-            reason = unfit[name] or FORMATS[name].why_not(payment)
+            reason = FORMATS[name].why_not(payment)
 
         if reason:
             left_out.append(LeftOut(payment.owner, payment.amount, reason))

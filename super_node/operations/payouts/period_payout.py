@@ -14,6 +14,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from datetime import date
+from difflib import get_close_matches
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -26,14 +28,16 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts import payment_files, runs
+from super_node.operations.payouts import partial_periods, payment_files, runs
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
-from super_node.operations.payouts.lookups import frozen_plan
+from super_node.operations.payouts.lookups import frozen_plan, read_groups
+from super_node.operations.payouts.partial_periods import UnnamedPool
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest, PlanOrigin
 from super_node.operations.payouts.periods import find_period
+from super_node.operations.payouts.plan_advice import plan_advice
 from super_node.operations.payouts.runs import Run, RunState
 from super_node.operations.payouts.settlement import Settlement
-from super_node.operations.plans import choose_plan, effective_variables
+from super_node.operations.plans import Chosen, choose_plan, effective_variables
 from super_node.pay import record
 from super_node.pay.compute import PayoutResult, PlanError
 from super_node.pay.period_text import local_time
@@ -62,6 +66,7 @@ class PeriodPayout(NamedTuple):
     is_checked: bool = False
     books: BookedPayout | None = None  # None for a dry run, or while the cluster has no books
     payments: list[ListedPayment] = []  # noqa: RUF012  # never changed
+    unnamed_pool: UnnamedPool | None = None  # only a dry run can have one
 
     @property
     def serial(self) -> int:
@@ -171,20 +176,23 @@ def pay_period(
     if dry_run:
         period = _requested_period(cluster, period_name, existing, progress)
         settlement = Settlement(cluster, period, progress)
-        return _preview(settings, name, settlement, pool, variables, files, existing)
+        return _preview(cluster, settings, name, settlement, pool, variables, files, existing)
 
     period = _payable_period(cluster, name, period_name, existing, progress)
     settlement = Settlement(cluster, period, progress)
 
     if existing is None:
         # Steps 1 and 2. Compute first, so that a faulty plan or a missing permission claims nothing.
-        plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool, variables)
+        chosen = _choose_plan(settlement, settings, pool, variables)
+        plan = chosen.plan
+        warnings = chosen.warnings
         payment_files.check(files, settings, plan, PlanOrigin(period.name))
-        if problem := _wrong_length(unit, pool, period, plan):
-            raise PlanError(problem)
         precomputed = _Precomputed(_read_inputs(cluster, name), plan, settlement.compute(plan))
+        if problem := _misfit(cluster, settlement, chosen, pool, precomputed.result):
+            raise PlanError(problem)
         runs.check_reviewed(precomputed.result, reviewed)
-        payout, run = _begin(cluster, settlement, name, plan, variables)
+        payment_files.check_payments(cluster, files, settings, precomputed.result)
+        payout, run = _begin(cluster, settlement, name, plan)
     else:
         warnings = [
             f"{ambiguity}. This payout keeps its recorded plan" for ambiguity in ambiguities(settings)
@@ -248,14 +256,12 @@ def noted_by(settlement: Settlement, about_plan: Iterable[str] = ()) -> list[Con
     return concerns
 
 
-def _begin(
-    cluster: Asker, settlement: Settlement, name: str, plan: Plan, variables: PlanVariables
-) -> tuple[PayoutDescription, Run]:
+def _begin(cluster: Asker, settlement: Settlement, name: str, plan: Plan) -> tuple[PayoutDescription, Run]:
     """Begin the payout in the ledger, unless another run has just done so."""
     client = LedgerClient(cluster)
     run_id = runs.new_run_id()
     period_plan = settlement.period_plan
-    if variables.keys and period_plan and period_plan.is_overridden_by(plan):
+    if period_plan and period_plan.is_overridden_by(plan):
         payout = client.period.override(name, settlement.period.name, plan, run_id)
     else:
         payout = client.period.start(name, settlement.period.name, plan, run_id)
@@ -326,6 +332,7 @@ def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
 
 
 def _preview(
+    cluster: Asker,
     settings: PayoutSettings,
     name: str,
     settlement: Settlement,
@@ -337,14 +344,13 @@ def _preview(
     """Return a dry run. A period that has a payout cannot be paid again, so its dry run shows what the
     settings' plan would do."""
     period = settlement.period
-    plan, unit, warnings = choose_plan(
-        settlement.period_plan, settings, pool, variables, prefer_settings=period.payout is not None
-    )
+    chosen = _choose_plan(settlement, settings, pool, variables, prefer_settings=period.payout is not None)
+    plan, unit, warnings = chosen
     payment_files.check(files, settings, plan, PlanOrigin(period.name, period.payout or ""))
     result = settlement.compute(plan)
 
     run = _dry_run(period)._replace(claims=_claims(result), claimed_before=_claimed_before(existing))
-    if problem := _wrong_length(unit, pool, period, plan):
+    if problem := _misfit(cluster, settlement, chosen, pool, result):
         warnings.append(problem)
     return PeriodPayout(
         name=name,
@@ -354,6 +360,7 @@ def _preview(
         result=result,
         noted=noted_by(settlement, warnings),
         unit=unit,
+        unnamed_pool=_unnamed_pool(settlement, plan, pool),
     )
 
 
@@ -390,6 +397,59 @@ def _payable_period(
         fix = worded("pay it then, or add --dry-run to preview the amounts so far", page="pay it then")
         raise ClusterError(f"period {period.name} runs until {end} ({period.zone}): {fix}")
     return period
+
+
+def _choose_plan(
+    settlement: Settlement,
+    settings: PayoutSettings,
+    pool: str | None,
+    variables: PlanVariables,
+    *,
+    prefer_settings: bool = False,
+) -> Chosen:
+    """As `choose_plan`. In a partial period, --pool also covers the pools of groups."""
+    choose = partial(
+        choose_plan, settlement.period_plan, settings, variables=variables, prefer_settings=prefer_settings
+    )
+    chosen = choose(pool)
+    if pool is None or not partial_periods.names_all_pools(settlement.period, chosen.plan):
+        return chosen
+    return chosen._replace(plan=partial_periods.with_total(choose(None).plan, pool))
+
+
+def _unnamed_pool(settlement: Settlement, plan: Plan, pool: str | None) -> UnnamedPool | None:
+    stored = settlement.period_plan.plan if settlement.period_plan else None
+    return partial_periods.unnamed_pool(settlement.period, plan, stored, pool)
+
+
+def _misfit(
+    cluster: Asker, settlement: Settlement, chosen: Chosen, pool: str | None, result: PayoutResult
+) -> str | None:
+    """Return why the plan would pay the period wrongly, and the fix; None if the payout may begin."""
+    period = settlement.period
+    if problem := _wrong_length(chosen.unit, pool, period, chosen.plan):
+        return problem
+    if unnamed := _unnamed_pool(settlement, chosen.plan, pool):
+        return unnamed.problem(period)
+    return _misspelled_group(cluster, period, chosen.plan, result)
+
+
+def _misspelled_group(cluster: Asker, period: ListedPeriod, plan: Plan, result: PayoutResult) -> str | None:
+    """Return the problem if a budget pays nobody, while a group with nearly its name has no budget."""
+    budgeted = {budget.group for budget in plan.budgets or ()}
+    unused = budgeted - {line.group for line in result.lines}
+    if not unused:
+        return None
+
+    groups = read_groups(cluster)
+    without_budget = {group.lower(): group for group in groups - budgeted if group}
+    for group in sorted(unused - groups):
+        for similar in get_close_matches(group.lower(), without_budget, n=1, cutoff=0.8):
+            return (
+                f"no service is in the group '{group}', but the group '{without_budget[similar]}' has no "
+                f"budget: {plan_advice('that budget renamed or removed', period.name, '')}"
+            )
+    return None
 
 
 def _wrong_length(unit: str, pool: str | None, period: ListedPeriod, plan: Plan) -> str | None:
@@ -432,7 +492,11 @@ def _refuse_other_plan(
 
     if payout.complete_at and payout.is_from_list:  # a list has no plan
         return
-    if variables.apply(frozen, settings, pool) == frozen:
+    if pool is not None and partial_periods.names_all_pools(settlement.period, frozen):
+        requested = partial_periods.with_total(variables.apply(frozen, settings, None), pool)
+    else:
+        requested = variables.apply(frozen, settings, pool)
+    if requested == frozen:
         return
 
     overrides = []
@@ -450,7 +514,7 @@ def _plan_note(
     settlement: Settlement, settings: PayoutSettings, pool: str | None, variables: PlanVariables, frozen: Plan
 ) -> str:
     try:
-        is_same = choose_plan(settlement.period_plan, settings, pool, variables).plan == frozen
+        is_same = _choose_plan(settlement, settings, pool, variables).plan == frozen
     except ConfigError:
         is_same = pool is None
     return "" if is_same else ". The plan is that of the first run, not the one given now"

@@ -9,8 +9,21 @@ from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.reward import all_batches
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.runs import Run, RunState, sum_in_words
+from super_node.pay.compute import PlanError
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
+from super_node.settings import PayoutSettings
+
+
+def require_no_plan(settings: PayoutSettings) -> None:
+    """Raise PlanError if the settings have a pay plan, which pays the periods that have no stored plan.
+
+    The ledger refuses a new payout of points because of a stored plan."""
+    if settings.pool or settings.rate or settings.budgets:
+        raise PlanError(
+            "a payout of points would take what the pay plan in config.yaml pays for: add --period, with a "
+            "period that `payouts` lists"
+        )
 
 
 def pay_points(

@@ -45,23 +45,8 @@ def left_out(owner: str, account: str) -> Concern:
         page="mark the payment as returned, and pay what is owed",
     )
     text = (
-        f"{_problem(owner, account)}, so the Safe file leaves the payment out. Enter the address of the "
+        f"the account of {owner_label(owner)}, {account}, is a token's own contract. Nobody can spend from "
+        "it, so the Safe file leaves the payment out. Enter the address of the "
         f"owner's wallet. If the Safe file has already been made, then {fix}"
     )
     return Concern(ConcernCode.TOKEN_ACCOUNT, text, [owner])
-
-
-def in_file(owner: str, account: str) -> Concern:
-    """Return the concern about a payment in a file that must not change."""
-    fix = worded("run `money return PAYMENT --reason TEXT`", page="mark the payment as returned")
-    text = (
-        f"{_problem(owner, account)}, but the Safe file still has the payment. Before you sign, delete its "
-        f"row, {fix}, and enter the address of the owner's wallet"
-    )
-    return Concern(ConcernCode.TOKEN_ACCOUNT, text, [owner])
-
-
-def _problem(owner: str, account: str) -> str:
-    return (
-        f"the account of {owner_label(owner)}, {account}, is a token's own contract. Nobody can spend from it"
-    )

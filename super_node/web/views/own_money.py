@@ -11,7 +11,6 @@ from flask import request, url_for
 from werkzeug import Response
 
 from super_node.ledger.arguments import MAX_NAME_BYTES
-from super_node.ledger.enrollment.account_syntax import names_ethereum
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
 from super_node.ledger.enrollment.requests import RequestKind
@@ -19,9 +18,8 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
 from super_node.operations.repayments import Repayments
 from super_node.operations.yearly_statement import read_year
-from super_node.pay import safe
 from super_node.web.earnings import has_statements
-from super_node.web.forms import Form, Paged, done, one_line, refusals, sentence, show
+from super_node.web.forms import Form, Paged, done, one_line, refusals, show
 from super_node.web.owners import is_id
 from super_node.web.pages import NOT_FOUND, PageError, number
 from super_node.web.payment_labels import OWNER_LABELS
@@ -87,9 +85,6 @@ def account(owner: str) -> Response:
         with refusals(form, form.account):
             LedgerClient(visit.cluster).request.account(visit.key, owner, **form.data)
             message = "Your proposal was sent. The account changes when an operator accepts it."
-            warning = safe.chain_warning(visit.settings.payouts.token)
-            if warning and names_ethereum(form.data["account"].encode()):
-                message += f" {sentence(warning)}"
             return done(message, url_for("requests.one", request_id=visit.key))
     waiting = requests.open_requests(visit.cluster, owner, RequestKind.ACCOUNT)
     return show("own/account.html", owner=details, form=form, waiting=waiting)

@@ -159,6 +159,8 @@ def _review(period_name: str) -> Response:
         if error.key == "--pool":
             return page(None, pool_problem=sentence(error.problem))
         return page(None, lacks_plan=True)
+    if preview.unnamed_pool and period.state == PeriodState.CLOSED:
+        return page(None, unnamed_pool=preview.unnamed_pool)
 
     if form.accepts(preview):
         with money_refusals(form):

@@ -212,13 +212,7 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
                 service_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
                 details = _new_owner_cells(form, roster)
                 is_new_owner = form.new_owner.data or bool(details)
-                plan = single.plan_service(
-                    roster,
-                    service_id,
-                    changed | details,
-                    new_owner=is_new_owner,
-                    token=visit.settings.payouts.token,
-                )
+                plan = single.plan_service(roster, service_id, changed | details, new_owner=is_new_owner)
                 warn_of_addresses(plan, visit.settings)
                 if not form.is_confirmed:
                     add_previews(visit.cluster, roster, plan, visit.progress)
@@ -310,6 +304,6 @@ def edit_owner(owner: str) -> Response:
     changed = form.merge(owner_cells(current))
     if form.is_submitted() and not form.errors:
         with form.refusals():
-            plan = single.plan_owner(roster, owner, changed, token=visit.settings.payouts.token)
+            plan = single.plan_owner(roster, owner, changed)
             return _save(plan, form["owner"], url_for("services.edit_owner", owner=owner))
     return show("owner_form.html", form=form, owner=current)

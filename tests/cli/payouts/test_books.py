@@ -125,9 +125,9 @@ def test_a_payment_in_no_file_stays_due_and_enters_no_later_file(office: Office)
     assert payments(office, "first") == {"ann": "paid", "bob": "due"}
     assert [row[0] for row in office.cluster.do("NOTICE", "PAYMENTS", 1, "first")[1]] == ["ann"]
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", NEW_IBAN)
-    office.pay("first", "--sepa", "copy.xml")
+    assert office.run("payout", "first", "--sepa", "copy.xml").code == 1
     office.pay("second", "--period", office.day(), "--sepa", "second.xml")
-    assert transfers("copy.xml") + transfers("second.xml") == [(IBAN, "100.00")] * 2 + [(NEW_IBAN, "200.00")]
+    assert transfers("second.xml") == [(IBAN, "100.00"), (NEW_IBAN, "200.00")]
     assert [each["owner"] for each in shown(office, "payouts")["payments_left_due"]] == ["bob"]
 
 
@@ -137,8 +137,9 @@ def test_a_format_that_is_exported_after_the_mark_needs_a_second_mark(office: Of
     office.pay("first", "--paid")
     with terminal("n"):
         assert office.run("payout", "first", "--paypal", "first.csv").code == 1
+    assert office.run("payout", "first", "--paypal", "first.csv").code == 1
     assert payments(office, "first")["bob"] == "due"
-    assert "by hand" in office.pay("first", "--paypal", "first.csv")["warnings"][-1]
+    assert "by hand" in office.pay("first", "--paypal", "first.csv", "--yes")["warnings"][-1]
     assert payments(office, "first")["bob"] == "exported"
     office.pay("first", "--paid")
     assert payments(office, "first")["bob"] == "paid"
@@ -149,9 +150,11 @@ def test_the_first_export_has_the_current_account_and_a_repeat_has_the_same_byte
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", NEW_IBAN, "HOLDER", "Bob Holder")
     office.pay("first", "--sepa", "a.xml", "--execute-on", "2030-01-02")
     assert transfers("a.xml")[1] == (NEW_IBAN, "200.00") and "Bob Holder" in Path("a.xml").read_text()
-    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", IBAN, "HOLDER", "Another")
+    office.cluster.ok("OWNER", "SET", "bob", "HOLDER", "Another")
     office.pay("first", "--sepa", "b.xml")
     assert Path("b.xml").read_bytes() == Path("a.xml").read_bytes()
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", IBAN)
+    assert office.run("payout", "first", "--sepa", "c.xml").code == 1
     office.plan(POOL.replace("payer_name: Net", "payer_name: Web, payer_id: B123"))
     assert office.run("payout", "first", "--sepa", "c.xml").code == 1
     assert office.run("payout", "first", "--sepa", "c.xml", "--reissue").code == 1  # --paid would cover Bob
@@ -192,7 +195,9 @@ def test_after_an_export_the_undo_and_the_next_payout_ask_first(office: Office) 
             1,
             journal,
         ) and "first.xml" in declined.err
-        assert "first.xml" in office.pay(name, *options)["warnings"][-1]
+        unasked = office.run("payout", name, *options)
+        assert (unasked.code, len(office.ledger.books.journal)) == (1, journal) and "--yes" in unasked.err
+        assert "first.xml" in office.pay(name, *options, "--yes")["warnings"][-1]
     assert set(payments(office, "first").values()) == {"cancelled"}
     assert balances(office)["bob"] == ("200.00", "0.00", "200.00", "0.00")
 
@@ -360,14 +365,15 @@ def test_a_second_user_approves_and_a_new_account_needs_approval_again(office: O
 
     set_plan(office, "pool: 300, approval: true")
     assert office.pay("first", "--period", office.day())["needs_approval"]
-    assert [export(), *(office.run("payout", "first", each).code for each in ("--paid", "--approve"))] == [
-        1
-    ] * 3
+    assert [
+        export(),
+        *(office.run("payout", "first", option, "--yes").code for option in ("--paid", "--approve")),
+    ] == [1] * 3
     assert office.run("money", "confirm", payments(office, "first", "id")["ann"]).code == 1
     assert "approved" in office.cluster.machine.read([b"PERIOD", b"PAGE", b"first", b"0"], 0)
     for account in (NEW_IBAN, None):
         with logged_in(office, "treasurer"):
-            assert not office.pay("first", "--approve")["needs_approval"]
+            assert not office.pay("first", "--approve", "--yes")["needs_approval"]
         if account:
             office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", account)
         assert (export(), Path("first.xml").exists()) == ((1, False) if account else (0, True))
@@ -453,24 +459,31 @@ def test_the_payouts_of_0_9_0_migrate_and_keep_their_files(office: Office) -> No
     office.plan(POOL.replace("pool: 300", "pool: 500, minimum: 150"))
     for name in "cd":
         office.cluster.ok("FOLLOWER", "JOIN", name, "1.0")
-    office.pay("first", "--period", office.day(), "--sepa", "first.xml")
+    office.pay("first", "--period", office.day())
     office.pay("first", "--paid")
     office.cluster.ok("FOLLOWER", "SET", "c", "OWNER", "bob")
     period = office.day()
     office.pay("mistake", "--period", period, "--pool", "9000")
     office.pay("mistake", "--undo")
-    office.pay("second", "--period", period, "--sepa", "second.xml")
+    office.pay("second", "--period", period)
+    assert "upgraded" in office.run("payout", "second", "--sepa", "second.xml").err.splitlines()[-1]
+    assert not Path("second.xml").exists()
     office.cluster.ok("~RULES", int(Rules.BOOKS))
     assert balances(office) == {
         "ann": ("200.00", "0.00", "200.00", "0.00"),
         "bob": ("600.00", "0.00", "400.00", "200.00"),
         "service:d": ("200.00", "200.00", "0.00", "0.00"),
     }
-    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", NEW_IBAN, "HOLDER", "Another")
+    assert office.run("payout", "first", "--sepa", "first.xml").code == 1
+    office.pay("second", "--sepa", "second.xml")
+    office.cluster.ok("OWNER", "SET", "bob", "HOLDER", "Another")
     office.plan(POOL.replace("pool: 300", "pool: 500, payer_id: B123"))
-    assert "replaced" in office.pay("second", "--sepa", "again.xml")["warnings"][-1]
+    office.pay("second", "--sepa", "again.xml")
     assert Path("again.xml").read_bytes() == Path("second.xml").read_bytes()
-    office.pay("second", "--undo")
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", NEW_IBAN)
+    refused = office.run("payout", "second", "--sepa", "third.xml")
+    assert refused.code == 1 and "replaced" in refused.err.splitlines()[-1]
+    office.pay("second", "--undo", "--yes")
     assert {owner: each[1] for owner, each in balances(office).items()} == dict.fromkeys(
         ("ann", "bob", "service:d"), "100.00"
     )
@@ -510,8 +523,8 @@ def test_a_client_of_0_9_0_reads_the_current_account(office: Office) -> None:
 def test_an_undone_payout_of_what_is_owed_names_its_file(office: Office) -> None:
     adjust(office, "ann", "5")
     office.pay("bonus", "--owed", "--sepa", "bonus.xml")
-    office.pay("bonus", "--undo")
-    assert "bonus.xml" in office.pay("again", "--owed")["warnings"][-1]
+    office.pay("bonus", "--undo", "--yes")
+    assert "bonus.xml" in office.pay("again", "--owed", "--yes")["warnings"][-1]
 
 
 def test_a_repeated_undo_names_no_payout_that_was_undone_since(office: Office) -> None:

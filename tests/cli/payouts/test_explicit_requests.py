@@ -60,25 +60,24 @@ def test_a_variable_that_cannot_apply_stops_the_payout(
 
 
 @pytest.mark.parametrize(
-    ("variables", "cap"),
+    ("variables", "is_repetition"),
     [
-        ({"POOL": "300"}, "150.00"),
-        ({"POOL": "300.00", "CURRENCY": "EUR", "CAP": "null"}, "150.00"),
-        ({"POOL": "300", "CURRENCY": "EUR", "CAP": "90"}, "90.00"),
-        ({"CAP": "null"}, None),
+        ({"POOL": "300"}, True),
+        ({"POOL": "300.00", "CURRENCY": "EUR", "CAP": "null"}, True),
+        ({"POOL": "300", "CURRENCY": "EUR", "CAP": "90"}, True),
+        ({"CAP": "null"}, False),
     ],
 )
-def test_after_an_upgrade_a_variable_that_repeats_the_file_leaves_the_plan_alone(
-    office: Office, monkeypatch: pytest.MonkeyPatch, variables: dict[str, str], cap: str | None
+def test_after_an_upgrade_too_a_variable_that_repeats_the_file_is_refused(
+    office: Office, monkeypatch: pytest.MonkeyPatch, variables: dict[str, str], is_repetition: bool
 ) -> None:
     office.ledger.upgraded_at = 1
     set_plan(office, "pool: 200, cap: 150")
     period = office.day()
     for key, typed in variables.items():
         monkeypatch.setenv(f"SUPER_NODE_PAYOUTS__{key}", typed)
-    payout = office.pay("first", "--period", period, "--sepa", "a.xml")
-    assert (payout["plan"]["pool"], payout["plan"].get("cap")) == ("200.00", cap)
-    assert ("SUPER_NODE_PAYOUTS__POOL" in str(payout["warnings"])) == ("POOL" in variables)
+    result = office.run("payout", "first", "--period", period)
+    assert (result.code, "first" in office.ledger.payouts) == ((2, False) if is_repetition else (0, True))
 
 
 def test_in_a_newer_cluster_a_variable_that_repeats_the_file_cannot_undo_plan_set(
@@ -116,28 +115,29 @@ def test_only_a_corrected_payer_reissues_and_only_while_a_payment_is_open(office
     for payment in payments(office, "first", "id").values():
         shown(office, "money", "confirm", payment)
     office.plan(POOL)
-    office.pay("first", "--sepa", "copy.xml")
-    assert Path("copy.xml").read_bytes() == Path("b.xml").read_bytes()
+    assert office.run("payout", "first", "--sepa", "copy.xml").code == 1
+    assert not Path("copy.xml").exists()
 
 
-@pytest.mark.parametrize("needs_approval", [False, True])
-def test_a_reader_gets_a_file_unless_it_lacks_approval(office: Office, needs_approval: bool) -> None:
+@pytest.mark.parametrize("is_copy", [False, True])
+def test_a_reader_gets_no_file(office: Office, is_copy: bool) -> None:
     def refuse(words: Sequence[str]) -> None:
-        if words[1] in ("PREPARE", "EXPORT"):
+        if words[1] in ("PREPARE", "EXPORT", "REPEAT"):
             raise NoPermissionError("NOPERM")
 
-    set_plan(office, f"pool: 300, approval: {needs_approval}")
     office.pay("first", "--period", office.day())
+    if is_copy:
+        office.pay("first", "--sepa", "first.xml")
     office.cluster.before = refuse
-    assert office.run("payout", "first", "--sepa", "a.xml").code == int(needs_approval)
-    assert Path("a.xml").exists() != needs_approval
+    assert office.run("payout", "first", "--sepa", "a.xml").code == 1
+    assert not Path("a.xml").exists()
 
 
 def test_a_second_mark_covers_what_0_10_left_due_of_a_payout_of_0_9(office: Office) -> None:
     cluster = office.cluster
     cluster.machine.rules = Rules.PERIODS
     cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "bob@example.org")
-    office.pay("first", "--period", office.day(), "--sepa", "a.xml")
+    office.pay("first", "--period", office.day())
     cluster.ok("~RULES", int(Rules.BOOKS))
     office.plan(POOL.replace("pool:", "paypal_decimal_comma: true, pool:"))
     office.pay("first", "--paypal", "a.csv", "--reissue")

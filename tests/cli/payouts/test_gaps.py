@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
-
 from super_node.runtime.formatting import utc_minute
 from tests.support.local_cluster import IBAN
 from tests.support.local_network import LocalNetwork
@@ -21,24 +19,32 @@ def stop(local: LocalNetwork, minutes: int) -> tuple[int, int]:
     return local.cluster.machine.ledger.timeline.gaps[-1]
 
 
-@pytest.mark.parametrize("pays_money", [True, False], ids=["money", "points"])
-def test_only_the_first_payout_after_a_long_gap_names_it(
-    local: LocalNetwork, tmp_path: Path, pays_money: bool
-) -> None:
-    def pay(name: str) -> str:
-        local.cluster.do("MONEY", "ADJUST", "ann", "5", "EUR", "bonus", name)
-        options = ("--owed", "--sepa", tmp_path / f"{name}.xml") if pays_money else ()
-        paid = local.run("payout", name, *options, "--json")
-        assert paid.code == 0, paid.err
-        assert not any("no record" in text for text in paid.json.get("warnings", ()))
-        return paid.err
+def warns_of_gap(local: LocalNetwork, name: str, *options: str | Path) -> bool:
+    paid = local.run("payout", name, *options, "--json")
+    assert paid.code == 0, paid.err
+    assert not any("no record" in text for text in paid.json.get("warnings", ()))
+    return "no record" in paid.err
 
+
+def test_only_the_first_payout_of_points_after_a_long_gap_names_it(local: LocalNetwork) -> None:
+    stop(local, 50)
+    assert not warns_of_gap(local, "short")
+
+    begin, end = stop(local, 70)
+    gap = f"no record of the time from {utc_minute(begin)} to {utc_minute(end)}."
+    assert gap in local.run("payout", "first").err
+    assert not warns_of_gap(local, "second")
+
+
+def test_only_the_payout_of_a_period_ends_the_warning(local: LocalNetwork, tmp_path: Path) -> None:
     local.cluster.add_fleet()
     for key, value in (("payer_name", "Fleet"), ("payer_iban", IBAN)):
         assert local.run("settings", "set", f"payouts.{key}", value).code == 0
-    stop(local, 50)
-    assert "no record" not in pay("short")
+    stop(local, 70)
 
-    begin, end = stop(local, 70)
-    assert f"no record of the time from {utc_minute(begin)} to {utc_minute(end)}." in pay("first")
-    assert "no record" not in pay("second")
+    local.cluster.ok("MONEY", "ADJUST", "ann", "5", "EUR", "bonus", "ticket")
+    assert warns_of_gap(local, "bonus", "--owed", "--sepa", tmp_path / "bonus.xml")
+    assert warns_of_gap(
+        local, "first", "--period", local.cluster.close_period(), "--sepa", tmp_path / "a.xml"
+    )
+    assert not warns_of_gap(local, "second", "--period", local.cluster.close_period())

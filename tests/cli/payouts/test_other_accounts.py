@@ -62,7 +62,7 @@ def test_it_is_approved_listed_and_confirmed_beside_a_sepa_file(office: Office) 
         office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", account)
         assert listed() == (account, True) and office.run("money", "confirm", payment).code == 1
         with logged_in(office, "treasurer"):
-            office.pay("first", "--approve")
+            office.pay("first", "--approve", "--yes")
         assert listed() == (account, False)
     files = office.pay("first", "--sepa", "first.xml", "--paypal", "first.csv")["payment_files"]
     assert [(each["owner"], "by hand" in each["reason"]) for each in files["left_out"]] == [("bob", True)]
@@ -78,7 +78,7 @@ def test_an_undo_names_the_owners_of_a_file_that_was_never_written(office: Offic
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "bob@example.org")
     office.pay("first", "--period", office.day(), "--sepa", "first.xml")
 
-    by_hand, _ = office.pay("first", "--undo")["warnings"]
+    by_hand, _ = office.pay("first", "--undo", "--yes")["warnings"]
     assert "paid by hand" in by_hand and "bob" in by_hand and "ann" not in by_hand
 
 

@@ -130,14 +130,14 @@ def test_a_cancelled_payment_takes_a_date_but_a_wrong_return_does_not(office: Of
 def test_the_owners_of_a_later_file_are_notified_although_it_has_the_same_date(office: Office) -> None:
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "bob@example.org", "EMAIL", "bob@example.org")
     for option, file in (("--sepa", "first.xml"), ("--paypal", "first.csv")):
-        office.pay("first", option, file)
+        office.pay("first", option, file, "--yes")
         office.pay("first", "--paid", *ON)
     assert office.ledger.notices.kept[-1].kind == NoticeKind.SENT
     assert paid_by_year(office) == ["200.00", "0.00"]
 
 
 def test_only_a_payout_of_money_that_is_marked_as_paid_takes_a_date(office: Office) -> None:
-    office.pay("points")
+    office.cluster.ok("REWARD", "PAYOUT", "points", 0)
     assert office.run("payout", "first", *ON).code == 2
     assert office.run("payout", "points", "--paid", *ON).code == 2
     assert "pays points" in str(office.cluster.do("REWARD", "SENT", "points", office.cluster.now_ms))

@@ -111,36 +111,30 @@ def test_a_tokens_contract_is_left_out_and_stays_due(office: Office, token: str,
     assert Path("rest.csv").read_text().endswith(f"{ADDRESS},200.00,")
 
 
-def test_a_file_that_pays_a_tokens_contract_is_repeated_with_a_warning(office: Office) -> None:
+def test_a_file_that_pays_a_tokens_contract_is_not_repeated(office: Office) -> None:
     pay_in(office, USDT)
     set_accounts(office, ADDRESS, USDT)
     with mock.patch.object(token_accounts, "contracts_among", return_value=set()):  # as in release 0.12.0
         office.pay("first", "--period", office.day(), "--safe", "first.csv")
     result = office.run("payout", "first", "--safe", "again.csv")
-    assert Path("again.csv").read_bytes() == Path("first.csv").read_bytes()
-    assert result.code == 0 and "token's own contract" in result.err
+    assert result.code == 1 and "token's own contract" in result.err and not Path("again.csv").exists()
+
+    shown(office, "money", "return", payments(office, "first", "id")["bob"], "--reason", "not sent")
+    office.pay("first", "--safe", "again.csv", "--reissue")
+    assert Path("again.csv").read_text().splitlines()[1:] == [f"erc20,{USDT},{ADDRESS},100.00,"]
 
 
-@pytest.mark.parametrize(
-    ("token", "prefix", "warnings"),
-    [
-        (USDC_ON_BASE, "eth:", 1),
-        (UNKNOWN_TOKEN, "ETH:", 1),
-        ("", "eth:", 1),
-        (USDT, "eth:", 0),
-        (USDC_ON_BASE, "", 0),
-    ],
-)
-def test_an_account_on_ethereum_is_accepted_with_a_warning(
-    office: Office, token: str, prefix: str, warnings: int
-) -> None:
+@pytest.mark.parametrize("token", [USDC_ON_BASE, USDT])
+@pytest.mark.parametrize("prefix", ["eth:", "ETH:"])
+def test_an_account_with_a_chain_is_refused(office: Office, token: str, prefix: str) -> None:
     office.plan("payouts: {period: day}")
-    if token:
-        shown(office, "settings", "set", "payouts.token", token)
-    rows = [f"{name},Cy,{prefix}{ADDRESS}" for name in ("c", "d")]
-    Path("fleet.csv").write_text("\n".join(["name,owner,account", *rows]))
-    applied = shown(office, "fleet", "apply", "fleet.csv")
-    assert len([warning for warning in applied["warnings"] if "chain" in warning["message"]]) == warnings
+    shown(office, "settings", "set", "payouts.token", token)
+    Path("fleet.csv").write_text(f"name,owner,account\nc,Cy,{prefix}{ADDRESS}")
+    refused = office.run("fleet", "apply", "fleet.csv")
+    assert refused.code == 2 and "remove the prefix" in refused.out + refused.err
+
+    Path("fleet.csv").write_text(f"name,owner,account\nc,Cy,{ADDRESS}")
+    shown(office, "fleet", "apply", "fleet.csv")
     assert ADDRESS in [owner.account for owner in office.ledger.owners.values()]
 
 
@@ -172,10 +166,10 @@ def test_the_advice_about_a_plan_reaches_the_closed_period(
     advice = refused.err.splitlines()[-1]
     assert refused.code == 1 and ("--undo" in advice) == is_made
     if is_made:
-        office.pay("first", "--undo")
+        office.pay("first", "--undo", "--yes")
     Path("plan.yaml").write_text(f"payouts: {{{right}, pool: 100}}")
     run_quoted(office, advice, "plan.yaml")
-    assert office.pay("second", "--period", period, option, "file")["payment_files"]["files"]
+    assert office.pay("second", "--period", period, option, "file", "--yes")["payment_files"]["files"]
 
 
 def test_the_advice_about_what_is_owed_leads_to_a_file(office: Office) -> None:

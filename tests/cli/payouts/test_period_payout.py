@@ -160,7 +160,6 @@ def test_another_currency_pays_nothing_of_the_former_one(office: Office) -> None
     assert (float(second["carried_in"]), float(second["back_pay"])) == (0, 0)
     assert sum("a payout in EUR" in each for each in second["warnings"]) == 2
     assert "payouts.token" in office.run("payout", "first", "--safe", office.folder / "safe.csv").err
-    assert "without --period" in office.run("payout", "points").err
 
 
 def test_with_points_a_debt_reduces_nothing_and_an_own_claim_is_not_paid_again(office: Office) -> None:
@@ -240,17 +239,14 @@ def test_euros_are_never_sent_as_a_chain_s_coin(office: Office) -> None:
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
     office.plan(POOL.replace("pool: 300", "pool: 300, token: native"))
     period = office.day()
-    assert office.run("payout", "first", "--period", period, "--safe", safe).code == 1
+    for files in (("--safe", safe), ("--safe", safe, "--sepa", sepa)):
+        assert office.run("payout", "first", "--period", period, *files).code == 1
     assert not office.ledger.payouts
 
-    export = office.pay("first", "--period", period, "--safe", safe, "--sepa", sepa)["payment_files"]
-    assert [(each["owner"], "payouts.token" in each["reason"]) for each in export["left_out"]] == [
-        ("bob", True)
-    ]
-    assert [each["payments"] for each in export["files"]] == [1, 0]
+    office.pay("first", "--period", period, "--sepa", sepa)
     office.plan("payouts: {period: day, currency: ETH, decimals: 18, pool: 3, token: native}")
     assert office.run("payout", "first", "--safe", safe).code == 1
-    assert sepa.exists() and len(safe.read_text().splitlines()) == 1
+    assert not safe.exists()
 
     office.plan(POOL.replace("pool: 300", f"pool: 300, token: {TOKEN}"))
     assert not office.pay("first", "--safe", safe, "--sepa", sepa)["payment_files"]["left_out"]
@@ -260,40 +256,35 @@ def test_euros_are_never_sent_as_a_chain_s_coin(office: Office) -> None:
 def test_dollars_are_sent_as_a_coin_that_is_named_as_a_dollar(office: Office) -> None:
     safe, period = office.folder / "safe.csv", office.day()
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
-    office.plan("payouts: {period: day, currency: USD, pool: 300, token: native}")
-    unnamed = office.pay("unnamed", "--period", period, "--safe", office.folder / "unnamed.csv")
-    assert any("UNIT" in each for each in unnamed["warnings"])
-    office.pay("unnamed", "--undo")
-    office.plan("payouts: {period: day, currency: USD, pool: 300, token: native:ETH}")
-    office.pay("mistake", "--period", period, "--safe", safe, "--paypal", office.folder / "paypal.csv")
-    office.pay("mistake", "--undo")
-    office.plan("payouts: {period: day, currency: USD, pool: 300, token: native:xDAI}")
-    assert not any(
-        "UNIT" in each for each in office.pay("first", "--period", period, "--safe", safe)["warnings"]
-    )
+    for token, code in (("native", 1), ("native:ETH", 1), ("native:xDAI", 0)):
+        assert not office.ledger.payouts
+        office.plan(f"payouts: {{period: day, currency: USD, pool: 300, token: '{token}'}}")
+        assert office.run("payout", "first", "--period", period, "--safe", safe).code == code
     assert safe.read_text().endswith(f"\nnative,,{ADDRESS},200.00,")
 
 
-@pytest.mark.parametrize("answer", [None, "y\n", "\n", ""])
-def test_an_older_payout_keeps_its_safe_file_with_a_warning(office: Office, answer: str | None) -> None:
+def test_an_older_payout_gets_no_safe_file_in_a_wrong_unit(office: Office) -> None:
     safe, period = office.folder / "safe.csv", office.day()
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
     office.plan(POOL.replace("pool: 300", "pool: 300, token: native"))
     office.cluster.machine.rules = Rules.PERIODS
     office.pay("old", "--period", period)
     office.cluster.ok("~RULES", int(Rules.PAYOUT_RULES))
-    with (
-        mock.patch("sys.stdin", isatty=lambda: answer is not None, readline=lambda: answer),
-        mock.patch("sys.stderr.isatty", return_value=True),
-    ):
-        result = office.run("payout", "old", "--safe", safe, "--json")
-    warning = "200.00 of the chain's own coin for 200.00 EUR"
-    assert warning in result.err
-    if answer in ("\n", ""):
-        assert result.code == 1 and not safe.exists()
-    else:
-        assert result.code == 0 and warning in json.loads(result.out)["warnings"][-1]
-        assert safe.read_text() == f"token_type,token_address,receiver,amount,id\nnative,,{ADDRESS},200.00,"
+    assert office.run("payout", "old", "--safe", safe, "--yes").code == 1
+    assert not safe.exists()
+
+
+def test_a_recorded_safe_file_in_a_doubtful_unit_is_not_repeated(office: Office) -> None:
+    copy, period = office.folder / "copy.csv", office.day()
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
+    office.plan("payouts: {period: day, currency: USD, pool: 300, token: native}")
+    with mock.patch("super_node.pay.safe.check"):  # as in release 0.13.0
+        office.pay("first", "--period", period, "--safe", office.folder / "first.csv")
+    assert office.run("payout", "first", "--safe", copy).code == 1
+
+    office.plan("payouts: {period: day, currency: USD, pool: 300, token: 'native:xDAI'}")
+    office.pay("first", "--safe", copy, "--reissue")
+    assert copy.read_bytes() == (office.folder / "first.csv").read_bytes()
 
 
 def test_no_view_of_a_period_shows_a_step_that_was_missed(office: Office) -> None:
@@ -364,6 +355,7 @@ def test_a_name_outside_the_terminal_s_encoding_stays_correct_data(office: Offic
 def test_csv_keeps_an_id_that_looks_like_a_formula_and_warns(office: Office) -> None:
     office.cluster.ok("FOLLOWER", "JOIN", "-A1", "1.0")
     period = office.day()
+    office.plan("payouts: {period: day}")
     for words in (("rewards", "--period", period), ("payout", "points", "--dry-run")):
         result = office.run(*words, "--csv")
         assert "\n-A1," in result.out and "-A1" in result.err and "--xlsx" in result.err

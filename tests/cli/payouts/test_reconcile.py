@@ -20,10 +20,10 @@ from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.concerns.bank import overpayments, unsettled
 from super_node.pay.bank_reports import BankReply, BankReport
-from tests.cli.payouts.test_books import balances, payments, shown
+from tests.cli.payouts.test_books import balances, payments, shown, transfers
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
-from tests.support.local_cluster import OTHER_IBAN
+from tests.support.local_cluster import IBAN, OTHER_IBAN
 
 FILE, BOB = (identifier(ID_LENGTH, "first", each) for each in (1, "bob"))
 DEBIT_BOB = BankReport(outcome="debited", payment_id=BOB, amount="200.00", currency="EUR")
@@ -128,19 +128,25 @@ def test_a_reply_neither_reverses_a_correction_nor_hides_a_second_payment(office
     assert payments(office, "first")["bob"] == "paid"
 
 
-def test_the_export_warns_of_an_owner_who_has_the_money_already(office: Office) -> None:
+def test_no_file_pays_an_owner_who_has_the_money_already(office: Office) -> None:
     period = office.pay("first")["period"]
-    office.pay("first", "--undo")
-    office.pay("second", "--period", period)
+    office.pay("first", "--undo", "--yes")
+    office.pay("second", "--period", period, "--yes")
     shown(office, "money", "confirm", BOB, "--reason", "the file was uploaded")
-    assert "bob -200.00" in office.pay("second", "--sepa", "second.xml")["warnings"][-1]
+    refused = office.run("payout", "second", "--sepa", "second.xml", "--yes")
+    assert refused.code == 1 and "bob -200.00" in refused.err and not Path("second.xml").exists()
+
+    shown(office, "money", "return", payments(office, "second", "id")["bob"], "--reason", "paid before")
+    office.pay("second", "--sepa", "second.xml")
+    assert transfers("second.xml") == [(IBAN, "100.00")]
+    assert balances(office)["bob"] == ("200.00", "0.00", "0.00", "200.00")
 
 
 def test_a_debit_of_an_undone_payout_is_withheld_from_the_next(office: Office) -> None:
     period = office.pay("first")["period"]
-    office.pay("first", "--undo")
+    office.pay("first", "--undo", "--yes")
     assert read(office, DEBIT_BOB)["warnings"]
-    assert office.amounts("second", "--period", period) == {"ann": "100.00", "bob": "0.00"}
+    assert office.amounts("second", "--period", period, "--yes") == {"ann": "100.00", "bob": "0.00"}
 
 
 def test_an_overpayment_comes_back_by_hand_once(office: Office) -> None:

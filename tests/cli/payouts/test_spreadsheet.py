@@ -53,10 +53,10 @@ def test_the_list_of_a_payout_is_overwritten_by_that_payout_alone(tmp_path: Path
     assert file.read_bytes() == before
 
 
-def test_a_list_without_accounts_follows_the_umask(tmp_path: Path) -> None:
+def test_a_list_is_private_whatever_the_umask(tmp_path: Path) -> None:
     umask = os.umask(0o027)
     try:
         write_xlsx(tmp_path / "list.xlsx", "x", ("follower",), [("a",)])
     finally:
         os.umask(umask)
-    assert (tmp_path / "list.xlsx").stat().st_mode & 0o777 == 0o640
+    assert (tmp_path / "list.xlsx").stat().st_mode & 0o777 == 0o600

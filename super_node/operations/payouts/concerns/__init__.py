@@ -17,7 +17,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from datetime import date, datetime
 
-from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
@@ -25,12 +24,11 @@ from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns import actions, amounts, bank, gaps, payees, undone
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.runs import RunState
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import owner_label, worded
+from super_node.runtime.wording import worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
@@ -110,7 +108,7 @@ def _forbidden(subject: str, permission: str) -> Concern:
 def with_files(about_payout: Sequence[Concern], draft: Draft, settings: PayoutSettings) -> list[Concern]:
     """Return a payout's concerns together with those about its drafted payment files."""
     today = datetime.now(zone_named(settings.timezone)).date()
-    about_files = [*draft.files.risks, *draft.concerns, *_of_files(draft, today)]
+    about_files = [*draft.doubts, *draft.concerns, *_of_files(draft, today)]
     texts = {concern.text for concern in about_files}
     return [concern for concern in about_payout if concern.text not in texts] + about_files
 
@@ -122,15 +120,6 @@ def _of_files(draft: Draft, today: date) -> Iterator[Concern]:
     if payout.books and payout.books.is_imported:
         text = "this payout was restored or made by an earlier release, so it may have been sent already"
         yield Concern(ConcernCode.IMPORTED, text)
-
-    owners = {transfer.owner for transfer in draft.files.all_transfers}
-    in_files = [payment for payment in payout.payments if payment.owner in owners]
-    paid = [payment.owner for payment in in_files if payment.state == PaymentState.PAID]
-    if paid:
-        text = f"the file has transfers that are already marked as paid: {abridged(paid, owner_label)}"
-        if not payout.period.name:
-            text += worded(". To pay what is owed now, give --owed a new name", page="")
-        yield Concern(ConcernCode.ALREADY_PAID, text, paid)
 
     for file in draft.unrecorded:
         if file.format == "sepa" and date.fromisoformat(file.execute_on) < today:
@@ -152,31 +141,9 @@ def of_undoing(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[Con
     return about_payouts
 
 
-def of_points(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
+def of_points(cluster: Asker) -> list[Concern]:
     """Return the concerns about a new payout of whole balances of points."""
-    about_points = _of_pay_plan(cluster, settings)
-    with suppress(NoPermissionError):  # a payout of points does not require this read
-        about_points += gaps.of_points(LedgerClient(cluster))
-    return about_points
-
-
-def _of_pay_plan(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
-    problem = (
-        "has a pay plan, but without --period a payout claims whole balances. With `basis: time`, a "
-        "period's payout then pays for the same time again"
-    )
-    if settings.currency:
-        return [Concern(ConcernCode.NO_PERIOD, f"config.yaml {problem}")]
-
-    client = LedgerClient(cluster)
     try:
-        latest = [client.plan.show(period.name) for period in client.period.all_periods()[:2]]
-    except OldRulesError:  # such a cluster stores no plan
+        return gaps.of_points(LedgerClient(cluster))
+    except NoPermissionError:  # a payout of points does not require this read
         return []
-    except NoPermissionError:
-        return [_forbidden("whether a pay plan requires --period", "+period|list and +period|shares")]
-
-    if not any(period_plan.plan for period_plan in latest if period_plan):
-        return []
-    text = f"the cluster {problem}. With `basis: points`, it pays nothing for them; --undo returns the points"
-    return [Concern(ConcernCode.NO_PERIOD, text)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Iterator
 from decimal import Decimal
 
@@ -25,22 +24,12 @@ from super_node.runtime.wording import owner_label, period_label, service_label,
 
 
 def warnings(payout: PeriodPayout) -> Iterator[Concern]:
-    """Yield where the plan does not fit the period or the fleet, and what is withheld."""
-    yield from _partial_period(payout)
+    """Yield where the plan does not fit the fleet, and what is withheld."""
     yield from _unmatched_budgets(payout)
     yield from _withheld_debts(payout)
     yield from _low_steps(payout.plan)
     yield from _flagged_services(payout)
     yield from _claimed_points(payout)
-
-
-def _partial_period(payout: PeriodPayout) -> Iterator[Concern]:
-    period = payout.period
-    if period.is_partial and payout.plan.pool is not None:
-        part = math.floor(1000 * (period.until - period.begins_at) / period.length_ms) / 10
-        name = period_label(period.name)
-        text = f"period {name} has only {part}% of its full length, but the pool is not reduced"
-        yield warning(ConcernCode.PLAN, text + worded("; --pool sets another amount", page=""))
 
 
 def _unmatched_budgets(payout: PeriodPayout) -> Iterator[Concern]:

@@ -20,16 +20,17 @@ _NAMED_GAPS = 3
 
 
 def of_money(scope: Scope) -> list[Concern]:
-    """Return the concern about the long gaps since the latest payout that was sent."""
-    return _concerns(_long_gaps(scope.client), [payout for payout, _ in scope.sent])
+    """Return the concern about the long gaps since the latest payout of a period that was sent."""
+    return _concerns(_long_gaps(scope.client), [payout for payout, _ in scope.sent if payout.period])
 
 
 def of_points(client: LedgerClient) -> list[Concern]:
-    """Return the concern about the long gaps since the latest payout of any kind."""
+    """Return the concern about the long gaps since the latest payout of points or of a period."""
     long_gaps = _long_gaps(client)
     if not long_gaps:
         return []
-    return _concerns(long_gaps, [payout for payout in client.reward.all_payouts() if payout.undone is None])
+    in_force = [payout for payout in client.reward.all_payouts() if payout.undone is None]
+    return _concerns(long_gaps, [payout for payout in in_force if payout.period or not payout.pays_money])
 
 
 def _long_gaps(client: LedgerClient) -> list[tuple[int, int]]:

@@ -111,9 +111,6 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
 def token_contracts(scope: Scope) -> Iterator[Concern]:
     """Yield the unsent payments that no file takes, because their accounts are a token's contract."""
     books = scope.payout.books
-    if scope.payout.recorded and (books is None or books.is_imported):  # its files have every payment
-        return
-
     contracts = token_accounts.contracts_among(scope.cluster, scope.unsent.values(), books)
     for owner, account in scope.unsent.items():
         if account in contracts:
@@ -289,8 +286,8 @@ def _was_sent(payment: ListedPayment) -> bool:
 def negative_balances(scope: Scope) -> Iterator[Concern]:
     """Yield the debts that the payout does not withhold."""
     balances = scope.client.money.all_balances(owed=True)
-    for concern in overdrawn(balances, scope.payout, scope.unsent):
-        yield concern._replace(is_warning=False)
+    if concern := overdrawn(balances, scope.payout, scope.unsent):
+        yield concern
 
     currency = scope.payout.plan.currency
     for balance in balances:

@@ -1,0 +1,78 @@
+"""Has the payer name the pool of a period that is shorter than its month, week or day.
+
+A rate is paid for the time that a service was enrolled, but a pool is paid whole. The first period of a
+cluster is usually partial, and only the payer knows whether that period is worth the whole pool.
+
+If groups have pools of their own, the named amount is the sum of all pools, which keep their proportions.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.pay.currency_units import display, to_money, to_units
+from super_node.pay.plan import Plan, typed_amount
+from super_node.runtime.wording import period_label, worded
+
+
+class UnnamedPool(NamedTuple):
+    """The sum of a plan's pools for a whole period, and its part for a partial period."""
+
+    currency: str
+    whole: str
+    pro_rata: str
+
+    def problem(self, period: ListedPeriod) -> str:
+        """Return why the period cannot be paid yet, and the fix."""
+        percent = 1000 * (period.until - period.begins_at) // period.length_ms / 10
+        fix = worded(f": add --pool {self.pro_rata}, or another amount", page="")
+        return (
+            f"period {period_label(period.name)} has only {percent}% of its {period.kind}, so its payout "
+            f"needs a named pool. Pro rata, it gets {display(self.pro_rata, self.currency)} of "
+            f"{display(self.whole, self.currency)}{fix}"
+        )
+
+
+def unnamed_pool(
+    period: ListedPeriod, plan: Plan, stored: Plan | None, pool: str | None
+) -> UnnamedPool | None:
+    """Return the amounts if a partial period would get the pools of a whole period.
+
+    plan: the payout's, in which a variable may name the pool. stored: the period's. pool: from --pool."""
+    whole = sum(_pools(plan).values())
+    if not period.is_partial or pool is not None or whole == 0:
+        return None
+    if stored is not None and stored.decimals == plan.decimals and sum(_pools(stored).values()) != whole:
+        return None
+
+    pro_rata = whole * (period.until - period.begins_at) // period.length_ms
+    return UnnamedPool(plan.currency, to_money(whole, plan.decimals), to_money(pro_rata, plan.decimals))
+
+
+def names_all_pools(period: ListedPeriod, plan: Plan) -> bool:
+    """Whether --pool is the sum of all pools, and not only the pool of the services without a budget."""
+    return period.is_partial and any(budget.pool is not None for budget in plan.budgets or ())
+
+
+def with_total(plan: Plan, typed: str) -> Plan:
+    """Return the plan with pools that have this sum, and the same proportions. Raises ConfigError."""
+    total = to_units(typed_amount(typed, plan.currency, plan.decimals, "--pool"), plan.decimals)
+    pools = _pools(plan)
+    whole = sum(pools.values())
+
+    scaled = {group: units * total // (whole or 1) for group, units in pools.items()}
+    largest = max(pools, key=pools.__getitem__)
+    scaled[largest] += total - sum(scaled.values())
+
+    amounts = {group: to_money(units, plan.decimals) for group, units in scaled.items()}
+    budgets = tuple(replace(budget, pool=amounts.get(budget.group)) for budget in plan.budgets or ())
+    return replace(plan, pool=amounts.get(""), budgets=budgets)
+
+
+def _pools(plan: Plan) -> dict[str, int]:
+    """Return the pools in the smallest unit, by group. "" has that of the services without a budget."""
+    amounts = {"": plan.pool} | {budget.group: budget.pool for budget in plan.budgets or ()}
+    return {group: to_units(amount, plan.decimals) for group, amount in amounts.items() if amount is not None}

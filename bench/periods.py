@@ -23,6 +23,7 @@ from super_node.remote.link import Link, fields
 from tests.support.zones import ZONE, zone_with_midnight
 
 SERVICES_AN_OWNER = 2.5
+_POOL = 500_000
 _IBAN = "DE89370400440532013000"
 _SETUP_S = 15  # to start the nodes and enroll the fleet
 
@@ -41,7 +42,7 @@ def _measure(run: Run, count: int) -> dict[str, Any]:
     settings = {
         "rewards": {"interval_ms": round(1000 * interval_s), "turn_every": turn_every},
         "checks": {"networks": [HOST]},
-        "payouts": {"period": "day", "timezone": ZONE, "currency": "EUR", "pool": 500_000}
+        "payouts": {"period": "day", "timezone": ZONE, "currency": "EUR", "pool": _POOL}
         | {"min_measured_percent": 1, "payer_name": "Payer", "payer_iban": _IBAN},
     }
     with (
@@ -61,7 +62,9 @@ def _measure(run: Run, count: int) -> dict[str, Any]:
             shown.append(fields(more))
         last_turn = max(int(each.get("closed_at") or 0) for each in shown) / 1000
         began = time.monotonic()
-        paid, pay_s = _payout(run, nodes, "--period", period, "--sepa", str(directory / "sepa.xml"))
+        paid, pay_s = _payout(
+            run, nodes, "--period", period, "--pool", str(_POOL), "--sepa", str(directory / "sepa.xml")
+        )
         statements_s = _payout(run, nodes, "--statements", str(directory / "statements"))[1]
         steps = [step for n in nodes.ids for step in timed_node.steps_in(nodes.log_of(n))]
     phases = {"before": (0.0, ended), "closing": (ended, began), "paying": (began, math.inf)}

@@ -71,7 +71,7 @@ def test_a_sheet_is_paid_although_the_leader_is_killed(tmp_path: Path, server: E
         eventually(lambda: points("roof") > before, "a reward from the next leader")
 
         (period,) = eventually(closed_periods, "the end of the period")
-        command("payout", "first", "--period", period, "--sepa", bank_file)
+        command("payout", "first", "--period", period, "--pool", "150", "--sepa", bank_file)
 
     transfers = ElementTree.parse(bank_file).iterfind(".//{*}CdtTrfTxInf")
     amounts = {each.findtext(".//{*}IBAN"): each.findtext(".//{*}InstdAmt") for each in transfers}

@@ -949,7 +949,7 @@ commands:
         exceed ±10¹⁵.
   REWARD START:
     sent by: program
-    notes: The command claims nothing; `REWARD PAYOUT` does that. If the payout already exists, it stays unchanged.
+    notes: The command claims nothing; `REWARD PAYOUT` does that. If the payout already exists, it stays unchanged. A new payout is rejected while a period with a pay plan has no payout.
     arguments:
       min: The smallest balance to claim, at least 1. Smaller balances are left for a later payout.
       all|outside: "`outside` leaves out the cluster's own nodes."
@@ -972,7 +972,7 @@ commands:
       name: (string) The name of a follower that has a claim in this batch
       amount: (integer) The points of that claim
     errors:
-      ERR: An argument is invalid, `from` skips a batch, or the payout was undone.
+      ERR: An argument is invalid, `from` skips a batch, the payout was undone, or it is new and a period with a pay plan has no payout.
   REWARD DUE:
     sent by: program
     notes: If the payout has already begun, its own `min` and its choice of followers apply.
@@ -1077,8 +1077,8 @@ commands:
   PERIOD OVERRIDE:
     sent by: program
     notes: >-
-      `payout` sends it if environment variables change more than the pool. The audit trail records both plans. The command is
-      rejected while payouts require approval. `+period|start` includes it; add `-period|override` to deny it.
+      `payout` sends it if environment variables change more than the pool, or if `--pool` changes the pools of groups. The audit
+      trail records both plans. While payouts require approval, only the amounts of pools may differ. `+period|start` includes it; add `-period|override` to deny it.
     arguments:
       plan: The pay plan as JSON, up to 16 KiB.
       run: As for `REWARD START`.

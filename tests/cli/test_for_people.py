@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from super_node.cli import output, streams
-from super_node.cli.payouts import common, payout
 from super_node.cli.status import missing, to_table
 from super_node.ledger_client import LedgerClient
 from super_node.remote.link import Failure
@@ -51,20 +50,6 @@ def test_the_list_shows_what_is_withheld(club: LocalCluster) -> None:
     club.command("money", "adjust", "ann", "-30", "--reason", "a cable")
     words = " ".join(club.command("payout", "p", "--period", club.close_period()).out.split())
     assert "earned withheld amount" in words and "100.00 30.00 70.00" in words
-
-
-@pytest.mark.parametrize(
-    ("answer", "options", "claims"), [("", [], False), ("y", [], True), ("", ["--csv"], True)]
-)
-def test_a_terminal_asks_before_a_payout_without_a_period(
-    club: LocalCluster, monkeypatch: pytest.MonkeyPatch, answer: str, options: list[str], claims: bool
-) -> None:
-    monkeypatch.setattr(common, "is_terminal", lambda: True)
-    monkeypatch.setattr(payout, "is_interactive", lambda: True)
-    monkeypatch.setattr(sys, "stdin", io.StringIO(answer))
-    club.close_period()
-    assert club.command("payout", "December", *options).code == (0 if claims else 1)
-    assert bool(LedgerClient(club).reward.find_payout("December")) == claims
 
 
 def test_status_begins_with_services_and_money_and_names_a_wide_outage(local: LocalNetwork) -> None:

@@ -53,7 +53,7 @@ def test_a_secret_comes_from_standard_input_and_is_not_shown(
     local: LocalNetwork, mail: Inbox, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sys.stdin", io.StringIO(mail.url("hunter2") + "\r\n"))
-    changed = local.run("settings", "set", "notify.mail_server", "-")
+    changed = local.run("settings", "set", "notify.mail_server", "-", "--yes")
     assert changed.code == 0 and "hunter2" not in changed.out + changed.err
     result = local.run("settings", "show", "notify.mail_server", "--json")
     (shown,) = result.json["settings"]
@@ -62,8 +62,11 @@ def test_a_secret_comes_from_standard_input_and_is_not_shown(
     assert local.run("settings", "set", "notify.mail_server", "-").code == 2
 
 
-def test_a_script_saves_a_failing_mail_server_with_a_warning(local: LocalNetwork, mail: Inbox) -> None:
-    result = local.run("settings", "set", MAIL_SERVER, mail.url("mistyped"), "--json")
+def test_a_script_saves_a_failing_mail_server_only_with_yes(local: LocalNetwork, mail: Inbox) -> None:
+    refused = local.run("settings", "set", MAIL_SERVER, mail.url("mistyped"))
+    assert refused.code == 1 and "--yes" in refused.err and not is_set(local, MAIL_SERVER)
+
+    result = local.run("settings", "set", MAIL_SERVER, mail.url("mistyped"), "--json", "--yes")
     (warning,) = result.json["warnings"]
     assert result.code == 0 and is_set(local, MAIL_SERVER)
     assert "535" in warning and "535" in result.err
@@ -88,7 +91,7 @@ def test_a_silent_server_does_not_hold_up_a_script(
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"mailto://127.0.0.1:{silent.getsockname()[1]}?from=fleet@example.org"
         result = local.run("settings", "set", MAIL_SERVER, url)
-    assert result.code == 0 and "did not respond" in result.err
+    assert result.code == 1 and "did not respond" in result.err
 
 
 @pytest.mark.usefixtures("dns")
@@ -107,7 +110,7 @@ def test_a_terminal_asks_before_it_saves_a_failing_value(
 
 @pytest.mark.usefixtures("dns")
 def test_a_script_saves_a_name_that_does_not_resolve_with_a_warning(local: LocalNetwork) -> None:
-    result = local.run("settings", "set", "web.url", "https://mistyped.test", "--json")
+    result = local.run("settings", "set", "web.url", "https://mistyped.test", "--json", "--yes")
     assert result.code == 0 and "does not resolve" in result.json["warnings"][0]
     assert local.run("settings", "set", "web.url", "https://fleet.test", "--json").json["warnings"] == []
 

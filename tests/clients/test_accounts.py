@@ -18,7 +18,6 @@ CHECKSUMMED = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"  # an example in EIP-
     [
         (" de89 3704\N{NO-BREAK SPACE}0044 0532 0130 00", "DE89370400440532013000"),
         ("DE89\u202f3704\u202f0044\u20090532\u202f0130\u202f00\u200b", "DE89370400440532013000"),
-        (f"eth:{CHECKSUMMED}", CHECKSUMMED),
         ("GB82WEST12345698765432", "GB82WEST12345698765432"),
         (CHECKSUMMED, CHECKSUMMED),
         (CHECKSUMMED.lower(), CHECKSUMMED.lower()),
@@ -39,7 +38,7 @@ def test_a_valid_account_is_accepted(typed: str, stored: str) -> None:
         "QQ89370400440532013000",
         CHECKSUMMED.replace("aAeb", "aaeb"),
         CHECKSUMMED[:-1],
-        f"eth:{CHECKSUMMED.replace('aAeb', 'aaeb')}",
+        f"eth:{CHECKSUMMED}",
         f"gno:{CHECKSUMMED}",
         "0x" + "0" * 40,
         "ann@example",

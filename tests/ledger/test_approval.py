@@ -156,8 +156,16 @@ def test_a_token_other_than_the_approved_one_takes_a_second_user(role: str) -> N
     assert books.news() == [StaffNews.REISSUED]
 
 
-def test_only_the_command_line_exports_with_a_token_that_nobody_has_named() -> None:
+@pytest.mark.parametrize("role", ["admin", "browser:admin"])
+def test_nobody_exports_with_a_token_that_no_other_user_has_approved(role: str) -> None:
     books = Books()
+    books.approve("otto")
+    with pytest.raises(ClusterError, match="token"):
+        books.export("tina", "0xAA", role)
+
+
+def test_under_older_rules_the_command_line_exports_with_a_token_that_nobody_has_named() -> None:
+    books = Books(Rules.APPROVED_TOKENS - 1)
     books.approve("otto")
     with pytest.raises(ClusterError, match="token"):
         books.export("tina", "0xAA", "browser:admin")
@@ -165,14 +173,18 @@ def test_only_the_command_line_exports_with_a_token_that_nobody_has_named() -> N
     assert books.news() == [StaffNews.OWN_TOKEN]
 
 
-def test_an_approval_under_0_10_needs_no_approved_token() -> None:
+def test_an_approval_under_0_10_needs_an_approved_token_only_under_the_newer_rules() -> None:
     books = Books(Rules.TWO_PEOPLE - 1)
     books.approve("otto")
     books.now_ms += 1000
-    books.ok("~RULES", NEWEST)
+    books.ok("~RULES", Rules.APPROVED_TOKENS - 1)
     books.by("tina", "MONEY", "TOKEN", "p", "0xAA")  # as the page does
     books.export("tina", "0xAA", "browser:admin")
     assert books.news() == [StaffNews.OWN_TOKEN]
+
+    books.ok("~RULES", NEWEST)
+    with pytest.raises(ClusterError, match="token"):
+        books.export("tina", "0xAA", "browser:admin")
 
 
 def test_only_the_command_line_turns_approval_off_with_a_plan() -> None:

@@ -18,6 +18,7 @@ import pytest
 
 from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.field_types import DAY_MS
 from tests.manual.example import NOVEMBER, NOVEMBER_BEGINS_MS, Example, one_line
 from tests.support.cluster import ROOT
 from tests.support.local_cluster import SLOW_POLICY, LocalCluster
@@ -109,7 +110,7 @@ def test_a_write_survives_the_leader_and_mongodb_has_the_rewards(
 def test_the_sheet_becomes_a_payout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     example = Example(README, "A sheet becomes")
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("tests.support.local_cluster.START_MS", NOVEMBER_BEGINS_MS)
+    monkeypatch.setattr("tests.support.local_cluster.START_MS", NOVEMBER_BEGINS_MS + 9 * DAY_MS)
     (sheet,) = example.blocks("csv")
     (tmp_path / "fleet.csv").write_text(sheet)
     *preparations, payout = example.commands()

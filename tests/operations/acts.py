@@ -352,10 +352,6 @@ def pay_balance(history: History, draw: Draw) -> None:
         print("pay", draw.owner, pay_owed(history, DAILY, draw.id, owners=[draw.owner], back_pay=True).name)
 
 
-def pay_points(history: History, draw: Draw) -> None:
-    history.cli("payout", draw.id, "--no-members")
-
-
 def send_payout(history: History, draw: Draw) -> None:
     file = ["--paypal", str(history.directory / f"{draw.id}.csv")]
     day = datetime.fromtimestamp(history.now_ms / 1000, UTC).date().isoformat()
@@ -389,7 +385,6 @@ OF_PAYOUTS: tuple[Act, ...] = (
     pay_period,
     pay_under_other_plan,
     pay_balance,
-    pay_points,
     send_payout,
     undo_payout,
 )

@@ -343,5 +343,5 @@ def test_another_calendar_is_a_row(key: str, value: str) -> None:
     fleet.close_period()
     fleet.close_period()
 
-    texts = [row["text"] for number in (1, 2) for row in review(fleet, number)["changes"]]
+    texts = [row["text"] for number in (1, 2) for row in review(fleet, number, "--pool", "900")["changes"]]
     assert len(texts) == 1 and f"to {value}" in texts[0] and "olaf" in texts[0]

@@ -22,6 +22,7 @@ HARMLESS_COMMANDS = {
     "they concern messages": (
         "FLEET POST, FLEET UNPOST, FOLLOWER NOTIFY, NOTICE LEASE, NOTICE MARK, NOTICE OFFER, NOTICE WARN"
     ),
+    "it is refused beside a pay plan": "REWARD START",
     "they end a request without its change": "REQUEST REJECT, REQUEST WITHDRAW",
     "they allow or record what is decided": (
         "MONEY APPROVE, MONEY TOKEN, MONEY REPEAT, MONEY BOOK, REWARD SETTLE"

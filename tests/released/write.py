@@ -106,7 +106,7 @@ def pay_period(ask: Any, url: str, checkout: Path, directory: Path) -> list[Argu
     if has_shared_settings(checkout):
         since_0_11.before_payout(ask, period)
     ask([["FLEET", "EXCUSE", "ticket-2", "-10s", "-3s", "our switch", "FOLLOWER", "down"]])
-    payout("money", "--period", period, "--sepa", str(directory / "money.xml"))
+    payout("money", "--period", period, "--pool", str(PLAN["pool"]), "--sepa", str(directory / "money.xml"))
     questions = keep_books(ask, period) if has_books(checkout) else []
     if has_shared_settings(checkout):
         since_0_11.after_payout(ask, url, payout)

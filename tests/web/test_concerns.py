@@ -52,7 +52,7 @@ class Desk:
 
     def pay(self, *words: str) -> Any:
         self.club.user = "mia"
-        result = self.club.command("payout", *words, "--json", config="config.yaml")
+        result = self.club.command("payout", *words, "--json", "--yes", config="config.yaml")
         self.printed = result.err
         assert result.code == 0, self.printed
         self.club.now_ms += 1
@@ -277,19 +277,14 @@ AFTER_THE_PAYOUT: Causes = {
 }
 OF_A_FILE: Causes = {
     ConcernCode.ALREADY_PAID: (
-        "already marked as paid",
-        [BONUS, pay("second", "--owed", "--sepa", "a.xml"), pay("second", "--paid")],
+        "may have been paid by hand",
+        ["OWNER SET o-2 ACCOUNT bob@example.org", day(), make("--paypal", "a.csv"), pay("second", "--paid")],
     ),
     ConcernCode.IMPORTED: ("sent already", [make_with_0_9]),
     ConcernCode.PAST_DATE: ("2001-02-03", [day(), make()]),
     ConcernCode.FILE: (" mia ", [day(), make("--sepa", "a.xml")]),
 }
-# The pages pay no points, and refuse a token in another unit.
-ONLY_ON_THE_COMMAND_LINE: Causes = {
-    ConcernCode.NO_PERIOD: ("--period", []),
-    ConcernCode.TOKEN: ("WRONG UNIT", [make_with_0_9]),
-}
-CAUSES = BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW | AFTER_THE_PAYOUT | OF_A_FILE | ONLY_ON_THE_COMMAND_LINE
+CAUSES = BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW | AFTER_THE_PAYOUT | OF_A_FILE
 # A page has these facts in a row of the changes, with their effect.
 AS_A_CHANGE = {
     ConcernCode.ADJUSTMENT: rf"Bonus for {BOB} eve.*travel.*\+77.31",
@@ -338,8 +333,6 @@ def test_both_interfaces_show_each_concern(
         page = tess.send(FILE + "sepa", DOWNLOAD, **PAYER, execute_on="2001-02-03")
         assert page.invalid == ["understood"]
         check(page, desk.pay("second", "--sepa", "b.xml", "--execute-on", "2001-02-03"))
-    if code in ONLY_ON_THE_COMMAND_LINE:
-        check(None, desk.pay("second", *(["--safe", "b.csv"] if steps else [])))
 
 
 def test_nobody_is_asked_to_confirm_an_account_that_was_replaced_again(desk: Desk, otto: Visitor) -> None:

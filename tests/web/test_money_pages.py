@@ -19,13 +19,13 @@ from super_node.ledger.state import Context
 from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.downloads import known_details
-from super_node.operations.payouts.exports import draft_files
 from super_node.operations.payouts.owed_payout import pay_owed
-from super_node.operations.payouts.payment_files import FileRequest
+from super_node.operations.payouts.payment_files import FileRequest, assemble
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan
 from super_node.pay import safe
 from super_node.pay.record import verify
+from super_node.pay.transfers import Transfer
 from super_node.restore.roll_forward import _add_lists
 from super_node.runtime.asking import fields
 from super_node.runtime.rules import NEWEST
@@ -233,7 +233,7 @@ def test_a_payout_tells_of_a_payment_that_is_no_longer_owed(club: Club, tess: Vi
     first = tess.send(form, "Save", outcome="returned", reason="a mistake")
     second = tess.send(click(tess, first, "pay what is owed"), MAKE)
     tess.send(form.url, "Save", outcome="paid", reason="it has arrived")
-    assert f"negative balance: {BOB} -200.00" in tess.get(second.url).text
+    assert f"payments: {BOB} -200.00" in tess.get(second.url).text
 
 
 def test_only_the_reviewed_amounts_are_paid(club: Club, tess: Visitor, otto: Visitor) -> None:
@@ -375,11 +375,14 @@ def test_the_file_of_an_earlier_release_keeps_its_bytes_and_has_a_warning(
     club.go_back_to_0_9()
     wanted = FileRequest({"sepa": "old.xml"})
     settings = settings_from({"payouts": {**CALENDAR, "currency": "EUR", "pool": 30, **PAYER}}).payouts
-    old = draft_files(club, settings, pay_period(club, settings, "old", club.period), wanted)
+    payout = pay_period(club, settings, "old", club.period)
+    order = wanted.order("old", club.period, "EUR", payout.recorded.begun_at, settings)
+    rows = [Transfer(row.owner, row.name, row.account, row.amount) for row in payout.result.payments]
+    old = assemble(wanted, order, rows)
     club.ok("~RULES", NEWEST)
     tess = net.visitor("treasurer")
     warned = export(tess, click(tess, "/payouts", "old").url)
-    assert tess.send(warned, DOWNLOAD, understood="y").body == old.files.contents["sepa"]["old.xml"]
+    assert tess.send(warned, DOWNLOAD, understood="y").body == old.contents["sepa"]["old.xml"]
 
 
 def test_the_downloaded_list_restores_the_payout(club: Club, tess: Visitor, tmp_path: Path) -> None:
@@ -391,7 +394,11 @@ def test_the_downloaded_list_restores_the_payout(club: Club, tess: Visitor, tmp_
     _add_lists(machine.ledger, context, settings_from({}), [str(path)])
     assert "300.00 EUR" in tess.send(review, MAKE).text
     assert club.states() == ["paid", "paid"] and "2 paid" in tess.get("/payouts").text
-    assert export(tess, payout).invalid == ["understood"]
+    assert "Get the SEPA" not in tess.get(payout.url).text
+    assert (
+        tess.send(f"/payouts/file?name={club.period}&format=sepa", DOWNLOAD, **PAYER, understood="y").code
+        == 422
+    )
 
 
 def test_the_records(club: Club, tess: Visitor) -> None:

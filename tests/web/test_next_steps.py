@@ -81,10 +81,7 @@ def test_a_reopened_payment_waits_for_approval_and_leaves_no_warning(
     assert "Still pending 200.00 EUR" in tess.get(payout).text
     assert "Approve the payout" not in tess.get(payout).text
 
-    approved = otto.send(payout, "Approve").text
-    assert (
-        f"Pay {BOB} 200.00 EUR by hand" in approved and DOWNLOAD not in approved
-    )  # a file would pay Ann again
+    assert "SEPA file with 200.00 EUR" in otto.send(payout, "Approve").text  # without Ann's paid payment
     club.day()
     assert "pending instead of paid" in click(tess, "/payouts", "Review").text
     tess.send(click(tess, payout, "Change state for Bob"), "Save", outcome="paid")

@@ -137,7 +137,7 @@ def test_only_a_complete_payout_of_a_period_has_statements(office: Office, serve
     office.pay("first", "--period", office.day())
     office.day()
     office.cluster.ok("OWNER", "SET", "new")
-    office.pay("points")
+    office.cluster.ok("REWARD", "PAYOUT", "points", 0)
     port = Port(office, serve)
     for path in ("ann/points", "ann/second", "ann/%C3%A4", "ann/" + "x" * 200, "new/first"):
         assert port.get(f"/o/{path}", "viewer").code == 404, path

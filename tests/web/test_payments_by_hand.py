@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import re
-from datetime import date, datetime, timedelta
-from zoneinfo import ZoneInfo
 
 import pytest
 
-from super_node.ledger.field_types import DAY_MS
-from super_node.ledger_client import LedgerClient
 from super_node.operations.plans import set_plan
 from tests.cli.payouts.test_payout_advice import UNKNOWN_TOKEN, USDT
 from tests.support.examples import sample
@@ -17,7 +13,7 @@ from tests.support.local_cluster import IBAN
 from tests.support.local_network import LocalNetwork
 from tests.support.visitors import Visitor
 from tests.web.test_concerns import codes
-from tests.web.test_money_pages import ANN, BOB, CALENDAR, DOWNLOAD, MAKE, WALLET, Club, click, make
+from tests.web.test_money_pages import ANN, BOB, DOWNLOAD, MAKE, WALLET, Club, click, make
 from tests.web.test_money_pages import club as club
 from tests.web.test_money_pages import net as net
 from tests.web.test_money_pages import otto as otto
@@ -92,27 +88,9 @@ def test_a_tokens_contract_is_neither_in_the_file_nor_paid_by_hand(
     assert "token_account" in codes(page) and "by hand" not in page.text
 
 
-def test_the_forms_warn_of_an_account_on_ethereum(net: LocalNetwork, club: Club, otto: Visitor) -> None:
+def test_the_forms_refuse_an_account_with_a_chain(net: LocalNetwork, club: Club, otto: Visitor) -> None:
     owner = net.visitor(owner="o-1")
-    assert "another chain" in owner.send("/owners/o-1/account", "Send", account=f"eth:{WALLET}").text
+    assert owner.send("/owners/o-1/account", "Send", account=f"eth:{WALLET}").invalid == ["account"]
     club.ok("OWNER", "SET", "cy", "NAME", "Cy")
-    assert "another chain" in otto.send("/owners/cy/edit", "Save", account=f"eth:{WALLET}").text
-    assert club.machine.ledger.owners["cy"].account == WALLET
-
-
-def test_a_payment_and_a_payout_are_marked_as_paid_on_a_day(club: Club, tess: Visitor) -> None:
-    def day_of(at_ms: int) -> date:
-        return datetime.fromtimestamp(at_ms // 1000, ZoneInfo(CALENDAR["timezone"])).date()
-
-    prepare(club, "GBP", IBAN, IBAN)
-    url = make(tess)
-    made_on = day_of(club.now_ms)
-    club.now_ms += 3 * DAY_MS
-
-    days = [made_on, made_on + timedelta(days=1)]
-    forms = [("Mark as paid", "Save the state"), ("Mark the payout as paid", "Mark as paid")]
-    pages = [click(tess, url, link).url for link, _ in forms]
-    for page, (_, button), day in zip(pages, forms, days, strict=True):
-        assert "in the future" in tess.send(page, button, paid_on=made_on + timedelta(days=4)).text
-        tess.send(page, button, paid_on=day)
-    assert [day_of(payment.at) for payment in LedgerClient(club).money.all_payments()] == days
+    assert "remove the prefix" in otto.send("/owners/cy/edit", "Save", account=f"eth:{WALLET}").text
+    assert not club.machine.ledger.owners["cy"].account

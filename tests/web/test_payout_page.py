@@ -142,5 +142,8 @@ def test_a_later_click_asks_for_the_tick(club: Club, tess: Visitor, has_changed:
         club.now_ms += 6000
 
     again = tess.send(form, DOWNLOAD, **PAYER)
-    assert "already downloaded" in again.text
-    assert tess.send(again, DOWNLOAD).invalid == ["understood"]
+    if has_changed:
+        assert "already paid" in again.text and DOWNLOAD not in again.text
+    else:
+        assert "already downloaded" in again.text
+        assert tess.send(again, DOWNLOAD).invalid == ["understood"]

@@ -374,6 +374,7 @@ def _require_no_pay_plan(ledger: Ledger, context: Context) -> None:
             continue
         change = ledger.plans.at(period.begins_at)
         if change is not None and change.plan:
+            ledger.lineage.require_not_superseded()  # or else the advice would be wrong
             raise RefusedError(
                 f"ERR a payout of points would take what the pay plan pays for period {period.name}: "
                 f"run `payout NAME --period {period.name}` once that period has ended"

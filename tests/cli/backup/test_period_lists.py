@@ -386,8 +386,11 @@ def test_a_list_that_contradicts_the_ledger_is_refused(
     tmp_path: Path, commands: list[str], problem: str
 ) -> None:
     book = Book(6)
-    for each in commands:
-        book.payout(*each.split())
+    for command in commands:
+        if "--" in command:
+            book.payout(*command.split())
+        else:  # a payout of points from before the plan
+            book.do("REWARD PAYOUT", command, 0)
     (tmp_path / "list").write_text(CSV)
     with pytest.raises(RefusedError, match=problem):
         book.restore(str(tmp_path / "list"))

@@ -121,7 +121,7 @@ def test_a_report_in_the_backup_does_not_end_the_excuse(local: LocalNetwork) -> 
 @pytest.mark.parametrize("url", [DOMAIN, "https://192.0.2.1:7301"], ids=["proxy", "lost node's port"])
 def test_a_job_is_excused_whatever_the_url_is(local: LocalNetwork, url: str) -> None:
     """The job's cron line may be older than web.url, and go to a node's own port."""
-    assert local.run("settings", "set", "web.url", url).code == 0
+    assert local.run("settings", "set", "web.url", url, "--yes").code == 0
     assert restore_cluster(local).locked_out == ("agent", "job")
 
     assert stay_silent(local, 9)["job"] == "unknown"
@@ -130,7 +130,7 @@ def test_a_job_is_excused_whatever_the_url_is(local: LocalNetwork, url: str) -> 
 
 
 def test_a_domain_that_is_unreachable_is_reported_instead_of_the_ca(local: LocalNetwork) -> None:
-    assert local.run("settings", "set", "web.url", DOMAIN).code == 0
+    assert local.run("settings", "set", "web.url", DOMAIN, "--yes").code == 0
     restore_cluster(local)
     local.cluster.ok("~INGRESS", DOMAIN, 0)
 

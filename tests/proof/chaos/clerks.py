@@ -11,7 +11,7 @@ from typing import Any
 
 from tests.proof.chaos.accounts import Accounts, transfers_in
 from tests.proof.chaos.clients import Client, LostError, NotSentError, code_of
-from tests.proof.chaos.payroll import ACCOUNTS, Change, Terms, cents
+from tests.proof.chaos.payroll import ACCOUNTS, POOL, Change, Terms, cents
 from tests.proof.chaos.services import FLAPPING
 from tests.support.cluster import PROGRAM, ROOT
 
@@ -158,7 +158,7 @@ class Cashier(Clerk):
     def _settle(self, name: str) -> Any:
         """Pay a period by SEPA. Then Bob's transfer comes back, or Ann gets a bonus."""
         file, accounts = self._config().with_name(f"{name}.xml"), self.accounts
-        paid = self.program("payout", name, "--period", name, "--sepa", str(file))
+        paid = self.program("payout", name, "--period", name, "--pool", str(POOL), "--sepa", str(file))
         transfers = transfers_in(file)
         accounts.credited.update({each["owner"]: cents(each["earned"]) for each in paid["owners"]})
         accounts.received.update({owner: amount for owner, (_, amount) in transfers.items()})
@@ -175,4 +175,4 @@ class Cashier(Clerk):
 
     def pay(self, period: str) -> Any:
         """Return the JSON of a period's payout, which is made unless it is complete."""
-        return self.program("payout", period, "--period", period)
+        return self.program("payout", period, "--period", period, "--pool", str(POOL))

@@ -104,7 +104,7 @@ def pay_a_period(internet: Internet, hosts: Sequence[Host], services: int, perio
     for setting in (f"timezone {ZONE}", "period day", "payer_name Fleet", f"payer_iban {_iban(9999)}"):
         host.type(f"super-node settings set payouts.{setting}")
     time.sleep(max(0, midnight_s - time.time()))
-    files = "--sepa first.xml --statements first --xlsx first.xlsx"
+    files = f"--pool {POOL} --sepa first.xml --statements first --xlsx first.xlsx"
     eventually(
         lambda: host.type(f"sleep 2; super-node payout First --period {period} {files}"), "a payout", 150
     )

@@ -17,7 +17,7 @@ from tests.support.cluster import Cluster, running
 from tests.support.visitors import Visitor
 from tests.support.waiting import eventually
 from tests.support.zones import node_ending_on_demand
-from tests.web.test_money_pages import IBAN, click, export, make
+from tests.web.test_money_pages import IBAN, click, export
 
 pytestmark = [pytest.mark.process, pytest.mark.alone, pytest.mark.timeout(900)]
 
@@ -78,7 +78,8 @@ def test_no_import_preview_or_payout_causes_an_election(tmp_path: Path) -> None:
         cluster.lead(cluster.followers()[0])
         eventually(lambda: '"closed"' in asker.ask("PERIOD", "LIST"), "the close", 120)
         with on_a_steady_leader(cluster, operator, "payout"):
-            payout = make(operator)
+            review = click(operator, "/payouts", "Review").url  # of a partial period
+            payout = operator.send(f"{review}?pool={plan['pool']}", "Make the payout", understood="y").url
             assert export(operator, payout).body.count(b"<InstdAmt") == OWNERS
         with on_a_steady_leader(cluster, operator, "statements"):
             assert click(operator, payout, "Download the statements").body.startswith(b"PK")

@@ -59,12 +59,11 @@ ACCOUNTS = {"ann": "DE89370400440532013000", "bob": "NL91ABNA0417164300", "cy": 
 OWNERS = dict(zip(NAMES[:-1], itertools.cycle(ACCOUNTS)))
 TRANSFERRED, DISPUTED, DOWN, HEAVY = "w-000", "w-007", "w-008", "w-010"
 PERIOD_S = 900  # from the start to the period's end: longer than the test may take
-PLAN = {
+# A plan forbids payouts of points, so it is set after them. The cluster is down for most of the period.
+PLAN = "payouts: {currency: EUR, pool: 50000, min_measured_percent: 0}"
+PAYOUTS = {
     "period": "day",
     "timezone": ZONE,
-    "currency": "EUR",
-    "pool": "50000.00",
-    "min_measured_percent": 0,  # the cluster is down for most of the period
     "payer_name": "The Fleet",
     "payer_iban": "DE02120300000000202051",
 }
@@ -355,6 +354,8 @@ def pay_the_period(month: Month, balances: dict[str, int], folder: Path) -> None
 
     eventually(closed, "the period closing", 60)
     (period,) = closed()
+    (folder / "plan.yaml").write_text(PLAN)
+    month.type("plan", "set", str(folder / "plan.yaml"), "--from", period)
     preview = json.loads(month.type("payout", "money", "--period", period, "--dry-run", "--json"))
     month.tell("PERIOD", "START", "money", period, json.dumps(preview["plan"]), "broken off")
     month.tell("REWARD", "PAYOUT", "money", 0)

@@ -93,7 +93,7 @@ class Upgrade(Office):
 
     def approve(self, release: Path, name: str, period: str) -> None:
         self.run(release, "cashier", f"payout {name} --period {period}")
-        self.run(release, "admin", f"payout {name} --approve")
+        self.run(release, "admin", f"payout {name} --approve" + (" --yes" if release == ROOT else ""))
 
     def transfers(self, release: Path, name: str, period: str) -> dict[str, Decimal]:
         self.export(release, name, period)

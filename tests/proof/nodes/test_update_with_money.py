@@ -244,7 +244,8 @@ def test_an_upgrade_from_0_9_0_loses_no_write_and_changes_no_amount(office: Offi
     def check_amounts() -> None:
         assert office.run(old, "cashier", f"rewards --period {third}") == figures
         for release in (old, ROOT):
-            assert office.export(release, "pay-2", second) == uploaded
+            if release == old or rules(cluster) == {NEWEST}:  # the books must record today's export
+                assert office.export(release, "pay-2", second) == uploaded
             assert office.preview(release, third) == unpaid
 
     login.log_in(cluster.security)

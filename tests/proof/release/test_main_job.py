@@ -103,7 +103,7 @@ def test_from_a_sheet_to_a_payment_file(tmp_path: Path, install: Callable[[Envir
         nodes[eventually(lambda: ask("status"), "a leader")["leader"]].kill()
         time.sleep(max(0, midnight_s - time.time()))
         (period,) = eventually(closed_periods, "a closed period")
-        payout = ("payout", "first", "--period", period)
+        payout = ("payout", "first", "--period", period, "--pool", "150")
         new.says(*program, *payout, "--sepa", "first.xml")
         new.says(*program, *payout, "--sepa", "again.xml")
 

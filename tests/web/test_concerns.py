@@ -487,10 +487,10 @@ def test_a_ticked_box_accepts_only_the_concerns_that_were_shown(desk: Desk, tess
     fresh = tess.send(stale, MAKE, understood="y")
     assert fresh.invalid == ["understood"]
     stale = click(tess, tess.send(fresh, MAKE, understood="y"), "Get the SEPA")
-    desk.do("MONEY ADJUST o-2 -5 EUR fee id")
+    desk.do(DISPUTE.replace(" id ", " third "))
     fresh = tess.send(stale, DOWNLOAD, **PAYER, understood="y")
     assert fresh.invalid == ["understood"] and desk.club.states()[2:] == ["due", "due"]
-    desk.do("REQUEST WITHDRAW other")
+    desk.do("REQUEST WITHDRAW other", "REQUEST WITHDRAW third")
     assert tess.send(fresh, DOWNLOAD, understood="y").body.startswith(b"<?xml")
 
 

@@ -394,7 +394,7 @@ def test_the_downloaded_list_restores_the_payout(club: Club, tess: Visitor, tmp_
     _add_lists(machine.ledger, context, settings_from({}), [str(path)])
     assert "300.00 EUR" in tess.send(review, MAKE).text
     assert club.states() == ["paid", "paid"] and "2 paid" in tess.get("/payouts").text
-    assert "Get the SEPA" not in tess.get(payout.url).text
+    assert "Get the SEPA" not in tess.get(payout).text
     assert (
         tess.send(f"/payouts/file?name={club.period}&format=sepa", DOWNLOAD, **PAYER, understood="y").code
         == 422

@@ -189,6 +189,7 @@ def test_a_month_needs_no_terminal(club: Club) -> None:
         eventually(lambda: '"closed"' in club.cluster.execute(survivor, "PERIOD", "LIST"), "the close", 60)
 
         follow(tina, "Money", "Review")
+        send(tina, "Review with this pool", "Make the payout", pool="300")  # the first period is partial
         first = bank_file(tina, olga, payer_name="Valley Net", payer_iban=PAYER)
         assert {iban: amount for iban, (amount, _) in first.items()} == {CLOSED: "100.00", OF_JAN: "200.00"}
         reply = status_report(

@@ -192,8 +192,8 @@ def _check_copy(
         settled = [payment for payment in payments if not _may_send(payment)]
         fix = worded("add --reissue, with a new file name", page="reissue the file")
         raise PaymentFileError(
-            f"the file has payments that are paid or returned: {_named(settled)}. For a file with only the "
-            f"other payments, {fix}"
+            f"the file has payments that are paid or returned: {_named(settled)}. If the other payments "
+            f"were not sent, {fix}"
         )
 
     if format_name == "safe":

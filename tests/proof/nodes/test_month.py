@@ -237,7 +237,7 @@ def month(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Month]:
             program=shifted(shift_s),
             rewards=REWARDS,
             database=database,
-            payouts=PLAN,
+            payouts=PAYOUTS,
             allowed=noise,
         ) as cluster:
             found = Month(cluster, mongo.uri, shift_s)
@@ -356,7 +356,9 @@ def pay_the_period(month: Month, balances: dict[str, int], folder: Path) -> None
     (period,) = closed()
     (folder / "plan.yaml").write_text(PLAN)
     month.type("plan", "set", str(folder / "plan.yaml"), "--from", period)
-    preview = json.loads(month.type("payout", "money", "--period", period, "--dry-run", "--json"))
+    preview = json.loads(
+        month.type("payout", "money", "--period", period, "--pool", "50000", "--dry-run", "--json")
+    )
     month.tell("PERIOD", "START", "money", period, json.dumps(preview["plan"]), "broken off")
     month.tell("REWARD", "PAYOUT", "money", 0)
     cluster.kill(cluster.leader())

@@ -286,7 +286,9 @@ def test_old_commands_pay_a_corrected_period(untidy: Upgrade, tmp_path: Path, re
             untidy.tell("FLEET", "CORRECT", period, "ann-1", period, "a typo", "WEIGHT", 8)
             corrected = untidy.preview(ROOT, period)
             assert untidy.preview(old, period) == corrected != measured
-            untidy.run(maker, "cashier", f"payout p{period} --period {period} --statements {period}")
+            untidy.run(
+                maker, "cashier", f"payout p{period} --period {period} --pool 1000 --statements {period}"
+            )
             assert untidy.transfers(exporter, f"p{period}", period) == corrected
             untidy.run(old, "cashier", f"payout p{period} --paid")
             untidy.run(ROOT, "cashier", f"payout p{period} --statements again-{period}")

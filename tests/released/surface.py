@@ -93,7 +93,8 @@ NODE INVITE abababababababababababababababababababababababababababababababab 60 
 FLEET CORRECT c no 2020-01 why WEIGHT 2 / FLEET WITHDRAW c no why / LOGIN PROPOSALS / LOGIN DECIDE 1 REJECT
 OWNER SET left / OWNER UNSETTLED left / OWNER ERASE left / MONEY BANK [] / MONEY DOUBTS 0
 MONEY IDS / MONEY REJECTIONS 0 / FLEET RECORDS e 0 / FLEET REVERT c no why / NODE OVERRULE no
-REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1 / REWARD PAYOUT p 0 / FLUSHALL
+REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1
+SETTINGS SET payouts.pool null / REWARD PAYOUT p 0 / SETTINGS SET payouts.pool 100 / FLUSHALL
 """
 REWARDS = {"interval_ms": 1000, "penalty": 1, "max_spam": 2, "ban_threshold": 4, "ban_cooldown_s": 1}
 PAGES = "/ /cluster /status /health/live /health/ready /metrics /f/w /o/o /public /api/v1/followers/t"

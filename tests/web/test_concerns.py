@@ -246,7 +246,7 @@ BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
     ConcernCode.LATE_REJECTION: ("200.00 EUR.* should come back", [debit("200", 1), reject, day()]),
     ConcernCode.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
-    ConcernCode.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
+    ConcernCode.CLAIMED_POINTS: ("s-1, s-2", [day(), "REWARD CLAIM s-1 5 own", "REWARD CLAIM s-2 5 own"]),
     ConcernCode.FORGOTTEN: ("unsent is still (due|pending)", [day(), make(name="unsent"), day()]),
     ConcernCode.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),
 }
@@ -487,10 +487,10 @@ def test_a_ticked_box_accepts_only_the_concerns_that_were_shown(desk: Desk, tess
     fresh = tess.send(stale, MAKE, understood="y")
     assert fresh.invalid == ["understood"]
     stale = click(tess, tess.send(fresh, MAKE, understood="y"), "Get the SEPA")
-    desk.do(DISPUTE.replace(" id ", " third "))
+    desk.do("REQUEST WITHDRAW other", DISPUTE.replace(" id ", " third ") + "-again")
     fresh = tess.send(stale, DOWNLOAD, **PAYER, understood="y")
     assert fresh.invalid == ["understood"] and desk.club.states()[2:] == ["due", "due"]
-    desk.do("REQUEST WITHDRAW other", "REQUEST WITHDRAW third")
+    desk.do("REQUEST WITHDRAW third")
     assert tess.send(fresh, DOWNLOAD, understood="y").body.startswith(b"<?xml")
 
 

@@ -152,7 +152,8 @@ class Office:
         """Pay the previous month. One transfer comes back, and every second time it is repeated at once."""
         month = self.previous_month
         transfers = self._close_month(month)
-        payments = self._pay(month, transfers, "--period", month)
+        named = ("--pool", pool) if (pool := self._pool_to_name(month)) else ()
+        payments = self._pay(month, transfers, "--period", month, *named)
         owner = self._come_back(transfers)
         self._reconcile("returned", dict([payments[owner]]))
         self.open_account(owner)
@@ -160,6 +161,11 @@ class Office:
             again = self._model.transfer(self._today.year, [owner], 0)
             self._pay(f"{month}-again", again, "--owed", "--owner", owner)
         self._keep_statements(month)
+
+    def _pool_to_name(self, month: str) -> str:
+        """Return the whole pool for the first month, which may be partial; "" for the other months."""
+        pool = self._plans[month].pool if month == min(self._plans) else None
+        return _euros(pool) if pool else ""
 
     def _close_month(self, month: str) -> dict[str, int]:
         """Pay a month in the model, and return the transfers."""

@@ -140,6 +140,8 @@ class Staff(Office):
 
     def _make_payout(self, _title: str, page: Document) -> None:
         month = page.url.rpartition("/")[2]
+        if pool := self._pool_to_name(month):
+            page = self._browsers[TREASURER].get(f"{page.url}?pool={pool}")
         self._make(page, self._close_month(month))
 
     def _pay_again(self, owner: str, page: Document) -> None:

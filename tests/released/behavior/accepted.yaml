@@ -95,18 +95,23 @@
     three decimals in a variable: 0.9.0
     three decimals in the option: 0.9.0
 
-- why: It refused a file that is right on a chain whose coin is a dollar.
+- why: On every chain but Gnosis, it sent one coin for each dollar.
   scenario: tokens
-  releases: [0.10.0]
+  releases: [0.9.0, 0.11.0, 0.12.0, 0.13.0]
   now:
-    dollars on Gnosis Chain: 0.9.0
+    dollars on Gnosis Chain: {exit: 1}
+
+- why: It succeeded with a Safe file that had no payment, or that sent one ETH for each euro.
+  scenario: tokens
+  releases: [0.9.0, 0.10.0, 0.11.0, 0.12.0, 0.13.0]
+  now:
+    euros as coins beside PayPal: {exit: 1}
 
 - why: It sent one ETH for each euro.
   scenario: tokens
   releases: [0.9.0]
   now:
     euros as coins: 0.10.0
-    euros as coins beside PayPal: 0.10.0
 
 - why: It lacked this command, which shows that --paid covers the file from before the upgrade.
   scenario: upgrade
@@ -122,7 +127,6 @@
     narrow user reports: 0.9.0
     reader previews: 0.9.0
     reporter undoes: 0.9.0
-    reader exports first: 0.9.0
     narrow user pays: 0.9.0
     narrow user marks: 0.9.0
 
@@ -131,3 +135,34 @@
   releases: [0.11.0]
   now:
     pay with a repeated variable: {exit: 2}
+
+- why: It succeeded with another pool than the job's variable named.
+  scenario: own_files
+  releases: [0.10.0]
+  now:
+    pay with a repeated variable: {exit: 2}
+
+- why: It wrote a payment file that the books did not record.
+  scenario: users
+  releases: [0.9.0, 0.11.0, 0.12.0, 0.13.0]
+  now:
+    reader exports first: {exit: 1}
+
+- why: It wrote a file with payments that were already paid.
+  scenario: upgrade
+  releases: [0.9.0, 0.10.0, 0.11.0, 0.12.0, 0.13.0]
+  now:
+    repeat the old export: {exit: 1}
+
+- why: It claimed the points of a time that the pay plan pays too.
+  scenario: months
+  releases: [0.9.0, 0.10.0, 0.11.0, 0.12.0, 0.13.0]
+  now:
+    pay points: {exit: 1}
+    repeat with another minimum: {exit: 1}
+    mark the points: {exit: 1}
+    list the payouts:
+      payouts:
+      - payout='Jan' state='paid' period='2027-01' total='1304.10' points=64200
+      - payout='Dec' state='paid' period='2026-12' total='895.86' points=57200
+      - payout='Wrong' state='undone' period='2026-12' total='9062.86' points=57200

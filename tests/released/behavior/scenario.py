@@ -10,6 +10,9 @@ A file in scenarios/ has `since`, the first release that can run it, `files` by 
     restore FILE                         stops the node, restores this backup, and starts the node
     upgrade                              the same; a comparison begins here, with the release's own data
 
+`added_in_0_14` has, by label, the options that the changelog of 0.14.0 has a job add. With them, the later
+steps can still be compared.
+
 The clock begins at START. The node has no MongoDB, and sends no probes.
 """
 
@@ -49,6 +52,7 @@ class Scenario(NamedTuple):
     since: str
     files: dict[str, str]
     steps: dict[str, str]
+    added_in_0_14: dict[str, str] = {}  # noqa: RUF012  # never changed
 
     def runs_on(self, release: str) -> bool:
         return [*map(int, release.split("."))] >= [*map(int, self.since.split("."))]
@@ -73,7 +77,12 @@ def run(
 ) -> dict[str, Result]:
     """Return the result of each command by its label. A recording writes the archive; other runs read it."""
     results: dict[str, Result] = {}
-    steps = [*scenario.steps.items()]
+    lines = dict(scenario.steps)
+    if _has_rules_14(checkout):
+        for label, options in scenario.added_in_0_14.items():
+            command, bar, fields = lines[label].partition(" | ")
+            lines[label] = f"{command} {options}{bar}{fields}"
+    steps = [*lines.items()]
     with closing(Installation(checkout, directory)) as installation:
         for name, text in scenario.files.items():
             (installation.home / name).write_text(text)
@@ -112,6 +121,11 @@ def run(
                 case _:
                     results[label] = installation.run_command(line)
     return results
+
+
+def _has_rules_14(checkout: Path) -> bool:
+    rules = checkout / "super_node/runtime/rules.py"
+    return rules.exists() and "APPROVED_TOKENS" in rules.read_text()
 
 
 def _seconds(day: str) -> int:

@@ -81,3 +81,6 @@ steps:
   list an owner's entries: money entries bob --json | entries:kind,amount
   close the year: money balances --year 2026 --csv --xlsx 2026.xlsx | csv:7
   add a second check: fleet apply checks.csv --json | changes:action,id
+added_in_0_14:
+  approve one's own payout: --yes
+  approve: --yes

@@ -56,3 +56,8 @@ steps:
   raise the pool for February: "edit config.yaml 'pool: 1000' 'pool: 1200'"
   restart with the new pool: restart
   pay January: payout Jan --period 2027-01 --json | budget
+added_in_0_14:
+  undo it: --yes
+  pay a rate: --yes
+  undo the rate: --yes
+  pay December: --yes

@@ -58,3 +58,6 @@ steps:
   January ends: until 2027-02-02
   narrow user pays: SUPER_NODE_PAYOUTS__RATE=2 payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
   narrow user marks: payout Jan --paid --config narrow.yaml
+added_in_0_14:
+  cashier pays by mistake: --pool 1000
+  reporter undoes: --yes

@@ -200,8 +200,7 @@ FOLLOWER INFO w / FOLLOWER INFO web / FOLLOWER INFO tls / FOLLOWER INFO banned /
 REWARD ADJUST w 100 reason a{round} / REWARD CLAIM w 1 c{round} / REWARD CLAIM gone 999 c / REWARD BALANCE w
 REWARD UNPAID / REWARD UNPAID no a / REWARD UNPAID w no / REWARD SETTLE w c{round} / REWARD SETTLE no a
 REWARD SETTLE w no
-REWARD HISTORY web / REWARD TOP / REWARD DUE due 0 / REWARD START undone 1 all run / REWARD PAYOUT undone 0
-REWARD UNDO undone 0 / REWARD PAYOUT paid 0 / REWARD PAID paid / REWARD PAYOUTS / INTERVAL CURRENT
+REWARD HISTORY web / REWARD TOP / REWARD PAYOUTS / INTERVAL CURRENT
 INTERVAL SHOW 1 / NOTICE LIST 0 / NOTICE FOLLOWERS 0 / NOTICE LEASE run 9 / NOTICE MARK 1 a b / NOTICE MARKS 0
 NOTICE OFFER run 9 1
 NOTICE DOWNTIME 0 / NOTICE WARN 2020-01 no 1000 90
@@ -338,7 +337,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nod
         rewards={"interval_ms": 400, "max_spam": 1, "ban_threshold": 4},
         database={"uri": server.uri, "name": "reference"},
         checks={"networks": ["127.0.0.1"]},
-        payouts={"currency": "EUR", "pool": 100},
+        payouts={"currency": "EUR", "pool": 0},
         web={"public": True},
     )
     first: list[PlannedPeriod] = []
@@ -481,6 +480,15 @@ def write_past_pause(client: Any) -> None:
     LedgerWriter(client, "reference", "", 1).write_pauses(book.ledger.outbox.pauses, [book.ledger.known("a")])
 
 
+def add_payouts_of_points(node: RaftNode, comparison: Comparison) -> None:
+    """Add the replies that are possible only before a plan pays anything."""
+    ask(node, "FOLLOWER JOIN w 2.0", "REWARD ADJUST w 100 reason points")
+    commands = ["REWARD DUE due 0", "REWARD START undone 1 all run", "REWARD PAYOUT undone 0"]
+    commands += ["REWARD UNDO undone 0", "REWARD PAYOUT paid 0", "REWARD PAID paid"]
+    for command, reply in zip(commands, ask(node, *commands), strict=True):
+        comparison.add_reply(" ".join(command.split()[:2]), reply)
+
+
 def add_unpaid_period(node: RaftNode, comparison: Comparison) -> None:
     """Add an owner's page from before the scenario pays the closed period."""
     ask(node, "OWNER SET a", SET_PLAN)
@@ -516,6 +524,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(
         **{f"GET {path}": fields for path, fields in responses.items() if fields},
     }
     add_upgraded_follower(comparison)
+    add_payouts_of_points(nodes.leader(), comparison)
     add_unpaid_period(nodes.leader(), comparison)
     add_follower_close_to_a_ban(nodes.leader(), comparison)
 

@@ -27,6 +27,7 @@ from super_node.ledger.money import back_pay, booking, payment_dates
 from super_node.ledger.money.payment_dates import Noon
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.periods import MAX_LISTED
+from super_node.ledger.money.plans import read_plan
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import payout_notices
 from super_node.ledger.points.balances import (
@@ -373,7 +374,8 @@ def _require_no_pay_plan(ledger: Ledger, context: Context) -> None:
         if period.expired_at or period.name in paid_periods:
             continue
         change = ledger.plans.at(period.begins_at)
-        if change is not None and change.plan:
+        plan = read_plan(change.plan) if change else None
+        if plan is not None and plan.pays_anything:
             ledger.lineage.require_not_superseded()  # or else the advice would be wrong
             raise RefusedError(
                 f"ERR a payout of points would take what the pay plan pays for period {period.name}: "

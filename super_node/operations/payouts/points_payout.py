@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from functools import partial
 
+from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.payout_replies import ClaimedPoints
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.reward import all_batches
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.runs import Run, RunState, sum_in_words
 from super_node.pay.compute import PlanError
+from super_node.pay.plan import file_of
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 from super_node.settings import PayoutSettings
@@ -18,8 +20,9 @@ from super_node.settings import PayoutSettings
 def require_no_plan(settings: PayoutSettings) -> None:
     """Raise PlanError if the settings have a pay plan, which pays the periods that have no stored plan.
 
-    The ledger refuses a new payout of points because of a stored plan."""
-    if settings.pool or settings.rate or settings.budgets:
+    The ledger refuses a new payout of points because of a stored plan. Also raises ConfigError."""
+    plan = read_plan(file_of(settings).plan)
+    if plan is not None and plan.pays_anything:
         raise PlanError(
             "a payout of points would take what the pay plan in config.yaml pays for: add --period, with a "
             "period that `payouts` lists"

@@ -158,6 +158,18 @@ def test_the_ledger_begins_no_payout_of_points_beside_a_plan(command: str, rules
     cluster.ok("REWARD", "PAYOUT", "earlier", 0)
 
 
+def test_a_plan_that_pays_nothing_leaves_the_points(office: Office) -> None:
+    office.plan("payouts: {period: day}")
+    set_plan(office, "pool: 300")
+    period = office.day()
+    shown(office, "settings", "set", "payouts.pool", "0")
+    assert period in refusal(office, "payout", "points")
+
+    office.pay("first", "--period", period)
+    office.day()
+    assert office.pay("points")["claims"]
+
+
 # --- Payment files
 
 

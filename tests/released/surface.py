@@ -93,12 +93,11 @@ NODE INVITE abababababababababababababababababababababababababababababababab 60 
 FLEET CORRECT c no 2020-01 why WEIGHT 2 / FLEET WITHDRAW c no why / LOGIN PROPOSALS / LOGIN DECIDE 1 REJECT
 OWNER SET left / OWNER UNSETTLED left / OWNER ERASE left / MONEY BANK [] / MONEY DOUBTS 0
 MONEY IDS / MONEY REJECTIONS 0 / FLEET RECORDS e 0 / FLEET REVERT c no why / NODE OVERRULE no
-REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1
-REWARD PAYOUT p 0 / FLUSHALL
+REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1 / REWARD PAYOUT p 0 / FLUSHALL
 """
 REWARDS = {"interval_ms": 1000, "penalty": 1, "max_spam": 2, "ban_threshold": 4, "ban_cooldown_s": 1}
 PAGES = "/ /cluster /status /health/live /health/ready /metrics /f/w /o/o /public /api/v1/followers/t"
-PLAN = {"currency": "EUR", "pool": 100}
+PLAN = {"currency": "EUR", "pool": 0}  # a plan that pays anything forbids a payout of points
 SUBCOMMANDS = {
     "fleet": "apply export list test excuse window push correct withdraw",
     "money": "balances payments entries adjust move undo confirm return reopen reconcile",
@@ -291,15 +290,6 @@ def parameters(function: Callable[..., Any]) -> Tree:
     return found | {"(must be given)": ", ".join(needed) or "nothing"}
 
 
-@contextlib.contextmanager
-def without_pay(cluster: Cluster) -> Iterator[None]:
-    """Set the pool to 0 for a while, because a plan that pays anything forbids a payout of points."""
-    config = ("--config", str(cluster.config))
-    assert run("settings", "set", "payouts.pool", "0", *config)[0] == 0
-    yield
-    assert run("settings", "set", "payouts.pool", str(PLAN["pool"]), *config)[0] == 0
-
-
 def commands(cluster: Cluster) -> Tree:
     """All commands of the client port, and a reply of each kind."""
     connection = redis.Connection(
@@ -329,8 +319,7 @@ def commands(cluster: Cluster) -> Tree:
             eventually(lambda: ask("FOLLOWER", "INFO", "w")["turn"], "a turn") if "{turn}" in command else 0
         )
         name = f"{command} (again)" if command in replies else command
-        with without_pay(cluster) if command.startswith("REWARD PAYOUT p") else contextlib.nullcontext():
-            replies[name] = shape(ask(*command.format(turn=turn, url=url).split()))
+        replies[name] = shape(ask(*command.format(turn=turn, url=url).split()))
         time.sleep(0.002)  # an AWAY and a BACK in one millisecond would not divide the outage
     connection.disconnect()
     return {"commands": known, "replies": replies}

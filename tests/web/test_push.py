@@ -206,7 +206,7 @@ def test_only_a_new_url_on_a_node_s_own_port_needs_the_ca_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def move_to(url: str) -> str:
-        assert main(["settings", "set", "web.url", url, "--json", "--config", str(net.config)]) == 0
+        assert main(["settings", "set", "web.url", url, "--json", "--yes", "--config", str(net.config)]) == 0
         return " ".join(json.loads(capsys.readouterr().out)["warnings"])
 
     with network(tmp_path, secure=True) as net:

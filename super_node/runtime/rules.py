@@ -159,6 +159,11 @@ class Rules(IntEnum):
     LATER_BACKUPS = 14  # a cluster stops paying if a backup has its later history
     ONLY_OWN_IDS = 14  # every new payout has own ids, whatever payouts.own_ids was
 
+    PLANNED_POINTS = 14  # no payout of points begins while a period with a pay plan waits for its payout
+    GROUP_POOLS = 14  # under approval, PERIOD OVERRIDE may change the amounts of a plan's pools
+    APPROVED_TOKENS = 14  # a second user approves the token of every Safe file
+    CHAINLESS_ACCOUNTS = 14  # the prefix eth: is rejected like that of any other chain
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

@@ -52,7 +52,7 @@ class Desk:
 
     def pay(self, *words: str) -> Any:
         self.club.user = "mia"
-        result = self.club.command("payout", *words, "--json", config="config.yaml")
+        result = self.club.command("payout", *words, "--json", "--yes", config="config.yaml")
         self.printed = result.err
         assert result.code == 0, self.printed
         self.club.now_ms += 1
@@ -246,7 +246,7 @@ BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
     ConcernCode.LATE_REJECTION: ("200.00 EUR.* should come back", [debit("200", 1), reject, day()]),
     ConcernCode.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
-    ConcernCode.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
+    ConcernCode.CLAIMED_POINTS: ("s-1, s-2", [day(), "REWARD CLAIM s-1 5 own", "REWARD CLAIM s-2 5 own"]),
     ConcernCode.FORGOTTEN: ("unsent is still (due|pending)", [day(), make(name="unsent"), day()]),
     ConcernCode.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),
 }
@@ -277,19 +277,14 @@ AFTER_THE_PAYOUT: Causes = {
 }
 OF_A_FILE: Causes = {
     ConcernCode.ALREADY_PAID: (
-        "already marked as paid",
-        [BONUS, pay("second", "--owed", "--sepa", "a.xml"), pay("second", "--paid")],
+        "may have been paid by hand",
+        ["OWNER SET o-2 ACCOUNT bob@example.org", day(), make("--paypal", "a.csv"), pay("second", "--paid")],
     ),
     ConcernCode.IMPORTED: ("sent already", [make_with_0_9]),
     ConcernCode.PAST_DATE: ("2001-02-03", [day(), make()]),
     ConcernCode.FILE: (" mia ", [day(), make("--sepa", "a.xml")]),
 }
-# The pages pay no points, and refuse a token in another unit.
-ONLY_ON_THE_COMMAND_LINE: Causes = {
-    ConcernCode.NO_PERIOD: ("--period", []),
-    ConcernCode.TOKEN: ("WRONG UNIT", [make_with_0_9]),
-}
-CAUSES = BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW | AFTER_THE_PAYOUT | OF_A_FILE | ONLY_ON_THE_COMMAND_LINE
+CAUSES = BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW | AFTER_THE_PAYOUT | OF_A_FILE
 # A page has these facts in a row of the changes, with their effect.
 AS_A_CHANGE = {
     ConcernCode.ADJUSTMENT: rf"Bonus for {BOB} eve.*travel.*\+77.31",
@@ -338,8 +333,6 @@ def test_both_interfaces_show_each_concern(
         page = tess.send(FILE + "sepa", DOWNLOAD, **PAYER, execute_on="2001-02-03")
         assert page.invalid == ["understood"]
         check(page, desk.pay("second", "--sepa", "b.xml", "--execute-on", "2001-02-03"))
-    if code in ONLY_ON_THE_COMMAND_LINE:
-        check(None, desk.pay("second", *(["--safe", "b.csv"] if steps else [])))
 
 
 def test_nobody_is_asked_to_confirm_an_account_that_was_replaced_again(desk: Desk, otto: Visitor) -> None:
@@ -494,10 +487,10 @@ def test_a_ticked_box_accepts_only_the_concerns_that_were_shown(desk: Desk, tess
     fresh = tess.send(stale, MAKE, understood="y")
     assert fresh.invalid == ["understood"]
     stale = click(tess, tess.send(fresh, MAKE, understood="y"), "Get the SEPA")
-    desk.do("MONEY ADJUST o-2 -5 EUR fee id")
+    desk.do("REQUEST WITHDRAW other", DISPUTE.replace(" id ", " third ") + "-again")
     fresh = tess.send(stale, DOWNLOAD, **PAYER, understood="y")
     assert fresh.invalid == ["understood"] and desk.club.states()[2:] == ["due", "due"]
-    desk.do("REQUEST WITHDRAW other")
+    desk.do("REQUEST WITHDRAW third")
     assert tess.send(fresh, DOWNLOAD, understood="y").body.startswith(b"<?xml")
 
 

@@ -26,7 +26,7 @@ from super_node.operations.fleet.lease import FleetLease
 from super_node.operations.fleet.owner_columns import PAYEE_COLUMNS
 from super_node.operations.fleet.planning import FleetPlan, make_plan, plan_owners, refuse_shared
 from super_node.operations.fleet.roster import NotFoundError, Roster, folded
-from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, chain_warnings, validate
+from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, validate
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
 from super_node.operations.fleet.trial import TrialResult, probe_from_all
 from super_node.runtime.asking import Asker, BatchAsker
@@ -79,13 +79,11 @@ def plan_service(
     *,
     new_owner: bool = False,
     is_shared: bool = False,
-    token: str | None = None,
 ) -> FleetPlan:
     """Return the plan that adds a service, or that changes only these cells. Raises CellsError.
 
     new_owner: the cell `owner` names an owner to add, instead of an existing owner.
-    is_shared: the new owner may get another owner's details.
-    token: of the payouts, to compare an account's chain with."""
+    is_shared: the new owner may get another owner's details."""
     cells = {"id": service_id, **changed}
     problems = []
     if current := roster.followers.get(service_id):
@@ -114,7 +112,6 @@ def plan_service(
     )
     if problems or plan.errors:
         raise CellsError(*problems, *plan.errors)
-    plan.warnings += chain_warnings(sheet, token)
     return plan
 
 
@@ -135,14 +132,13 @@ def plan_owner(
     *,
     is_renamed: bool = False,
     is_shared: bool = False,
-    token: str | None = None,
 ) -> FleetPlan:
     """Return the plan that changes only these cells of an owner. Raises CellsError.
 
-    is_renamed: a new name is the same owner's. is_shared, token: as for plan_service."""
+    is_renamed: a new name is the same owner's. is_shared: as for plan_service."""
     current = roster.owners[owner_id]
     sheet = _sheet({"id": _DRAFT.id, "owner id": owner_id, **changed})
-    plan = FleetPlan(errors=sheet.errors, warnings=sheet.warnings + chain_warnings(sheet, token))
+    plan = FleetPlan(errors=sheet.errors, warnings=sheet.warnings)
 
     # Unlike an old file, the form enters an erased owner's details on purpose.
     unerased = msgspec.structs.replace(current, erased_if_true=msgspec.UNSET)

@@ -222,7 +222,6 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
                     changed | details,
                     new_owner=is_new_owner,
                     is_shared=form.shared.data,
-                    token=visit.settings.payouts.token,
                 )
                 refuse_capped_points(visit.cluster, visit.settings, plan)
                 if plan.errors:
@@ -315,7 +314,6 @@ def edit_owner(owner: str) -> Response:
                 changed,
                 is_renamed=form.renamed.data,
                 is_shared=form.shared.data,
-                token=visit.settings.payouts.token,
             )
             return _save(plan, form["owner"], url_for("services.edit_owner", owner=owner))
     return show("owner_form.html", form=form, owner=current)

@@ -93,7 +93,7 @@ class Upgrade(Office):
 
     def approve(self, release: Path, name: str, period: str) -> None:
         self.run(release, "cashier", f"payout {name} --period {period}")
-        self.run(release, "admin", f"payout {name} --approve")
+        self.run(release, "admin", f"payout {name} --approve" + (" --yes" if release == ROOT else ""))
 
     def transfers(self, release: Path, name: str, period: str) -> dict[str, Decimal]:
         self.export(release, name, period)
@@ -286,7 +286,9 @@ def test_old_commands_pay_a_corrected_period(untidy: Upgrade, tmp_path: Path, re
             untidy.tell("FLEET", "CORRECT", period, "ann-1", period, "a typo", "WEIGHT", 8)
             corrected = untidy.preview(ROOT, period)
             assert untidy.preview(old, period) == corrected != measured
-            untidy.run(maker, "cashier", f"payout p{period} --period {period} --statements {period}")
+            untidy.run(
+                maker, "cashier", f"payout p{period} --period {period} --pool 1000 --statements {period}"
+            )
             assert untidy.transfers(exporter, f"p{period}", period) == corrected
             untidy.run(old, "cashier", f"payout p{period} --paid")
             untidy.run(ROOT, "cashier", f"payout p{period} --statements again-{period}")

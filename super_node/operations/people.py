@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 from urllib.parse import urlsplit
@@ -45,11 +44,6 @@ class People(NamedTuple):
     persons: list[LoginRow]
     mailing: bool
     approval: bool = False
-
-    def sharing_an_address(self) -> list[str]:
-        """Return the users whose login links go to the same mailbox as another user's."""
-        counts = Counter(each.email.lower() for each in self.persons if each.email)
-        return [each.user for each in self.persons if counts[each.email.lower()] > 1]
 
     def has_active(self, user: str) -> bool:
         """Whether a user of this name has access."""

@@ -427,8 +427,8 @@ def _payout_warnings(key: str, value: Any, shared: Shared, planned: PeriodPlan) 
         )
     if key == PERIOD and unit_of(planned.period) != value and not planned.is_unused:
         warnings.append(
-            f"period {planned.period} now ends when the next {value} begins, if that is earlier. Its pool is "
-            "not reduced" + worded(": pay it with --pool", page="")
+            f"period {planned.period} now ends when the next {value} begins, if that is earlier. Its payout "
+            "then asks for its pool"
         )
     if key == PERIOD and planned.change and planned.plan and planned.change.unit != value:
         warnings.append(

@@ -162,6 +162,7 @@ class Rules(IntEnum):
     PLANNED_POINTS = 14  # no payout of points begins while a period with a pay plan waits for its payout
     GROUP_POOLS = 14  # under approval, PERIOD OVERRIDE may change the amounts of a plan's pools
     APPROVED_TOKENS = 14  # a second user approves the token of every Safe file
+    APPROVERS_ADDRESS = 14  # a user with the maker's email address does not count as a second person
     CHAINLESS_ACCOUNTS = 14  # the prefix eth: is rejected like that of any other chain
 
 

@@ -195,3 +195,15 @@ def test_only_the_command_line_turns_approval_off_with_a_plan() -> None:
     assert books.state.lacks_approval
     books.by("otto", *words)
     assert not books.state.lacks_approval and books.news() == [StaffNews.APPROVAL_OFF]
+
+
+@pytest.mark.parametrize("rules", [Rules.APPROVERS_ADDRESS - 1, Rules.APPROVERS_ADDRESS])
+def test_a_user_with_the_makers_mailbox_is_no_second_person(rules: int) -> None:
+    books = Books(rules)
+    books.ok("LOGIN", "ADD", "tina2", "treasurer", "Tina@example.org")
+    if rules < Rules.APPROVERS_ADDRESS:
+        assert books.approve("tina2")
+    else:
+        with pytest.raises(ClusterError, match="another address"):
+            books.approve("tina2")
+        assert books.approve("otto")

@@ -54,6 +54,11 @@ def approve(ledger: Ledger, context: Context, book: LiveBook, fingerprint: Looku
             raise _own_payout_error(book)
         if is_approved and book.approvals[-1].user != user:
             raise _own_payout_error(book)
+    elif context.rules >= Rules.APPROVERS_ADDRESS and _share_a_mailbox(ledger, user, book.opened.user):
+        raise RefusedError(
+            f"ERR {user} has the email address of {book.opened.user}, who has made payout '{book.name}': a "
+            "user with another address must approve it"
+        )
     _require_fingerprint(ledger, book, fingerprint)
 
     if is_approved or user == approval.excluded_user(ledger, context, book):
@@ -63,6 +68,13 @@ def approve(ledger: Ledger, context: Context, book: LiveBook, fingerprint: Looku
     else:
         _record_approval(ledger, context, JournalAction.APPROVE, book, fingerprint)
     return OK
+
+
+def _share_a_mailbox(ledger: Ledger, user: str, other_user: str) -> bool:
+    """Whether one person gets the login links of both users."""
+    login = ledger.logins.by_user.get(user)
+    other = ledger.logins.by_user.get(other_user)
+    return bool(login and other and login.email and login.email.lower() == other.email.lower())
 
 
 def _approve_as_before_rules_11(

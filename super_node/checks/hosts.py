@@ -31,7 +31,7 @@ def longest_gap_s(length_s: float) -> float:
 
 def name_of(endpoint: Endpoint) -> str:
     """Return the name or address that is dialed."""
-    return dialed_target(endpoint.url, endpoint.connect).host
+    return dialed_target(endpoint.probed_url, endpoint.connect).host
 
 
 @lru_cache(MAX_CHECKS * MAX_ENDPOINTS)

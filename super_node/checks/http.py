@@ -23,6 +23,7 @@ from super_node.checks.curl import Client, CurlTransfer, Options, header_lines, 
 from super_node.checks.dial import Attempt, DialedConnection
 from super_node.checks.host_names import ascii_host
 from super_node.checks.result import ProbeError, Result
+from super_node.ledger.measurement.check_options import MAX_REDIRECTS
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, FindingCode
 
@@ -72,8 +73,11 @@ class _ReconnectError(ProbeError):
 async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
     """See probe.TypeProbe. The service's time is the sum over all requests. CERT applies to the first."""
     origin, method, body = target[:3], check.http_method, check.body
-    service_s, days_left, shared = 0.0, [], _OPTIONS | _cookie_jar() if check.redirects else _OPTIONS
-    for hop in range(check.redirects + 1):
+    most_redirects = _most_redirects(check)
+    shared = _OPTIONS | _cookie_jar() if most_redirects else _OPTIONS
+    service_s = 0.0
+    days_left = []
+    for hop in range(most_redirects + 1):
         request = shared | _request(check, method, body, with_secrets=target[:3] == origin)
         try:
             response = await _fetch(check, target, attempt, client, request)
@@ -83,9 +87,11 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
         status, location = response.status, response.location
         service_s += response.service_s
         days_left.append(response.days_left)
-        if hop == check.redirects or status not in _REDIRECTS or not location:
+        if hop == most_redirects or status not in _REDIRECTS or not location:
             break
         target = _redirected(location)
+        if check.follows_own_redirects and target.host != attempt.target.host:
+            break
         if (status == 303 and method != "HEAD") or (status in (301, 302) and method == "POST"):
             method, body = "GET", None
     result = Result(FindingCode.WRONG_STATUS, status)
@@ -96,6 +102,10 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
     result.certificate_days = min((each for each in passing_days if each is not None), default=None)
     result.service_s = service_s
     return result
+
+
+def _most_redirects(check: Endpoint) -> int:
+    return MAX_REDIRECTS if check.follows_own_redirects else check.redirects
 
 
 def _cookie_jar() -> Options:
@@ -226,7 +236,7 @@ class _Exchange(CurlTransfer):
 
     def _may_stay_open(self) -> bool:
         """Whether the response is a stream, or a large download that is still arriving."""
-        if not self._has_head or (self.check.redirects and self.status() in _REDIRECTS):
+        if not self._has_head or (_most_redirects(self.check) and self.status() in _REDIRECTS):
             return False
         if self._length is None or self._is_stream():
             return True
@@ -298,7 +308,7 @@ class _Exchange(CurlTransfer):
     def _unfinished(self, saw: FindingCode, fault: Fault) -> ProbeError:
         """Return the result of a transfer that has failed or timed out, according to how far it got."""
         if (status := self.status()) >= 200:
-            if not self.check.accepts(status) and not (self.check.redirects and status in _REDIRECTS):
+            if not self.check.accepts(status) and not (_most_redirects(self.check) and status in _REDIRECTS):
                 return ProbeError(FindingCode.WRONG_STATUS, status)
             return ProbeError(saw, Fault.INCOMPLETE if fault is Fault.NO_RESPONSE else fault)
         return ProbeError(saw, Fault.TLS if self.in_handshake() else fault)

@@ -86,7 +86,7 @@ class LastAddresses:
 
 def _digest(check: Endpoint) -> str:
     """Return a digest of what decides a check's addresses. The URL itself can contain a key."""
-    text = f"{check.url} {check.connect} {check.redirects}"
+    text = f"{check.probed_url} {check.connect} {check.redirects}"
     return hashlib.blake2b(text.encode(), digest_size=12).hexdigest()
 
 

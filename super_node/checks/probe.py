@@ -24,7 +24,7 @@ from super_node.checks.names import Names
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.ledger.measurement.check_parser import parse_check
-from super_node.ledger.measurement.check_types import TYPES, Check, Endpoint, Target
+from super_node.ledger.measurement.check_types import SECRET_PART, TYPES, Check, Endpoint, Target
 from super_node.ledger.measurement.findings import PASSED, REFERENCE_ANSWERED, RESPONDED, SILENT, FindingCode
 
 # A control's timeout, as a share of the probe's. It starts by half time, so it ends before the probe does.
@@ -116,6 +116,9 @@ class Prober:
                 result.saw = FindingCode.UNDIALABLE
         if self._scope_reached is not None and result.saw in RESPONDED:
             self._network.answer(wait_s).add_done_callback(lambda _: self._reached(attempt.scope))
+        if check.has_secret_host:
+            for address in attempt.not_dialed:
+                result.note = result.note.replace(str(address), SECRET_PART)
         result.queued_s, result.address = attempt.queued_s, attempt.own_address
         return result
 
@@ -179,11 +182,11 @@ def _usable_targets(check: Endpoint) -> tuple[Target, Target]:
     """Return `target` and `dialed` with ASCII hosts. Raises ProbeError if no probe could apply the check."""
     try:
         if isinstance(check, Check) and check.secrets_lost:
-            raise ValueError("a restore has lost its headers and credentials")
+            raise ValueError("a restore has lost its secrets")
         for _, path in check.paths:
             compile_path(path)
-        target = _in_ascii(check.url, None)
-        return target, target if check.connect is None else _in_ascii(check.url, check.connect)
+        target = _in_ascii(check.probed_url, None)
+        return target, target if check.connect is None else _in_ascii(check.probed_url, check.connect)
     except ValueError as error:
         raise ProbeError(
             FindingCode.UNUSABLE, note=f"its check is unusable ({error}); set it again"

@@ -313,6 +313,7 @@ def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
         "database_lag": status.database_lag,
         "database_state": status.database_state,
         "unmeasured": status.unmeasured,
+        "checks_networks": " ".join(connection.server.settings.checks.networks),
         "excused_intervals": status.excused_intervals,
         "disk_free_bytes": status.figures.disk_free_bytes,
         "certificate_expires": status.figures.certificate_expires,

@@ -13,9 +13,11 @@ Each verifier returns an error, or None if the command may go into the log.
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from functools import lru_cache
 
+from super_node.checks.dialable import why_not_dialed
+from super_node.checks.guard import Guard
 from super_node.checks.jsonpath import compile_path
 from super_node.clients import accounts
 from super_node.clients.connection import Connection
@@ -26,8 +28,8 @@ from super_node.ledger.enrollment.account_syntax import OTHER, parse_account
 from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS, OwnerField, parse_details
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_parser import MAX_WORDS_8, SCHEMES_9, parse_check, parse_check_8
-from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_spelling import refuse_mistakes, words_as_meant
+from super_node.ledger.measurement.check_types import SECRET_PART, Check
 from super_node.ledger.settings import PAYER_IBAN, PLAN_KEYS
 from super_node.ledger.settings_commands import MAX_VALUE_BYTES
 from super_node.ledger.versioned import rules_needed
@@ -37,8 +39,12 @@ from super_node.security.acl_rules import checked_rule
 from super_node.settings import ConfigError
 from super_node.settings.shared import to_json, valid_value
 
-log = logging.getLogger(__name__)
+_guard = lru_cache(1)(Guard)
 
+_NOT_OWN_REPORT = Error(
+    "NOPERM a user with all keys (~*) cannot report for a service: use the service's or its owner's access "
+    "file, or a user whose keys are services, as in ~follower:gw-*"
+)
 _NO_PAYEE_DETAILS = Error(
     "ERR an account holder or a postal address requires release 0.10.0 on every node: "
     "upgrade the nodes that run an older release"
@@ -60,12 +66,6 @@ def why_not_logged(connection: Connection, command: Command, arguments: Argument
     try:
         return None if verify is None else verify(connection, arguments)
     except RefusedError as refused:
-        # A verifier could not parse the command. FOLLOWER CHECK is passed on anyway: its syntax depends on
-        # the active rules version, so the ledger decides whether it is valid. But a leader that runs release
-        # 0.8.0 does not log it with more than MAX_WORDS_8 (12) arguments, so such a command gets its error
-        # here.
-        if command.name == b"FOLLOWER CHECK" and len(arguments) <= MAX_WORDS_8:
-            return None
         return refused.error
 
 
@@ -75,15 +75,20 @@ def _follower_check(connection: Connection, arguments: Arguments) -> Error | Non
         # From this version on, the ledger rewrites spellings such as `!== 'error'` before it parses the
         # health check. Do the same here.
         arguments = [*arguments[:3], *words_as_meant(arguments[3:])]
-    url = arguments[3]
-    check = parse_check(url, arguments[4:])
+    try:
+        check = parse_check(arguments[3], arguments[4:])
+    except RefusedError:
+        # The syntax depends on the active rules version, so the ledger explains an invalid command. But it
+        # would fall back on version 8, which drops a repeated option and an empty TEXT. And a leader that
+        # runs release 0.8.0 does not log more than MAX_WORDS_8 (12) arguments.
+        if len(arguments) > MAX_WORDS_8 or _fits_version_8(arguments):
+            raise
+        return None
+
     if error := _why_unusable(connection, check):
         return error
     if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(arguments):
         return _not_upgraded("0.9.0")
-
-    for warning in check_warnings(check):  # not sent to the client, because programs expect the reply OK
-        log.warning("FOLLOWER CHECK %s: %s", ledger_arguments.follower_id(arguments[2]), warning)
     return None
 
 
@@ -105,26 +110,34 @@ def _fits_version_8(arguments: Arguments) -> bool:
 
 def _follower_set(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify the health check in `FOLLOWER SET name [option ...] [CHECK url [option ...]]`."""
-    # The options JSON, FRESH and AGE can have a JSONPath. Rules.TLS_TEXT is the newest feature that
-    # _why_unusable tests. Without those options, and with that feature on all members, it would find no
-    # error.
-    has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, arguments))
-    if not has_paths and connection.server.backend.known_rules() >= Rules.TLS_TEXT:
+    try:
+        settings = roster.parse_settings(arguments[3:])
+        check, keeping = settings.parse_check() if settings.check else (None, [])
+    except RefusedError:  # the ledger explains the error; or the check is OFF
         return None
-
-    settings = roster.parse_settings(arguments[3:])
-    has_url = settings.check and b"/" in settings.check[0]  # CHECK may be missing, or OFF
-    return _why_unusable(connection, settings.parse_check()[0]) if has_url else None
+    return None if check is None else _why_unusable(connection, check, keeping)
 
 
-def _why_unusable(connection: Connection, check: Check) -> Error | None:
-    """Return an error if the health check has an invalid JSONPath, or needs an upgrade of some nodes."""
-    for endpoint in check.endpoints:
+def _why_unusable(connection: Connection, check: Check, keeping: Collection[int] = ()) -> Error | None:
+    """Return an error if a health check would be misread, could never run, or needs an upgrade of some nodes.
+
+    keeping: the positions of the endpoints with KEEPSECRETS. A host name is not resolved, because that would
+    block other clients. If no node can dial it, the service is unmeasured."""
+    refuse_mistakes(check)
+    guard = _guard(tuple(connection.server.settings.checks.networks))
+    for position, endpoint in enumerate(check.endpoints):
         for option, path in endpoint.paths:
             try:
                 compile_path(path)
             except ValueError as error:
                 return Error(f"ERR {option} has an {error}")
+        if refusal := why_not_dialed(endpoint, guard, {}):
+            return Error(f"ERR {refusal}")
+        if SECRET_PART in endpoint.probed_url and position not in keeping:
+            return Error(f"ERR {SECRET_PART} hides a secret: give that part of the URL as {{secret:text}}")
+        # Under older rules, the ledger would store the secret as a visible part of the URL.
+        if endpoint.secret_url and connection.server.backend.rules_in_force() < Rules.SECRET_URLS:
+            return _not_upgraded("0.14.0")
 
     if connection.server.backend.known_rules() < Rules.CHECK_TYPES and (
         rules_needed(check) >= Rules.CHECK_TYPES or check.target.scheme not in SCHEMES_9
@@ -135,6 +148,25 @@ def _why_unusable(connection: Connection, check: Check) -> Error | None:
     ):
         return _not_upgraded("0.11.0")
     return None
+
+
+def _follower_report(connection: Connection, _arguments: Arguments) -> Error | None:
+    """Refuse a report from the staff. A report decides pay, and has no entry in the audit trail.
+
+    The user `default` stands for the clients without a login, and so for services too."""
+    user = connection.user
+    if user.has_all_keys and user is not connection.server.users.default:
+        return _NOT_OWN_REPORT
+    return None
+
+
+def _request_url(connection: Connection, arguments: Arguments) -> Error | None:
+    """Verify the URL in `REQUEST URL id name url [note]`."""
+    try:
+        check = parse_check(arguments[4], [])
+    except RefusedError:  # the ledger explains the error
+        return None
+    return _why_unusable(connection, check)
 
 
 def _owner_set(connection: Connection, arguments: Arguments) -> Error | None:
@@ -237,6 +269,8 @@ _VERIFIERS: dict[bytes, Callable[[Connection, Arguments], Error | None]] = {
     **dict.fromkeys((b"LOGIN ADD", b"LOGIN LINK", b"LOGIN REVOKE", b"LOGIN RESTORE"), _login),
     b"FOLLOWER CHECK": _follower_check,
     b"FOLLOWER SET": _follower_set,
+    b"FOLLOWER REPORT": _follower_report,
+    b"REQUEST URL": _request_url,
     b"SETTINGS SET": _settings_set,
     b"OWNER SET": _owner_set,
     b"REQUEST ACCOUNT": _request_account,

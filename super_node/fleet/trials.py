@@ -25,7 +25,7 @@ from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import words_as_meant
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import FindingCode, pack
+from super_node.ledger.measurement.findings import FINDING, FindingCode, pack, split_skipped
 from super_node.ledger.measurement.why import Why
 from super_node.machine.machine import Machine
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE
@@ -240,7 +240,13 @@ def _reply(probe: _Probe, tried: Tried) -> TrialReply:
     # description for each node. Here there is a single finding, so all other arguments are placeholders.
     explanation = Why(0, 0, None, {0: tried.finding}, []).naming_parts_of(probe.check)
     (result,) = explanation.seen()
-    return TrialReply(probe.number, result["code"], result["saw"], result["ms"], tried.note or None)
+
+    code = result["code"]
+    finding_code, number, _, _ = FINDING.unpack(tried.finding)
+    if finding_code == FindingCode.PARTLY_PASSED:  # as in a turn, that does not show that the service is up
+        cause, _ = split_skipped(number)
+        code = cause.name.lower()
+    return TrialReply(probe.number, code, result["saw"], result["ms"], tried.note or None)
 
 
 def _fields(reply: TrialReply) -> dict[str, Reply]:

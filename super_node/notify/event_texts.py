@@ -507,9 +507,7 @@ def _unmeasured(notice: UnmeasuredNotice, network: NetworkFacts) -> Letter:
         affected += f" and {notice.services - len(notice.examples):,} more"
 
     services = UnmeasuredServices(notice.cause, notice.services, notice.probed)
-    if services.is_partial:
-        effect = "They are judged by their other checks. Their pages show which checks cannot run."
-    elif network.pays_for_time:
+    if network.pays_for_time:
         effect = "A service that is measured for too little of a period earns nothing."
     else:
         effect = "They earn no points until they are measured."

@@ -8,10 +8,12 @@ from contextlib import suppress
 from super_node.checks.guard import Guard, address_of
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.request_replies import ListedRequest, RequestListPage
-from super_node.ledger.enrollment.requests import RequestKind
+from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import url_as_meant
+from super_node.ledger.measurement.check_types import Check
 from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.undialable import address_problems
 from super_node.runtime.asking import Asker, ClusterError, OldRulesError
 
 
@@ -56,6 +58,16 @@ def all_open_requests(cluster: Asker) -> list[ListedRequest]:
         return LedgerClient(cluster).request.list_all(is_open=True)
     except OldRulesError:  # nobody can have made a request yet
         return []
+
+
+def accept(cluster: Asker, request_id: str, reason: str, networks: Iterable[str]) -> None:
+    """Accept a request, unless it proposes a URL that the nodes would not probe."""
+    request = find_request(cluster, request_id)
+    if request and request.kind == RequestKind.URL and request.state == RequestState.OPEN:
+        problems = address_problems({request.name: Check(request.value)}, networks)
+        for _, refusal in problems.refusals.get(request.name, ()):
+            raise ClusterError(refusal)
+    LedgerClient(cluster).request.accept(request_id, reason)
 
 
 def propose_url(

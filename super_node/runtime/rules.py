@@ -154,6 +154,12 @@ class Rules(IntEnum):
 
     SOLD_LOGINS = 14  # a transfer ends the login of the service's access file
 
+    LATE_WINDOWS = 14  # a maintenance window counts at once, also in a turn that is open
+    WHOLE_CHECKS = 14  # a service is up only if a majority of the nodes could run all of its checks
+    NO_REDIRECTS = 14  # REDIRECTS 0 is stored as STATUS 200-299, because a bare check follows redirects
+    SECRET_URLS = 14  # {secret:…} marks a part of a check's URL as a secret
+    FREE_OVERCLAIMS = 14  # a claim above the balance costs no penalty
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

@@ -141,6 +141,11 @@ class User:
         if self._keys == ["*"] and not stored:
             self.plain = PLAIN if self._is_unrestricted else plain_commands(tuple(self._rules))
 
+    @property
+    def has_all_keys(self) -> bool:
+        """Whether the user has the key pattern `*`, as the staff does."""
+        return "*" in self._keys
+
     def describe(self) -> dict[str, Reply]:
         """Return the reply to ACL GETUSER."""
         return {

@@ -13,7 +13,6 @@ import time
 import urllib.request
 from urllib.error import HTTPError
 
-from super_node.ledger.measurement.unmeasured import PARTLY
 from super_node.ledger.notification.leases import Lease
 from super_node.ledger.state import Ledger
 from super_node.operations.sender import can_send_mail
@@ -100,10 +99,10 @@ def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
         return False
 
     # `unmeasured` has, for each cause, how many services the nodes could not measure. Ignore the causes that
-    # have not lasted long, and those that leave a service partly measured.
+    # have not lasted long.
     lasting = []
-    for cause, unmeasured in ledger.notices.unmeasured.copy().items():
-        if unmeasured.is_lasting and not cause.startswith(PARTLY):
+    for unmeasured in ledger.notices.unmeasured.copy().values():
+        if unmeasured.is_lasting:
             lasting.append(unmeasured)
     if not lasting:
         return True

@@ -56,6 +56,9 @@ _PASSED = pack(FindingCode.STATUS, 200, 0, 20)
 _FAILED = pack(FindingCode.REFUSED, 0, 0, 5)
 
 
+NETWORKS = "public 127.0.0.0/8 ::1"  # checks.networks
+
+
 class Result(NamedTuple):
     """The exit code and the output of a command line."""
 
@@ -157,7 +160,8 @@ class LocalCluster(ClusterClient):
 
     def _answer(self, *words: str) -> Any:
         if words == ("RAFT", "INFO"):  # a node answers this, and not its machine
-            return f"unmeasured:{self.machine.ledger.notices.lasting_unmeasured()}"
+            unmeasured = self.machine.ledger.notices.lasting_unmeasured()
+            return f"unmeasured:{unmeasured}\r\nrules:{self.machine.rules:d}\r\nchecks_networks:{NETWORKS}"
         if words[:2] == ("MONEY", "BANK") and self.machine.rules < Rules.BANK_BOOKINGS:
             return hiredis.ReplyError("ERR the cluster does not know a command yet")  # as the leader replies
         self.before(words)

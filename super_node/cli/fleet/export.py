@@ -18,7 +18,7 @@ from super_node.runtime.private_files import write_private
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet export`."""
     parser.description = (
-        "Write the enrolled services and their owners as a fleet file. Header values and the credentials in "
+        "Write the enrolled services and their owners as a fleet file. Header values and the secrets in "
         "URLs are written as `${unchanged}`."
     )
     text = "the file to write, ending in .csv, .xlsx or .yaml (default: CSV on standard output)"

@@ -14,7 +14,7 @@ from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
-from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
+from super_node.ledger.measurement.check_spelling import refuse_mistakes, words_as_meant
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.trial import (
@@ -52,11 +52,12 @@ def run(options: argparse.Namespace) -> int:
     settings = client_settings(options.config)
     arguments = [options.service, *options.check]
     follower = None
+    warnings: list[str] = []
     if "://" in options.service or options.check:
         meant = words_as_meant([os.fsencode(each) for each in arguments])
         arguments = [os.fsdecode(each) for each in meant]
         try:
-            warnings = list(check_warnings(parse_check(meant[0], meant[1:])))
+            refuse_mistakes(parse_check(meant[0], meant[1:]))
         except RefusedError as refused:
             hint = "" if "://" in options.service else "; quote a name that has spaces; options require a URL"
             failed("fleet test", refused.error.removeprefix("ERR ") + hint)

@@ -25,7 +25,7 @@ from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.first_start import FirstStart
 from super_node.cli.setup.from_backup import name_unknown_keys, read_backup, restore_node, with_lost_keys
 from super_node.cli.setup.installation import Installation, SetupProgress
-from super_node.operations.fleet.undialable import address_warnings
+from super_node.operations.fleet.undialable import address_problems
 from super_node.restore.inspection import LostCluster
 from super_node.security.authority import make_ca
 from super_node.settings import ConfigError, DatabaseSettings, Settings, load_settings
@@ -121,7 +121,7 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
             restore_node(
                 installation, options.restore, options.paid, backup, answers.url, overrule=options.overrule
             )
-            for warning in address_warnings(backup.checks, settings.checks.networks):
+            for warning in address_problems(backup.checks, settings.checks.networks).as_warnings():
                 common.warn(warning)
         else:
             make_directory(installation.data / f"node-{node.id}", settings.cluster.name, node.id, [node])

@@ -86,10 +86,12 @@ def propose_url(
     ledger: Ledger, context: Context, raw_id: bytes, raw_name: bytes, raw_url: bytes, raw_note: bytes = b""
 ) -> Reply:
     request = _about_service(ledger, context, RequestKind.URL, raw_id, raw_name, raw_note)
-    proposed = parse_check(raw_url, [])
+    proposed = parse_check(raw_url, [], context.rules)
     request = replace(request, value=proposed.url)
     if proposed.credentials is not None:
         raise RefusedError("ERR the URL has a user or password: remove them, and give them to the operator")
+    if proposed.secret_url is not None:
+        raise RefusedError("ERR the URL has a secret part: give that URL to the operator instead")
     if _is_retry(ledger, request):
         return OK
 
@@ -337,6 +339,8 @@ def _url_obstacle(ledger: Ledger, request: OwnerRequest, rules: int) -> str:
     if terms.check.url != request.old:
         return "the URL has changed since the proposal"
 
+    if terms.check.secret_url is not None:
+        return f"the current URL has a secret part, so {_BY_HAND}"
     if terms.check.has_secrets and not terms.check.has_origin_of(request.value):
         return f"the check's secret headers or password would go to another server, so {_BY_HAND}"
     if (terms.check.connect or terms.check.pin) and terms.check.target.host != target_of(request.value).host:

@@ -258,7 +258,8 @@ def own_digest(endpoint: Endpoint, follower_id: str) -> str | None:
     """Return Check.secrets_digest as if this were the follower's only check."""
     if not endpoint.has_secrets:
         return None
-    alone = Check(endpoint.url, headers=endpoint.headers, credentials=endpoint.credentials)
+    headers, credentials, secret_url = endpoint.secrets
+    alone = Check(endpoint.url, headers=headers, credentials=credentials, secret_url=secret_url)
     return alone.secrets_digest(follower_id)
 
 

@@ -44,6 +44,9 @@ def put_terms(ledger: Ledger, context: Context, follower: Follower, **changes: A
 
     before = ledger.terms.of(follower.id)
     is_regrouped = terms.group != before.group and context.rules >= Rules.BOOKS
+    if is_regrouped and context.rules >= Rules.LATE_WINDOWS:
+        _count_windows(ledger, context, follower)
+
     affects_pay = is_regrouped or terms.owner != before.owner or terms.weight != before.weight
     if affects_pay and ledger.periods.in_order:
         if context.rules >= Rules.WEIGHTS_IN_TIME:
@@ -53,6 +56,13 @@ def put_terms(ledger: Ledger, context: Context, follower: Follower, **changes: A
             cuts.end_corrected_weight(ledger, context, follower)
 
     _store(ledger, terms)
+
+
+def _count_windows(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Count the follower's time up to now if it includes a window, which its next group may not have."""
+    if ledger.terms.away_between(follower.id, ledger.timesheet_of(follower).until, context.at_ms):
+        timekeeping.count_until_now(ledger, context, follower)
+        timekeeping.note_change(ledger, context, follower)
 
 
 def _changed_terms(

@@ -48,7 +48,8 @@ def set_budget(ledger: Ledger, _context: Context, rules_json: bytes) -> Reply:
 def announce(
     ledger: Ledger, context: Context, raw_name: bytes, raw_begin: bytes, raw_seconds: bytes, raw_reason: bytes
 ) -> Reply:
-    """The window excuses every turn that it touches, except for a turn that is open. A retry is OK again."""
+    """The window excuses every turn that it touches, but an open turn only if that fails inside the window.
+    A retry is OK again."""
     begins_at = moment(raw_begin, context)
     seconds = _parse_seconds(raw_seconds, context.rules)
     reason = arguments.line(raw_reason, "reason", arguments.MAX_REASON_BYTES)
@@ -58,6 +59,13 @@ def announce(
     terms = ledger.terms.of(follower.id)
     if window in terms.away:
         return OK
+
+    counted_until = ledger.timesheet_of(follower).until
+    if context.rules >= Rules.LATE_WINDOWS:
+        if any(_is_shortened(earlier, window) for earlier in terms.away):
+            return OK
+        if begins_at < counted_until < window.until:  # time that is counted already stays as it is
+            window = msgspec.structs.replace(window, begins_at=counted_until)
 
     rules = ledger.terms.away_rules
     if rules is None:
@@ -70,8 +78,10 @@ def announce(
             f"FOLLOWER BACK {follower.id} {other.begins_at} ends that"
         )
 
-    budget_begins_at, _ = _period(rules, context.at_ms)
-    kept = [earlier for earlier in terms.away if earlier.until > budget_begins_at]
+    needed_from, _ = _period(rules, context.at_ms)
+    if context.rules >= Rules.LATE_WINDOWS and not ledger.timesheet_of(follower).retired:
+        needed_from = min(needed_from, counted_until)
+    kept = [earlier for earlier in terms.away if earlier.until > needed_from]
     if len(kept) >= MAX_ANNOUNCED:
         raise RefusedError(f"ERR {follower.id} has announced {MAX_ANNOUNCED} times: no more are kept")
     _require_budget(ledger, context, rules, follower.id, window)
@@ -79,6 +89,12 @@ def announce(
     put_terms(ledger, context, follower, away=tuple(sorted([*kept, window], key=attrgetter("begins_at"))))
     ledger.audit(context, AuditAction.MAINTENANCE, None, window.as_reply(), follower=follower.id)
     return OK
+
+
+def _is_shortened(stored: Away, wanted: Away) -> bool:
+    """Whether a window is the wanted one without its first moment, which was counted already."""
+    has_same_end = (stored.until, stored.reason) == (wanted.until, wanted.reason)
+    return has_same_end and 0 < stored.begins_at - wanted.begins_at <= JUST_NOW_MS
 
 
 def _parse_seconds(raw: bytes, rules: int) -> int:

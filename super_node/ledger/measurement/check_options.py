@@ -213,7 +213,7 @@ OPTIONS = {
         "redirects",
         partial(_number, low=0, high=MAX_REDIRECTS),
         label="Redirects to follow",
-        hint="By default, none.",
+        hint="To any host. By default, only those within the host, and none with a status code.",
     ),
     "SEND": Option(
         ("text",),

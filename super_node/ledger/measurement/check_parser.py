@@ -14,14 +14,25 @@ from typing import Any, NamedTuple
 from super_node.commands import Arguments, RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.measurement.check_options import OPTIONS, Option, one_status, uses_of
-from super_node.ledger.measurement.check_types import BYTE_STREAMS, TYPES, URL, Check, Endpoint, target_of
+from super_node.ledger.measurement.check_types import (
+    BYTE_STREAMS,
+    SECRET_PART,
+    TYPES,
+    URL,
+    Check,
+    Endpoint,
+    target_of,
+)
 from super_node.runtime.rules import NEWEST, Rules
 
 MAX_URL_BYTES = 1024
+SECRET_MARK = "{secret:"  # begins a secret part of a URL, which } ends
 MAX_ENDPOINTS = 8  # of a service
 MAX_ARGUMENT_BYTES = 16 * 1024  # of all of them together
 
 _CREDENTIALS = re.compile(r"([^/]*//)([^/?\\]*)@(.*)")
+_SECRET = re.compile(rf"{re.escape(SECRET_MARK)}([^}}]+)}}", re.ASCII | re.IGNORECASE)
+_MASKED = re.compile(r"(?:([^/?#]*)://)?(?:[^/?#\\]*@)?([^/?#]*)([^#]*)")  # the scheme may be in a secret
 _TO_ESCAPE = re.compile(rb"%(?![0-9A-Fa-f]{2})|[^A-Za-z0-9._~%-]")
 _ESCAPED_CONTROL = re.compile(r"%(?:[01][0-9A-Fa-f]|7[Ff])")
 _REDIRECTING = (301, 302, 303, 307, 308)
@@ -33,6 +44,7 @@ class _Grammar(NamedTuple):
     schemes: Mapping[str, tuple[str, ...]]
     options: Mapping[str, Option]
     has_and: bool
+    rules: int = Rules.FIRST  # at least
 
 
 _HTTP_9 = ("STATUS", "TEXT", "WITHIN", "METHOD", "BODY", "HEADER", "JSON", "FRESH", "REDIRECTS")
@@ -51,8 +63,13 @@ _GRAMMAR_10 = _GRAMMAR._replace(
 
 def _grammar(rules: int) -> _Grammar:
     if rules >= Rules.TLS_TEXT:
-        return _GRAMMAR
+        return _GRAMMAR._replace(rules=rules)
     return _GRAMMAR_10 if rules >= Rules.CHECK_TYPES else _GRAMMAR_9
+
+
+def mark_secret(text: str) -> str:
+    """Return a part of a URL in the notation that makes it a secret."""
+    return SECRET_MARK + text.replace("}", "%7D") + "}"
 
 
 def parse_check(raw_url: bytes, options: Arguments, rules: int = NEWEST) -> Check:
@@ -107,19 +124,54 @@ def _name(word: bytes) -> str:
 
 def _parse_endpoint(words: deque[bytes], grammar: _Grammar) -> dict[str, Any]:
     """Take a URL and its options from the words, and return the fields of their Endpoint."""
-    url, credentials = _parse_url(words.popleft(), grammar)
-    fields: dict[str, Any] = {"url": url, "credentials": credentials}
+    raw_url = words.popleft()
+    if grammar.rules >= Rules.SECRET_URLS and SECRET_MARK.encode() in raw_url.lower():
+        fields = _parse_secret_url(raw_url, grammar)
+    else:
+        url, credentials = _parse_url(raw_url, grammar)
+        fields = {"url": url, "credentials": credentials}
     if not words:
         return fields
-    for name, uses in _parse_options(target_of(url).scheme, words, grammar).items():
+    for name, uses in _parse_options(target_of(fields["url"]).scheme, words, grammar).items():
         option = OPTIONS[name]
         if option.more != option.field:
             first = uses.pop(0)
             fields["statuses" if name == "STATUS" and isinstance(first, str) else option.field] = first
         if uses:
             fields[option.more] = tuple(uses)
-    _refuse_contradictions(Endpoint(**fields))
+
+    endpoint = Endpoint(**fields)
+    _refuse_contradictions(endpoint)
+    if grammar.rules >= Rules.NO_REDIRECTS and "redirects" in fields and endpoint.follows_own_redirects:
+        fields["statuses"] = "200-299"  # a stored check cannot tell REDIRECTS 0 from the default
     return fields
+
+
+def _parse_secret_url(raw: bytes, grammar: _Grammar) -> dict[str, Any]:
+    """Return the fields of an Endpoint whose URL has {secret:…}. A secret in the host hides all of it."""
+    typed = arguments.line(raw, "the URL", MAX_URL_BYTES).strip(" ")
+    masked = _SECRET.sub(SECRET_PART, typed)
+    if SECRET_MARK in masked.lower():
+        raise RefusedError("ERR invalid URL: write a secret part as {secret:text}, and } in it as %7D")
+    url, credentials = _parse_url(_SECRET.sub(r"\1", typed).encode(), grammar)
+
+    parts = URL.fullmatch(url)
+    masked_parts = _MASKED.match(masked)
+    assert parts is not None and masked_parts is not None
+    scheme, address, path = masked_parts.groups("")
+    if not scheme or SECRET_PART in address:
+        address = SECRET_PART + (f":{parts['port']}" if parts["port"] else "")
+        if not path and (parts["path"] or "/") != "/":
+            path = f"/{SECRET_PART}"
+
+    shown = f"{parts['scheme']}://{address}{path}"
+    if SECRET_PART not in shown:  # only the credentials are marked
+        return {"url": url, "credentials": credentials}
+    try:
+        _parse_url(shown.encode(), grammar)
+    except RefusedError:
+        raise RefusedError("ERR invalid URL: this part cannot be a secret, so write it plainly") from None
+    return {"url": shown, "credentials": credentials, "secret_url": url}
 
 
 def _parse_url(raw: bytes, grammar: _Grammar) -> tuple[str, str | None]:

@@ -59,6 +59,7 @@ class EndpointReply(msgspec.Struct, gc=False, kw_only=True):
     insecure: int | UnsetType = UNSET
     age: AgeCondition | UnsetType = UNSET
     peers: str | UnsetType = UNSET
+    secret_url: int | UnsetType = UNSET  # 1 if `url` has __secret__ in place of a secret part
 
     def as_dict(self) -> dict[str, Any]:
         """Return the fields that are present, for code that handles all options alike."""

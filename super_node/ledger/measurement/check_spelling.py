@@ -1,7 +1,7 @@
 """Interprets a check as people type it, before it is stored. A probe takes a stored check literally.
 
-A spelling with one sensible meaning is rewritten, and any other suspicious spelling gets a warning. The
-rewriting is part of FOLLOWER CHECK, so a change to it needs a rules version. The warnings are not replicated.
+A spelling with one sensible meaning is rewritten, and any other suspicious spelling is refused. The rewriting
+is part of FOLLOWER CHECK, so a change to it needs a rules version. A check is refused before it is logged.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from collections.abc import Container, Iterator, Sequence
 
 import msgspec
 
-from super_node.commands import Arguments
+from super_node.commands import Arguments, RefusedError
 from super_node.ledger.measurement.check_options import MAX_TEXT_BYTES, MAX_USES, OPTIONS, Values
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import Check, Endpoint
 
 OTHER_OPERATORS = {"===": "==", "!==": "!=", "<>": "!="}
 
@@ -94,15 +94,15 @@ def words_as_meant(words: Arguments) -> Arguments:
     return [each.encode(errors="surrogateescape") for each in meant]
 
 
-def url_warning(url: str) -> str | None:
-    """Return why a stored URL may not be the intended one. The text omits the URL, which may hold a key."""
+def _url_mistake(url: str) -> str | None:
+    """Return why a URL may not be the intended one. The text omits the URL, which may hold a key."""
     if url.count("://") > 1 and _SECOND_URL.match(url):
         return "the URL seems to be two URLs, but is requested as one: give each URL a check of its own"
     return None
 
 
-def condition_warning(condition: Values) -> str | None:
-    """Return why a stored use of JSON may not mean what it seems to."""
+def _condition_mistake(condition: Values) -> str | None:
+    """Return why a use of JSON may not mean what it seems to."""
     _, op, value = condition
     subject = f"the JSON condition `{' '.join(condition)}`"
     if op not in ("==", "!="):
@@ -126,7 +126,22 @@ def _is_json(value: str) -> bool:
     return True
 
 
-def check_warnings(check: Check) -> Iterator[str]:
-    """Yield the warnings about all URLs and conditions of a check."""
-    for each in check.endpoints:
-        yield from filter(None, (url_warning(each.url), *map(condition_warning, each.comparisons)))
+def mistakes(endpoint: Endpoint) -> Iterator[tuple[str, str]]:
+    """Yield each way in which a probe would misread a check: the option or "URL", and the cause and fix."""
+    if mistake := _url_mistake(endpoint.probed_url):
+        yield "URL", mistake
+    for condition in endpoint.comparisons:
+        if mistake := _condition_mistake(condition):
+            yield "JSON", mistake
+    if endpoint.fresh and not endpoint.peers:
+        yield (
+            "PEERS",
+            "FRESH requires PEERS, or it would compare different chains: name the chain, as in mainnet",
+        )
+
+
+def refuse_mistakes(check: Check) -> None:
+    """Raise RefusedError if a probe would misread any of a service's checks."""
+    for endpoint in check.endpoints:
+        for _, mistake in mistakes(endpoint):
+            raise RefusedError(f"ERR {mistake}")

@@ -6,8 +6,9 @@ command's syntax, the sheet's columns and the form follow from them.
 A URL is stored as it was typed, without its credentials and fragment. The prober applies IDNA and
 percent-encoding, because the ledger must not depend on Unicode tables.
 
-Header values and credentials are secrets. Whatever shows a check uses `Check.as_reply`, and no error repeats
-an argument: with a missing quote, any argument can be a part of a secret.
+Header values, credentials and the parts of a URL in {secret:…} are secrets. `url` has SECRET_PART in place of
+such a part. Whatever shows a check uses `Check.as_reply`, and no error repeats an argument:
+with a missing quote, any argument can be a part of a secret.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from super_node.ledger.measurement.check_replies import (
 from super_node.runtime.rules import Rules
 
 MAX_SENT_BYTES = 4096  # of all BODY, SEND and headers of a service: 80 MiB for the most checks of a cluster
+SECRET_PART = "__secret__"  # valid in a host name, a path and a query
 DNS_TYPES = ("A", "AAAA", "CAA", "CNAME", "DNSKEY", "DS", "HTTPS", "MX", "NS", "PTR", "SOA", "SRV", "TXT")
 
 
@@ -117,8 +119,9 @@ def address_url(address: str) -> str:
 
 
 Comparison = tuple[str, str, str]  # JSONPath, operator, value
-Secrets = tuple[tuple[tuple[str, str], ...], str | None]  # headers, credentials
-_NO_SECRETS: Secrets = (), None
+Secrets = tuple[tuple[tuple[str, str], ...], str | None, str | None]  # the values of _SECRET_FIELDS
+_SECRET_FIELDS = ("headers", "credentials", "secret_url")
+_NO_SECRETS: Secrets = (), None, None
 _Reply = TypeVar("_Reply", bound=EndpointReply)
 
 
@@ -147,6 +150,7 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
     insecure: Annotated[bool, Rules.CHECK_TYPES] = False
     age: Annotated[tuple[str, int] | None, Rules.CHECK_TYPES] = None  # JSONPath, seconds
     peers: Annotated[str | None, Rules.CHECK_TYPES] = None
+    secret_url: Annotated[str | None, Rules.SECRET_URLS] = None  # a secret: `url` with its secret parts
 
     def __repr__(self) -> str:
         """Keep the secrets and the query out of logs and tracebacks."""
@@ -154,13 +158,23 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def target(self) -> Target:
-        """The parts of the URL."""
+        """The parts of the URL, without its secrets."""
         return target_of(self.url)
 
     @property
+    def probed_url(self) -> str:
+        """The URL that a probe requests. It may have secrets."""
+        return self.secret_url or self.url
+
+    @property
+    def has_secret_host(self) -> bool:
+        """Whether no message may name the host or its address."""
+        return self.secret_url is not None and self.target.host == SECRET_PART
+
+    @property
     def dialed(self) -> Target:
-        """The target with the host and the port that a probe connects to."""
-        target = self.target
+        """The target with the host and the port that a probe connects to. It may have secrets."""
+        target = target_of(self.probed_url)
         if self.connect is None:
             return target
         _, host, port, _ = target_of(address_url(self.connect))
@@ -200,6 +214,11 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.method or ("GET" if self.body is None else "POST")
 
     @property
+    def follows_own_redirects(self) -> bool:
+        """Whether a probe follows the redirects within the URL's host, because no option decides on them."""
+        return not self.redirects and self.status is None and self.statuses is None
+
+    @property
     def peer_group(self) -> tuple[str, str, str]:
         """What the checks that FRESH compares have in common: PEERS, or else the request and the JSONPath."""
         if self.peers or not self.fresh:
@@ -208,12 +227,12 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def secrets(self) -> Secrets:
-        """The headers and the credentials."""
-        return self.headers, self.credentials
+        """The headers, the credentials, and the URL if it has secret parts."""
+        return self.headers, self.credentials, self.secret_url
 
     @property
     def has_secrets(self) -> bool:
-        """Whether this endpoint has a header or credentials."""
+        """Whether this endpoint has a header, credentials or a secret part in its URL."""
         return self.secrets != _NO_SECRETS
 
     def accepts(self, status: int) -> bool:
@@ -228,6 +247,8 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def may_get_secrets_of(self, stored: Endpoint) -> bool:
         """Whether a probe would send stored secrets to the same server, and trust no other certificate."""
+        if stored.secret_url is not None and self.url != stored.url:
+            return False
         return (
             self.has_origin_of(stored.url)
             and self.connect == stored.connect
@@ -264,6 +285,7 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
         reply.insecure = 1 if self.insecure else UNSET
         reply.age = AgeCondition(*self.age) if self.age else UNSET
         reply.peers = self.peers or UNSET
+        reply.secret_url = UNSET if self.secret_url is None else 1
         return reply
 
     def as_reply(self, rules: int) -> EndpointReply:
@@ -322,7 +344,8 @@ class Check(Endpoint, frozen=True):
 
     def _with_secrets(self, secrets: Mapping[int, Secrets], *, lost: bool) -> Check:
         """Return this check with other secrets for some endpoints, by their positions."""
-        fields = {at: {"headers": each[0], "credentials": each[1]} for at, each in secrets.items()}
+        fields: dict[int, dict[str, Any]]
+        fields = {at: dict(zip(_SECRET_FIELDS, values, strict=True)) for at, values in secrets.items()}
         also = tuple(replace(each, **fields.get(at, {})) for at, each in enumerate(self.also, 1))
         return replace(self, **fields.get(0, {}), also=also, secrets_lost=lost)
 
@@ -342,13 +365,20 @@ class Check(Endpoint, frozen=True):
             raise RefusedError(
                 "ERR KEEPSECRETS keeps all headers and credentials: give none, or leave it out"
             )
-        positions = [at for at in positions if TYPES[self.endpoints[at].target.scheme].web]
-        if before is None or not before._all_secrets() or not positions:
+        if before is None or not before._all_secrets():
+            return self
+        positions = [at for at in positions if before._has_secrets_for(self.endpoints[at])]
+        if not positions:
             return self
         kept = {at: before.source_of_secrets(self.endpoints[at], at).secrets for at in positions}
         check = self._with_secrets(kept, lost=before.secrets_lost)
         check.refuse_large()
         return check
+
+    def _has_secrets_for(self, new: Endpoint) -> bool:
+        """Whether KEEPSECRETS applies to an endpoint. Without headers, only its URL can have a secret."""
+        has_secret_url = any(stored.secret_url is not None for stored in self.endpoints)
+        return TYPES[new.target.scheme].web or (has_secret_url and SECRET_PART in new.url)
 
     def source_of_secrets(self, new: Endpoint, position: int) -> Endpoint:
         """Return the stored endpoint whose secrets a new endpoint keeps: the most similar one with the same
@@ -362,6 +392,8 @@ class Check(Endpoint, frozen=True):
         same_origin = [at for at in self._all_secrets() if new.has_origin_of(stored[at].url)]
         if allowed := [at for at in same_origin if new.may_get_secrets_of(stored[at])]:
             return stored[max(allowed, key=similarity)]
+        if any(stored[at].secret_url is not None and stored[at].url != new.url for at in same_origin):
+            raise RefusedError("ERR KEEPSECRETS does not move a secret part to another URL: give the secret")
         change = (
             "after a change of CONNECT, PIN or INSECURE" if same_origin else "to another scheme, host or port"
         )
@@ -371,8 +403,10 @@ class Check(Endpoint, frozen=True):
         """Return a hash by which a client can compare its secrets with these; None without any."""
         if not (secrets := self._all_secrets()):
             return None
-        first = secrets.pop(0, _NO_SECRETS)
-        return hashlib.sha256(msgspec.json.encode([follower_id, *first, *secrets.items()])).hexdigest()
+        # A missing secret URL is left out, so that the hash is the same in all rules versions.
+        hashed = {at: values[:2] if values[2] is None else values for at, values in secrets.items()}
+        first = hashed.pop(0, _NO_SECRETS[:2])
+        return hashlib.sha256(msgspec.json.encode([follower_id, *first, *hashed.items()])).hexdigest()
 
     def with_secrets_of(self, older: Check | None) -> Check:
         """Return this check, which was read from MongoDB, with a backup's secrets if they are still valid."""
@@ -381,7 +415,7 @@ class Check(Endpoint, frozen=True):
         return self._with_secrets(older._all_secrets(), lost=older.secrets_lost)
 
 
-_NOT_SECRET = [name for name in Endpoint.__struct_fields__ if name not in ("headers", "credentials")]
+_NOT_SECRET = [name for name in Endpoint.__struct_fields__ if name not in _SECRET_FIELDS]
 
 
 def _unshown(shown: Mapping[str, Any]) -> dict[str, Any]:
@@ -401,6 +435,7 @@ def _unshown(shown: Mapping[str, Any]) -> dict[str, Any]:
         **{name: read(fields[name]) for name, read in readers.items() if name in fields},
         "headers": tuple((name, "") for name in shown.get("headers", ())),
         "credentials": "" if shown.get("credentials") else None,
+        "secret_url": "" if shown.get("secret_url") else None,
     }
 
 

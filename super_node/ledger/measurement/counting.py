@@ -96,7 +96,9 @@ def count_span(
     if timesheet.retired or timesheet.until >= until:
         return
 
-    terms = ledger.terms.in_force(follower.id) if measured else ledger.terms.of(follower.id)
+    terms = ledger.terms.of(follower.id)
+    if measured and context.rules < Rules.LATE_WINDOWS:
+        terms = ledger.terms.in_force(follower.id)
     windows = ledger.terms.away_of(follower.id, terms, timesheet.until, until)
     if health == MAINTENANCE:  # only a window is maintenance
         health = UNKNOWN

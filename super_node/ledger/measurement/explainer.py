@@ -85,6 +85,9 @@ class Explainer:
         if measured_outcome != EXCUSED:
             return IN_BAN if name in self._decided.banned else self._closed.excuse
 
+        if name in self._decided.excuses:
+            return self._decided.excuses[name]
+
         ledger = self._ledger
         maintenance = terms.excuse_in(self._interval)
         if name in ledger.lockouts:

@@ -215,6 +215,12 @@ class Findings(msgspec.Struct, frozen=True, array_like=True, dict=True):
         """Yield for each name what the nodes saw, in the order of by_node."""
         return zip(*(each[:: FINDING.size] for each in self.by_node.values()), strict=True)
 
+    def delays_ms(self, name: str) -> list[int]:
+        """Return how long after the interval's opening each node probed a service, if it did."""
+        offset = self.places[name] * FINDING.size
+        findings = [FINDING.unpack_from(packed, offset) for packed in self.by_node.values()]
+        return [delay_ms for code, _, delay_ms, _ in findings if code != FindingCode.NOTHING]
+
     def cut_off(self) -> list[int]:
         """Return the nodes that have probed services, but reached neither a service nor a reference.
 

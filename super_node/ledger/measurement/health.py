@@ -85,6 +85,9 @@ def of_probes(ledger: Ledger, follower: Follower, observed: int, findings: Mappi
 
     is_member = follower.kind == MEMBER
     decided = ledger.intervals.decided
+    if decided and follower.id in decided.excuses:
+        return _UNKNOWN
+
     cut_off = decided.cut_off if decided and not is_member else ()
     results = [FINDING.unpack(finding)[:2] for node, finding in findings.items() if node not in cut_off]
     if not is_member:

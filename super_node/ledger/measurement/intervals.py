@@ -83,12 +83,14 @@ class Decided(msgspec.Struct, frozen=True, array_like=True):
     """What ~CLOSE has decided of the turns that the nodes have tested, or whose followers have terms.
 
     outcomes: a miss may yet be excused by the Verdict, like any other. banned: what the nodes found in the
-    turns of OpenInterval.banned, whose outcome is always EXCUSED."""
+    turns of OpenInterval.banned, whose outcome is always EXCUSED. excuses: why a turn is excused in spite of
+    its findings or its push."""
 
     outcomes: dict[str, int]
     findings: Findings
     cut_off: list[int]
     banned: Annotated[dict[str, int], Rules.UPTIME] = {}
+    excuses: Annotated[dict[str, str], Rules.LATE_WINDOWS] = {}
 
 
 class Intervals:

@@ -81,7 +81,7 @@ def announce(
     raw_reason: bytes,
     *raw_options: bytes,
 ) -> Reply:
-    """A retry is OK again. As with FOLLOWER AWAY, a turn that is open already is not excused."""
+    """A retry is OK again. As with FOLLOWER AWAY, an open turn is excused if it fails in the window."""
     begins_at = times.moment(raw_begin, context)
     options = parse_window_options(raw_options, context.rules)
     group = parse_group(options["group"]) if "group" in options else ""
@@ -90,7 +90,10 @@ def announce(
     reason = arguments.reason(raw_reason)
     follower = _with_terms(ledger, options["follower"]) if "follower" in options else ""
 
-    first = (begins_at, begins_at + seconds * 1000)
+    until = begins_at + seconds * 1000
+    first = (begins_at, until)
+    if context.rules >= Rules.LATE_WINDOWS and begins_at < context.at_ms < until:
+        first = (context.at_ms, until)  # earlier time may be counted already
     window = Window(
         id=window_id,
         group=group,

@@ -50,12 +50,14 @@ class Claim(ClaimRow, frozen=True, array_like=True, gc=False, kw_only=True, tag=
     """One claim, as the ledger keeps it: for ever if it was accepted, else until the follower's next."""
 
     id: str
-    penalty: int  # what claiming too much has cost
+    penalty: int  # what claiming too much has cost before Rules.FREE_OVERCLAIMS
 
-    def answer(self) -> Reply:
+    def answer(self, rules: int) -> Reply:
         """The reply, the same each time it is asked for: the new balance, or OVERCLAIM."""
         if self.accepted:
             return self.balance
+        if rules >= Rules.FREE_OVERCLAIMS and not self.penalty:
+            return Error(f"OVERCLAIM {self.node} claimed {self.amount} with a balance of {self.balance}")
         return Error(
             f"OVERCLAIM {self.node} claimed {self.amount} with a balance of {self.balance + self.penalty}; "
             f"penalty {self.penalty}, balance now {self.balance}"

@@ -49,24 +49,26 @@ ClaimId = Annotated[str, arguments.claim_id]
 def claim_points(
     ledger: Ledger, context: Context, follower_id: FollowerId, amount: ClaimAmount, claim_id: ClaimId
 ) -> Reply:
-    """A claim above the balance returns OVERCLAIM, and costs one penalty. A follower that has left or is
-    banned may still claim what it has earned.
+    """A claim above the balance returns OVERCLAIM. A follower that has left or is banned may still claim
+    what it has earned.
 
     The retry of an accepted claim always returns the first reply. The retry of a refused claim does so until
     the balance covers it, or the follower makes another claim."""
     penalty = ledger.policy_in_force().penalty
+    if context.rules >= Rules.FREE_OVERCLAIMS:
+        penalty = 0
     follower = ledger.known(follower_id)
 
     accepted = ledger.claims.find(follower_id, claim_id)
     if accepted is not None and not isinstance(accepted, PayoutClaim):
         _check_retry(ledger, context, accepted, amount)
-        return accepted.answer()
+        return accepted.answer(context.rules)
 
     refused = ledger.refused_claims.get(follower_id)
     if refused is not None and refused.id == claim_id and refused.amount == amount:
         may_retry = amount <= follower.balance and context.rules >= Rules.CLAIM_RETRY
         if not may_retry:
-            return refused.answer()
+            return refused.answer(context.rules)
 
     is_reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(RESERVED_SUFFIXES)
     if accepted is not None or is_reserved or claim_id in ledger.payouts:  # a payout's list never changes
@@ -77,7 +79,8 @@ def claim_points(
         owner = _claimant_before_own_points(ledger, context, follower)
     else:
         owner = claimant(ledger, context, follower, amount)
-    return make_claim(ledger, context, follower, claim_id, amount, penalty, owed_to=owner).answer()
+    claim = make_claim(ledger, context, follower, claim_id, amount, penalty, owed_to=owner)
+    return claim.answer(context.rules)
 
 
 def _claimant_before_own_points(ledger: Ledger, context: Context, follower: Follower) -> str | None:

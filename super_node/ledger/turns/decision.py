@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from itertools import compress
+from itertools import chain, compress
 from typing import NamedTuple
 
 from super_node.ledger import arguments
@@ -79,12 +79,60 @@ def decide_turns(
             exempt = in_maintenance.union(by_cause.pop(unmeasured.OVERLOADED, ()))
         ledger.notices.services_probed(context, interval, by_cause, probed_count, exempt, probe_outcomes)
 
+    excuses = _incomplete_passes(context, findings, probe_outcomes, outcomes)
+    excuses |= _failures_in_windows(ledger, context, interval, findings, outcomes, in_maintenance)
+    outcomes |= dict.fromkeys(excuses, EXCUSED)
+
     # A banned service is still measured, but it neither earns nor loses points.
     banned = {}
     for name in interval.banned:
         banned[name] = outcomes.get(name, HIT if name in answered_members else EXCUSED)
     outcomes |= dict.fromkeys(banned, EXCUSED)
-    return Decided(outcomes, findings, cut_off, banned)
+    return Decided(outcomes, findings, cut_off, banned, excuses)
+
+
+def _incomplete_passes(
+    context: Context, findings: Findings, probe_outcomes: Mapping[str, int], outcomes: Mapping[str, int]
+) -> dict[str, str]:
+    """Return the excuse of each turn that has passed although too few nodes could run all of its checks."""
+    if context.rules < Rules.WHOLE_CHECKS:
+        return {}
+    names = chain.from_iterable(unmeasured.partly_by_cause(findings, probe_outcomes).values())
+    return {name: unmeasured.SKIPPED_CHECK for name in names if outcomes.get(name) == HIT}
+
+
+def _failures_in_windows(
+    ledger: Ledger,
+    context: Context,
+    interval: OpenInterval,
+    findings: Findings,
+    outcomes: Mapping[str, int],
+    exempt: set[str],
+) -> dict[str, str]:
+    """Return the excuse of each turn whose probes failed, or whose push reported a failure, in a window.
+
+    The nodes still probe in a window that was announced after they had planned the turn."""
+    if context.rules < Rules.LATE_WINDOWS:
+        return {}
+
+    excuses = {}
+    for name, outcome in outcomes.items():
+        if outcome == HIT or name in exempt:
+            continue
+        moments = _failed_at(ledger, interval, findings, name)
+        if moments and (window := ledger.terms.away_between(name, min(moments), max(moments) + 1)):
+            excuses[name] = window.excuse
+    return excuses
+
+
+def _failed_at(ledger: Ledger, interval: OpenInterval, findings: Findings, name: str) -> list[int]:
+    """Return when a turn's probes ran, or when its push reported a failure. A silence has no such moment."""
+    if ledger.terms.in_force(name).check is not None and name in findings.places:
+        return [interval.opened_at + delay_ms for delay_ms in findings.delays_ms(name)]
+    job = ledger.pushes.jobs.get(name)
+    if job and job.reported_down and job.pushed_at and job.pushed_at >= interval.opened_at:
+        return [job.pushed_at]
+    return []
 
 
 def _is_only_interrupted(ledger: Ledger, context: Context, interval: OpenInterval) -> bool:

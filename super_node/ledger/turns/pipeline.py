@@ -65,6 +65,7 @@ class TurnPipeline:
         self._turns = interval.turns
         self._jobs = ledger.pushes.jobs
         self._terms_of = ledger.terms.in_force
+        self._changed_terms = ledger.terms.at_open if context.rules >= Rules.LATE_WINDOWS else {}
         self._watched = ledger.notices.watched
 
     def complete(self, follower: Follower) -> None:
@@ -146,6 +147,7 @@ class TurnPipeline:
                 and self._undivided_from <= timesheet.until < self._closed_at
                 and (timesheet.passed or not measured.probed)
                 and not timesheet.retired
+                and follower.id not in self._changed_terms
                 and not (terms.away and terms.away_between(timesheet.until, self._closed_at))
             ):
                 span_ms = self._closed_at - timesheet.until

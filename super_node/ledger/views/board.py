@@ -128,6 +128,11 @@ def rows_of(
         terms = all_terms.of(follower_id)
         trail = trails.get(follower_id)
 
+        if terms.away or follower_id in with_own_window:
+            windows = all_terms.away_of(follower_id, terms, 0, at_ms + 1)
+        else:
+            windows = windows_of_group(terms.group)
+
         since = None
         why = None
         if counts_time:
@@ -138,15 +143,17 @@ def rows_of(
         else:
             health = _by_last_turn(follower)
 
+        for window in windows:  # maintenance shows as soon as it begins, before its time is counted
+            if window.begins_at <= at_ms < window.until and health not in (RETIRED, "maintenance"):
+                health = "maintenance"
+                since = window.begins_at
+                why = window.reason
+
         times = period_times(follower, timesheet, period) if period else timesheet.totals
         response_ms = None
         if trail and health == "up" and terms.check:
             response_ms = recent_ms(trail.points)
 
-        if terms.away or follower_id in with_own_window:
-            windows = all_terms.away_of(follower_id, terms, 0, at_ms + 1)
-        else:
-            windows = windows_of_group(terms.group)
         absent_turns = _absent_turns(ledger, follower, timesheet, at_ms) if health == "down" else 0
 
         # Keyword arguments would slow down the scan of a large fleet.

@@ -21,12 +21,13 @@ from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.planning import FleetChange, FleetPlan, make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, chain_warnings
-from super_node.operations.fleet.undialable import address_warnings
+from super_node.operations.fleet.undialable import address_problems
 from super_node.operations.plans import find_plan
 from super_node.operations.settings import in_force
-from super_node.runtime.asking import BatchAsker, ClusterError
+from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError, parse_info
 from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, begin_step, quiet
+from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import PayoutSettings, Settings
 
 
@@ -54,8 +55,8 @@ def plan_sheet(
     prune: retire the followers that are not in the file. sharing, overwrite: see make_plan.
     correction: see `add_previews`."""
     plan, roster = _compare(cluster, settings, sheet, prune, sharing, overwrite, progress)
+    verify_checks(cluster, plan, settings)
     add_previews(cluster, roster, plan, progress, correction)
-    warn_of_addresses(plan, settings)
     return plan
 
 
@@ -85,11 +86,11 @@ def apply_sheet(
 
         compare = partial(_compare, cluster, settings, sheet, prune, sharing, overwrite, renewing)
         plan, roster = lease.hold(compare, on_wait)
+        verify_checks(cluster, plan, settings)
         # For a huge fleet, one step of this can outlast the lease, which would make `hold` fail.
         add_previews(cluster, roster, plan, renewing, correction)
         if plan.errors:
             return plan
-        warn_of_addresses(plan, settings)
         on_plan(plan)
         if plan.errors:
             return plan
@@ -183,11 +184,26 @@ def _warn_of_capped_points(plan: FleetPlan, sheet: FleetSheet, uncapped: int) ->
     plan.warnings.append(SheetProblem(rows[0], "weight", message))
 
 
-def warn_of_addresses(plan: FleetPlan, settings: Settings) -> None:
-    """Add warnings about the plan's URLs that the nodes would not probe."""
-    if plan.errors:
+def verify_checks(cluster: Asker, plan: FleetPlan, settings: Settings) -> None:
+    """Add an error for each of the plan's checks that the nodes would not run, or could not keep secret."""
+    changes = [change for change in plan.changes if change.check]
+    if plan.errors or not changes:
         return
 
-    checks = {change.name: change.check for change in plan.changes if change.check}
-    messages = address_warnings(checks, settings.checks.networks)
-    plan.warnings += [SheetProblem(None, None, message) for message in messages]
+    node: dict[str, str] = {}
+    with suppress(NoPermissionError):
+        node = parse_info(cluster.ask("RAFT", "INFO"))
+    # This command's config.yaml need not be a node's.
+    networks = node["checks_networks"].split() if "checks_networks" in node else settings.checks.networks
+    stores_secret_urls = int(node.get("rules", NEWEST)) >= Rules.SECRET_URLS
+
+    problems = address_problems({change.name: change.check for change in changes if change.check}, networks)
+    plan.warnings += [SheetProblem(None, None, message) for message in problems.warnings]
+    for change in changes:
+        assert change.check is not None
+        for position, refusal in problems.refusals.get(change.name, ()):
+            plan.errors.append(SheetProblem(change.check_rows[position], "url", refusal))
+        for row, endpoint in zip(change.check_rows, change.check.endpoints, strict=True):
+            if endpoint.secret_url and not stores_secret_urls:
+                message = "a secret in a URL requires release 0.14.0 on every node: upgrade the nodes"
+                plan.errors.append(SheetProblem(row, "url", message))

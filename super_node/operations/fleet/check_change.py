@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from itertools import combinations
 from typing import Any, NamedTuple
 
@@ -12,8 +12,8 @@ from super_node.commands import RefusedError
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.roster import own_digest
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS, SCHEMES_9, parse_change, parse_check
-from super_node.ledger.measurement.check_spelling import condition_warning, conditions_as_meant, url_warning
-from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, TYPES, Check, Endpoint
+from super_node.ledger.measurement.check_spelling import conditions_as_meant, mistakes
+from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, SECRET_PART, TYPES, Check, Endpoint
 from super_node.operations.fleet.pairing import (
     Pair,
     StoredCheck,
@@ -57,6 +57,7 @@ class CheckChange(NamedTuple):
     arguments: list[str]  # of the option CHECK of FOLLOWER SET; empty if nothing changes
     fields: Fields
     keeps_secrets: bool = False  # of the first endpoint
+    rows: tuple[int, ...] = ()  # of the endpoints that `arguments` set
 
 
 class _Wanted(NamedTuple):
@@ -100,7 +101,10 @@ def check_change(entry: SheetEntry, current: ListedFollower, *, is_upgraded: boo
 
     if not is_upgraded:
         _refuse_newer_features(wanted)
-    return CheckChange(check, arguments, fields, keeps_secrets=wanted[0].source is not None)
+    for new in wanted:
+        _refuse_mistakes(new)
+    keeps_secrets = wanted[0].source is not None
+    return CheckChange(check, arguments, fields, keeps_secrets, tuple(new.row.row for new in wanted))
 
 
 def _removal(entry: SheetEntry, current: ListedFollower) -> CheckChange:
@@ -143,13 +147,22 @@ def _rows_as_meant(entry: SheetEntry, current: ListedFollower) -> Sequence[Sheet
     return rows
 
 
-def spelling_warnings(entry: SheetEntry, current: ListedFollower) -> Iterator[SheetProblem]:
-    """Yield the warnings about the URLs and conditions in a follower's rows."""
-    for row in _rows_as_meant(entry, current):
-        if warning := url_warning(row.url):
-            yield SheetProblem(row.row, "url", warning)
-        for warning in filter(None, map(condition_warning, row.options.get("json", ()))):
-            yield SheetProblem(row.row, "json", warning)
+def _refuse_mistakes(new: _Wanted) -> None:
+    """Refuse a check that a probe would misread, or that would show the value of a variable."""
+    for option, mistake in mistakes(new.endpoint):
+        raise CheckError(new.row, option.lower(), mistake)
+
+    keeps_url = new.source is not None and new.source.endpoint.secret_url is not None
+    if SECRET_PART in new.endpoint.probed_url and not keeps_url:
+        raise CheckError(new.row, "url", f"{SECRET_PART} hides a secret: give the secret, or {UNCHANGED}")
+
+    for column in new.row.sent_variables:
+        if column in _changes(new):
+            message = (
+                f"has a variable, but everyone who can read the {follower_noun()} would see its value: "
+                "move a key to the column header or url, or write a text that is no secret into the cell"
+            )
+            raise CheckError(new.row, column, message)
 
 
 def _plain_change(entry: SheetEntry, current: ListedFollower) -> CheckChange | None:
@@ -157,9 +170,11 @@ def _plain_change(entry: SheetEntry, current: ListedFollower) -> CheckChange | N
     check = entry.bare_check
     if not check or check.has_secrets or entry.keeps_credentials or entry.also or any(entry.options.values()):
         return None
+    if SECRET_PART in check.url or any(mistakes(check)):
+        return None
     if current.check is None:
-        fields: Fields = {"url": (None, _hide_query(entry.secret_url or check.url))}
-        return CheckChange(check, [entry.fields["url"]], fields)
+        fields: Fields = {"url": (None, _hide_query(check.url))}
+        return CheckChange(check, [entry.fields["url"]], fields, rows=(entry.row,))
 
     values_in_use = list(filter(None, msgspec.structs.astuple(current.check)))
     if values_in_use == [check.url]:
@@ -328,8 +343,9 @@ def _source(
     """Return the check whose secrets the row keeps, if any. KEEPSECRETS keeps all of a check's secrets."""
     row, old, _ = paired
     keeps_credentials = row.keeps_credentials or ("url" not in row.fields and _has_credentials(old))
+    keeps_url = row.keeps_url or ("url" not in row.fields and _has_secret_url(old))
     kept_headers = [name for name, value in headers if value == UNCHANGED]
-    if not kept_headers and not keeps_credentials:
+    if not kept_headers and not keeps_credentials and not keeps_url:
         return None
 
     column = "header" if kept_headers else "url"
@@ -353,12 +369,16 @@ def _source(
     if (
         len(kept_headers) < len(headers)
         or check.credentials is not None
+        or check.secret_url is not None
         or keeps_credentials != had_credentials
+        or keeps_url != _has_secret_url(source)
         or sorted(map(str.lower, kept_headers)) != sorted(map(str.lower, stored_headers))
     ):
         secrets = [f"the header {name}" for name in stored_headers]
         if had_credentials:
             secrets.append("credentials")
+        if _has_secret_url(source):
+            secrets.append("a secret part in its URL")
         raise CheckError(
             row,
             column,
@@ -372,10 +392,17 @@ def _has_credentials(check: StoredCheck | _Wanted | None) -> bool:
     return check is not None and check.endpoint.credentials is not None
 
 
+def _has_secret_url(check: StoredCheck | None) -> bool:
+    return check is not None and check.endpoint.secret_url is not None
+
+
 def _other_server(row: SheetEntry, check: Check, with_secrets: Sequence[Endpoint]) -> CheckError:
     """Return the error for a row that would send stored secrets to another server."""
     same_origin = next((endpoint for endpoint in with_secrets if check.has_origin_of(endpoint.url)), None)
-    if same_origin:
+    if same_origin and same_origin.secret_url is not None and same_origin.url != check.url:
+        change = "a URL that has a secret part"
+        column = "url"
+    elif same_origin:
         change = "which server may answer"
         if check.connect != same_origin.connect:
             column = "connect"
@@ -415,7 +442,7 @@ def _all_changes(wanted: Sequence[_Wanted], stored: Sequence[StoredCheck]) -> Fi
     kept_positions = {new.stored.position for new in wanted if new.stored}
     for old in stored:
         if old.position not in kept_positions:
-            has_secret_url = any(new.row.secret_url for new in wanted)
+            has_secret_url = any(new.endpoint.secret_url for new in wanted)
             url = HIDDEN if has_secret_url else _hide_query(old.endpoint.url)
             fields[f"former check {old.position + 1}"] = (url, None)
     return fields
@@ -423,10 +450,11 @@ def _all_changes(wanted: Sequence[_Wanted], stored: Sequence[StoredCheck]) -> Fi
 
 def _changes(new: _Wanted) -> Fields:
     fields: Fields = {}
-    old, secret_url = new.stored, new.row.secret_url
+    old, secret_url = new.stored, new.endpoint.secret_url
     if old is None or old.endpoint.url != new.endpoint.url:
+        # The former URL may show what is a secret from now on.
         before = old and (HIDDEN if secret_url else _hide_query(old.endpoint.url))
-        fields["url"] = (before, _hide_query(secret_url or new.endpoint.url))
+        fields["url"] = (before, _hide_query(new.endpoint.url))
     if _has_credentials(old) != _has_credentials(new.source or new):
         fields["credentials"] = (HIDDEN, None) if _has_credentials(old) else (None, HIDDEN)
     old_options = old.options if old else {}

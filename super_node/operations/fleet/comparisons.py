@@ -1,4 +1,4 @@
-"""Warns of FRESH comparisons that may mix different chains, or that have too few services for a median."""
+"""Warns of FRESH comparisons that have too few services for a median."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import NamedTuple
 from super_node.checks.fresh import peers_of
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet.sheet import SheetProblem
-from super_node.operations.fleet.undialable import some, some_services
+from super_node.operations.fleet.undialable import some_services
 from super_node.runtime.wording import worded
 
 ENOUGH = 3  # services in a comparison
@@ -20,7 +20,6 @@ class Compared(NamedTuple):
 
     id: str
     name: str
-    group: str
     check: Check
     row: int | None
     is_set: bool
@@ -36,17 +35,6 @@ def comparison_warnings(services: Iterable[Compared]) -> Iterator[SheetProblem]:
 
     with_few_peers: dict[str, int | None] = {}  # the row of each service, by name
     for members in comparisons.values():
-        groups = sorted({service.group for service, _ in members})
-        rows = [service.row for service, _ in members if service.row]
-        _, first_endpoint = members[0]
-        if rows and len(groups) > 1 and not first_endpoint.peers:
-            names = some([repr(group) if group else "(none)" for group in groups])
-            message = (
-                f"FRESH compares services of the groups {names} with each other, so a chain with a lower "
-                f"height would count as down: name each chain in {worded('the column peers', page='“Peers”')}"
-            )
-            yield SheetProblem(min(rows), "fresh", message)
-
         if len({service.id for service, _ in members}) < ENOUGH:
             for service, endpoint in members:
                 if service.is_set and not endpoint.age:

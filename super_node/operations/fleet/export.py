@@ -15,6 +15,7 @@ from super_node.database.xlsx import to_xlsx
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
+from super_node.ledger.measurement.check_types import SECRET_PART
 from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, OWNER_COLUMNS
 from super_node.operations.fleet.pairing import stored_checks
 from super_node.operations.fleet.roster import Roster, folded
@@ -115,7 +116,9 @@ def check_cells(follower: ListedFollower, *, for_file: bool = False) -> list[Cel
         if rest.endswith(" "):
             rest += "#"  # the ledger strips spaces first, and then the fragment
         credentials = "" if endpoint.credentials is None else f"{UNCHANGED}@"
-        cells: Cells = {"url": scheme + slashes + credentials + encode("url", rest)}
+        parts = [rest] if endpoint.secret_url is None else rest.split(SECRET_PART)
+        encoded = UNCHANGED.join(encode("url", part) for part in parts)
+        cells: Cells = {"url": scheme + slashes + credentials + encoded}
 
         for column, uses in stored.options.items():
             value = getattr(endpoint, OPTION_COLUMNS[column].field)

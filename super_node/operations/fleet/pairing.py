@@ -145,5 +145,5 @@ def _is_like(row: SheetEntry, other: SheetEntry) -> bool:
 def _inherited(row: SheetEntry, stored: StoredCheck) -> tuple[Options, str | None]:
     options = {column: uses for column, uses in stored.options.items() if column not in row.options}
     headers = (options | row.options).get("header", [])
-    keeps = row.keeps_credentials or any(value == UNCHANGED for _, value in headers)
+    keeps = row.keeps_credentials or row.keeps_url or any(value == UNCHANGED for _, value in headers)
     return options, stored.digest if keeps else None

@@ -22,7 +22,7 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import SECRET_PART, Check
 from super_node.ledger_client import follower as follower_commands
 from super_node.ledger_client import owner as owner_commands
 from super_node.ledger_client.section import CommandWords
@@ -35,7 +35,6 @@ from super_node.operations.fleet.check_change import (
     CheckError,
     Fields,
     check_change,
-    spelling_warnings,
 )
 from super_node.operations.fleet.comparisons import Compared, comparison_warnings
 from super_node.operations.fleet.handover import (
@@ -62,7 +61,6 @@ from super_node.operations.fleet.payees import payee_fields
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.rows import doubtful_join, join_rows, unambiguous_ids
 from super_node.operations.fleet.sheet import STEP, FleetSheet, SheetEntry, SheetProblem, follower_noun
-from super_node.operations.fleet.sheet_cells import has_variable
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
 from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
@@ -104,6 +102,7 @@ class FleetChange(msgspec.Struct, gc=False):
     fields: Fields = {}
     row: int | None = None
     check: Check | None = None  # that the command sets
+    check_rows: tuple[int, ...] = ()  # the row of each of its endpoints
     terms: NewTerms = SAME_TERMS
     correction: CommandWords = ()  # a command that precedes `command`
 
@@ -191,7 +190,6 @@ def make_plan(
     changes = _plan_followers(plan, rows, roster, max_weight, is_upgraded, advance)
     if "url" in sheet.headers:
         _warn_of_missing_urls(plan, changes.values())
-        _warn_of_visible_urls(plan, rows, changes.values())
     _order(plan, changes, matching, roster, prune=prune)
 
     if not plan.errors:
@@ -256,7 +254,7 @@ def _traits(entries: list[SheetEntry], followers: Collection[ListedFollower]) ->
         trait = _trait(follower.urls)
         if trait not in without_connect:
             trait = _trait([f"{check.url} {check.connect or ''}" for check in follower.checks])
-        in_cluster.append(trait)
+        in_cluster.append("" if SECRET_PART in trait else trait)  # different URLs may look the same
     return in_file, in_cluster
 
 
@@ -317,11 +315,9 @@ def _compared(plan: FleetPlan, rows: list[_MatchedRow], roster: Roster) -> Itera
         if not check and "url" not in change.fields and had_fresh:
             check = current_check(old)
         if check and (check.fresh or check.also):
-            _, group = change.fields.get("group", (None, old.group))
             yield Compared(
                 id=follower_id,
                 name=change.name,
-                group=group or "",
                 check=check,
                 row=row_numbers.get(follower_id),
                 is_set=change.check is not None,
@@ -353,6 +349,7 @@ def _keep_edits(row: _MatchedRow, current: ListedFollower, roster: Roster, confl
         entry.options = {}
         entry.bare_check = None
         entry.keeps_credentials = False
+        entry.keeps_url = False
         entry.also = ()
         entry.whole_send = ""
 
@@ -465,23 +462,6 @@ def _refuse_guessed_letters(plan: FleetPlan) -> None:
         "windows-1254 (Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
     )
     plan.errors.append(SheetProblem(change.row, None, message))
-
-
-def _warn_of_visible_urls(plan: FleetPlan, rows: list[_MatchedRow], changes: Iterable[FleetChange]) -> None:
-    """Warn once if the plan stores a URL from a variable, which the file's author may take for a secret."""
-    stored = {change.row for change in changes if change.check}
-    entries = [entry for row in rows if row.entry.row in stored for entry in row.entry.rows]
-    numbers = [entry.row for entry in entries if has_variable(entry.secret_url or "")]
-    if not numbers:
-        return
-
-    others = f" (also in {counted(len(numbers) - 1, 'other row')})" if numbers[1:] else ""
-    message = (
-        f"a URL from a variable is not stored as a secret{others}. It is visible in `fleet list`, "
-        "`fleet export`, the service's page, the audit trail and MongoDB, but not in notifications or on the "
-        "public page. If the service allows it, put the key into the column `header`"
-    )
-    plan.warnings.append(SheetProblem(min(numbers), "url", message))
 
 
 def _warn_of_missing_urls(plan: FleetPlan, changes: Iterable[FleetChange]) -> None:
@@ -687,6 +667,7 @@ def _plan_follower(
         fields=fields | checks.fields,
         row=row.entry.row,
         check=checks.check if checks.arguments else None,
+        check_rows=checks.rows,
         terms=terms,
     )
 
@@ -737,7 +718,6 @@ def _plan_checks(
         plan.errors.append(error.problem)
         return CheckChange(None, [], {})
 
-    plan.warnings += spelling_warnings(entry, old)
     if change.check and not change.arguments and old.check and old.check.secrets_lost:
         message = f"a restore lost the secrets of {name!r}, so it is not probed: enter all again"
         plan.warnings.append(SheetProblem(entry.row, None, message))

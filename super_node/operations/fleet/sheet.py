@@ -25,9 +25,9 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment.account_syntax import names_ethereum, parse_account, parse_email
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
-from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_parser import mark_secret, parse_check
 from super_node.ledger.measurement.check_spelling import url_as_meant
-from super_node.ledger.measurement.check_types import BYTE_STREAMS, Check
+from super_node.ledger.measurement.check_types import BYTE_STREAMS, SECRET_PART, Check
 from super_node.operations.fleet import yaml_table
 from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, owner_column
 from super_node.operations.fleet.roster import did_you_mean
@@ -44,6 +44,7 @@ from super_node.operations.fleet.sheet_cells import (
     Options,
     Values,
     decode,
+    has_variable,
     resembles_option,
     split_option,
 )
@@ -104,7 +105,8 @@ class SheetEntry(msgspec.Struct, gc=False):
     bare_check: Check | None = None  # the URL without options
     keeps_credentials: bool = False  # the URL has ${unchanged}@, which `fields` leaves out
     has_invalid_url: bool = False
-    secret_url: str | None = None  # the URL as typed but without credentials, if it has a variable
+    keeps_url: bool = False  # another part of the URL is ${unchanged}, for which `fields` has SECRET_PART
+    sent_variables: tuple[str, ...] = ()  # which of the columns body and send have a variable
     ignored: tuple[str, ...] = ()  # the OPTIONAL_COLUMNS whose cells are invalid
     has_weight: bool = False  # the cell is filled and valid
     whole_send: str = ""  # the cell send as one text
@@ -403,6 +405,9 @@ class _RowReader:
         if column == "status" and "." in row.values.get(column, ""):  # the format may hide the decimals
             cell = row.values[column]
 
+        if column in ("body", "send") and has_variable(cell):
+            entry.sent_variables += (column,)
+
         is_ambiguous = column in AMBIGUOUS_COLUMNS
         if is_ambiguous and cell.lower() in PLACEHOLDERS and (column, cell) != ("insecure", "-"):
             entry.options[column] = []
@@ -432,8 +437,7 @@ class _RowReader:
             rest = cell
 
         entry.keeps_credentials = userinfo == UNCHANGED
-        if "${" in scheme + rest:
-            entry.secret_url = scheme + rest
+        entry.keeps_url = UNCHANGED in rest.replace("$${", "")
 
         if userinfo and not entry.keeps_credentials:  # a password may contain # / ? or @
             userinfo = decode("url", userinfo, lambda name: quote(as_bytes(self._variable(name)), safe=":"))
@@ -441,11 +445,14 @@ class _RowReader:
         else:
             userinfo = ""
 
-        url = decode("url", scheme, self._variable) + userinfo + decode("url", rest, self._variable)
+        url = decode("url", scheme, self._url_secret) + userinfo + decode("url", rest, self._url_secret)
         if url and ":/" not in url:
             raise ValueError(f"invalid URL: {ADD_SCHEME}")
         entry.bare_check = parse_check(as_bytes(url), []) if url else None
         entry.fields["url"] = url
+
+    def _url_secret(self, name: str) -> str:
+        return SECRET_PART if f"${{{name}}}" == UNCHANGED else mark_secret(self._variable(name))
 
     def _parse_option(self, column: str, cell: str) -> list[Values]:
         option, uses = OPTION_COLUMNS[column], []
@@ -461,13 +468,13 @@ class _RowReader:
 
     def _variable(self, name: str) -> str:
         if f"${{{name}}}" == UNCHANGED:
-            raise ValueError(f"{UNCHANGED} can replace only a header's whole value, or user:password")
+            raise ValueError(f"{UNCHANGED} can replace only a header's whole value, or a secret in the URL")
         if not self._variables.get(name):
             raise ValueError(
                 worded(
                     f"the environment variable {name} is not set, or is empty: set it",
                     page=f"has the variable ${{{name}}}, which does not work in a browser: enter the value "
-                    f"itself, or {UNCHANGED} to keep a stored header value or user:password",
+                    f"itself, in a URL as {{secret:VALUE}}, or {UNCHANGED} to keep a stored secret",
                 )
             )
         self._sheet.variables.add(name)

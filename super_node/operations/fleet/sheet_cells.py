@@ -1,7 +1,7 @@
 """The columns of a fleet file, and the notation of its cells in both directions.
 
-    ${NAME}       an environment variable, in SECRET_COLUMNS
-    ${unchanged}  a header value or a URL's credentials that the cluster already has
+    ${NAME}       an environment variable, in SECRET_COLUMNS; the cluster keeps it secret in url and header
+    ${unchanged}  a header value or a URL's secret that the cluster already has
     $${           a literal ${
     ${"text"}     a JSON string, for text that a cell cannot hold, such as a leading space
     \\r \\n \\t \\\\   in the column send

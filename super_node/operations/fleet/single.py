@@ -18,7 +18,7 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.ledger_client import LedgerClient
-from super_node.operations.fleet.check_change import CheckError, check_change, spelling_warnings
+from super_node.operations.fleet.check_change import CheckError, check_change
 from super_node.operations.fleet.export import check_cells, follower_cells, owner_cells
 from super_node.operations.fleet.handover import newly_shared
 from super_node.operations.fleet.ids import new_ids
@@ -140,10 +140,8 @@ def save(cluster: BatchAsker, plan: FleetPlan) -> None:
         lease.hold(send_changes, lambda: None)
 
 
-def probe_service(
-    cluster: Asker, current: ListedFollower | None, changed: Cells
-) -> tuple[list[TrialResult], list[SheetProblem]]:
-    """Return every node's probe and the warnings, as if the cells were saved. Raises CellsError."""
+def probe_service(cluster: Asker, current: ListedFollower | None, changed: Cells) -> list[TrialResult]:
+    """Return every node's probe, as if the cells were saved. Raises CellsError."""
     service = current or _DRAFT
     cells = {column: changed.get(column, cell) for column, cell in _check_cells(service).items()}
     sheet = _sheet({"id": service.id, **cells})
@@ -158,8 +156,7 @@ def probe_service(
     except CheckError as error:
         raise CellsError(error.problem) from None
 
-    results = probe_from_all(cluster, service.id, change.arguments, keep_secrets=change.keeps_secrets)
-    return results, list(spelling_warnings(entry, service))
+    return probe_from_all(cluster, service.id, change.arguments, keep_secrets=change.keeps_secrets)
 
 
 def enroll_service(cluster: Asker, service_id: str) -> None:

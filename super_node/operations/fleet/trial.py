@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
-from super_node.ledger.measurement.check_spelling import check_warnings
+from super_node.ledger.measurement.check_spelling import mistakes
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FAILED, PASSED, FindingCode, Findings, pack
 from super_node.ledger.measurement.uptime_replies import PushStatus
@@ -50,9 +50,9 @@ class TrialResult(msgspec.Struct):
 
 
 def tested_follower(cluster: Asker, name: str) -> tuple[str, PushStatus | None, list[str]]:
-    """Return a follower's id, the status of its pushes unless it has a check, and its check's warnings.
+    """Return a follower's id, the status of its pushes unless it has a check, and its check's mistakes.
 
-    Raises ClusterError."""
+    Only an older release can have stored a check with a mistake. Raises ClusterError."""
     try:
         follower = read_roster(cluster).follower(name)
     except NotFoundError as error:
@@ -62,7 +62,8 @@ def tested_follower(cluster: Asker, name: str) -> tuple[str, PushStatus | None, 
 
     if follower.check:
         check = Check.from_shown(follower.check.as_dict())
-        return follower.id, None, list(check_warnings(check))
+        warnings = [mistake for endpoint in check.endpoints for _, mistake in mistakes(endpoint)]
+        return follower.id, None, warnings
 
     push = read_service(cluster, follower.id).push
     if push is None:

@@ -1,4 +1,4 @@
-"""Warns of URLs that the nodes would not probe, or would probe at an unexpected address.
+"""Finds the checks that the nodes would not run.
 
 Names are resolved on this machine, which may get other addresses than the nodes do. `fleet test` asks the
 nodes themselves.
@@ -12,10 +12,12 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
+from typing import NamedTuple
 
+from super_node.checks.dialable import why_not_dialed
 from super_node.checks.guard import Address, Guard, address_of, has_route
 from super_node.checks.host_names import NO_SUCH_NAME, ascii_host, resolve
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.runtime.wording import worded
 
 LIMIT_S = 1.5  # for all lookups together
@@ -25,58 +27,57 @@ SHOWN = 5  # examples in a warning
 Resolve = Callable[[str], list[str]]
 
 
-def address_warnings(
+class AddressProblems(NamedTuple):
+    """refusals: by name, the position of each check that no node would run, and why.
+
+    warnings: what only this machine has found, and the nodes may not."""
+
+    refusals: dict[str, list[tuple[int, str]]]
+    warnings: list[str]
+
+    def as_warnings(self) -> list[str]:
+        """Return all problems of checks that are stored already. Such a service is unmeasured."""
+        if not self.refusals:
+            return self.warnings
+        _, first_refusal = next(iter(self.refusals.values()))[0]
+        return [f"{some_services(list(self.refusals))} cannot be measured: {first_refusal}", *self.warnings]
+
+
+def address_problems(
     checks: Mapping[str, Check], networks: Iterable[str], resolve: Resolve = resolve, limit_s: float = LIMIT_S
-) -> list[str]:
-    """Return one warning for each cause, after at most limit_s of lookups. checks: by the follower's name."""
-    hosts = [(name, each.dialed_host) for name, check in checks.items() for each in check.endpoints]
-    encoded = {host: _encoded(host) for _, host in hosts}
-    resolved = _addresses(dict.fromkeys(encoded.values()), resolve, limit_s)
-    found = {host: resolved[each] for host, each in encoded.items() if each in resolved}
+) -> AddressProblems:
+    """Return the problems after at most limit_s of lookups. checks: by the service's name."""
+    hosts = [_encoded(endpoint.dialed_host) for check in checks.values() for endpoint in check.endpoints]
+    resolved = _addresses(dict.fromkeys(hosts), resolve, limit_s)
     guard = Guard(networks)
-    # As in a probe, one allowed address is enough.
-    refused = {host: each[0] for host, each in found.items() if each and not any(map(guard.allows, each))}
-    forbidden = [name for name, host in hosts if host in refused]
-    unknown = [name for name, host in hosts if found.get(host) == []]
-    unchecked = [name for name, host in hosts if host not in found]
-    warnings = []
-    if forbidden:
-        addresses = some(list(dict.fromkeys(map(str, refused.values()))))
-        warnings.append(
-            f"the nodes will not probe {some_services(forbidden)}: checks.networks in this configuration "
-            f"does not allow {addresses}. Add the addresses or their network to checks.networks on every "
-            "node, and restart the nodes"
-        )
-    if unknown:
-        names = some([repr(host) for host, each in found.items() if not each])
-        warnings.append(
-            f"this machine cannot resolve the address of {some_services(unknown)}: "
-            f"check the spelling of {names}"
-        )
-    if unchecked:
-        warnings.append(
-            f"checks.networks was not verified for {some_services(unchecked)}, because this machine's "
-            f"resolver did not finish within {limit_s:g} s; " + _ask_the_nodes()
-        )
-    allowed = {host: list(filter(guard.allows, each)) for host, each in found.items()}
-    return warnings + _beyond_this_machine(checks, allowed) + _unusual_addresses(encoded)
 
-
-def _beyond_this_machine(checks: Mapping[str, Check], allowed: Mapping[str, list[Address]]) -> list[str]:
-    """Warn of checks that need IPv6 or pings, which many machines lack. allowed: each host's addresses."""
-    lacking: dict[str, list[str]] = {}
+    refusals: dict[str, list[tuple[int, str]]] = {}
+    names_by_obstacle: dict[str, list[str]] = {}
     for name, check in checks.items():
-        for endpoint in check.endpoints:
-            addresses = allowed.get(endpoint.dialed_host)
-            if addresses and all(each.version == 6 and not has_route(each) for each in addresses):
-                lacking.setdefault("has no IPv6 route", []).append(name)
-            elif addresses and endpoint.target.scheme == "icmp" and not _may_ping():
-                lacking.setdefault("does not allow this user to ping", []).append(name)
-    return [
-        f"this machine could not run a check of {some_services(names)}, because it {why}. "
-        f"A check that the nodes cannot run does not count; {_ask_the_nodes()}"
-        for why, names in lacking.items()
+        for position, endpoint in enumerate(check.endpoints):
+            addresses = resolved.get(_encoded(endpoint.dialed_host))
+            if refusal := why_not_dialed(endpoint, guard, resolved):
+                refusals.setdefault(name, []).append((position, refusal))
+            elif addresses is not None and (obstacle := _local_obstacle(endpoint, addresses, guard)):
+                names_by_obstacle.setdefault(obstacle, []).append(name)
+
+    ask = worded("`fleet test NAME` asks the nodes", page="“Test” in a service's form asks the nodes")
+    warnings = [
+        f"this machine could not run a check of {some_services(names)}, because it {obstacle}; {ask}"
+        for obstacle, names in names_by_obstacle.items()
     ]
+    return AddressProblems(refusals, warnings)
+
+
+def _local_obstacle(endpoint: Endpoint, addresses: Sequence[Address], guard: Guard) -> str | None:
+    """Return why this machine could not run a check. Many machines lack IPv6 or pings."""
+    if not addresses:
+        return "cannot resolve the host name"
+    if all(address.version == 6 and not has_route(address) for address in filter(guard.allows, addresses)):
+        return "has no IPv6 route"
+    if endpoint.target.scheme == "icmp" and not _may_ping():
+        return "does not allow this user to ping"
+    return None
 
 
 def _may_ping() -> bool:
@@ -85,21 +86,6 @@ def _may_ping() -> bool:
     except OSError:
         return False
     return True
-
-
-def _unusual_addresses(encoded: Mapping[str, str]) -> list[str]:
-    """Warn of hosts such as 10.1.5, which the resolver completes. encoded: each host's ASCII form."""
-    readings = []
-    for host, each in encoded.items():
-        with suppress(OSError):  # it is no IPv4 address
-            if (address := socket.inet_ntoa(socket.inet_aton(each))) != host:
-                readings.append(f"{host} as {address}")
-    fix = "write an IPv4 address as four numbers without leading zeros"
-    return [f"the nodes read {some(readings)}: {fix}"] if readings else []
-
-
-def _ask_the_nodes() -> str:
-    return worded("`fleet test NAME` asks the nodes", page="“Test” in a service's form asks the nodes")
 
 
 def _encoded(host: str) -> str:

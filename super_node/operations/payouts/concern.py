@@ -43,7 +43,6 @@ class ConcernCode(StrEnum):
     FLAGGED = auto()
     NO_BUDGET = auto()
     NO_OWNER = auto()
-    SKIPPED_CHECKS = auto()
 
     PROPOSED_ACCOUNT = auto()
     DISPUTE = auto()

@@ -19,7 +19,7 @@ from super_node.ledger.measurement.check_types import Check
 from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
 from super_node.operations.fleet.maintenance import still_down
-from super_node.operations.fleet.undialable import address_warnings
+from super_node.operations.fleet.undialable import address_problems
 from super_node.operations.request_costs import account_effect, dispute_costs
 from super_node.runtime.asking import ClusterError
 from super_node.web.evidence import evidence
@@ -69,7 +69,7 @@ def decide(request_id: str) -> Response:
         with refusals(form):
             reason = form.reason.data or ""
             if accept:
-                LedgerClient(visit.cluster).request.accept(request_id, reason)
+                requests.accept(visit.cluster, request_id, reason, visit.settings.checks.networks)
                 accepted = requests.find_request(visit.cluster, request_id)
                 rest = _still_down(accepted) if accepted else ""
                 return done(f"The request is accepted. {rest}".strip(), url_for("requests.index"))
@@ -99,7 +99,8 @@ def _page(request_id: str, form: Decision) -> Response:
     )
     warnings = []
     if request.kind == RequestKind.URL and request.state == RequestState.OPEN and not visit.user.owner:
-        warnings = address_warnings({request.name: Check(request.value)}, visit.settings.checks.networks)
+        problems = address_problems({request.name: Check(request.value)}, visit.settings.checks.networks)
+        warnings = [refusal for _, refusal in problems.refusals.get(request.name, ())] + problems.warnings
     return show(
         "requests/one.html",
         still_down=_still_down(request) if request.state == RequestState.OPEN else "",

@@ -23,7 +23,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.follower import retire_command, set_command
 from super_node.operations import people
 from super_node.operations.fleet import single
-from super_node.operations.fleet.apply import warn_of_addresses
+from super_node.operations.fleet.apply import verify_checks
 from super_node.operations.fleet.export import owner_cells
 from super_node.operations.fleet.forecast import forecast
 from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
@@ -39,7 +39,10 @@ from super_node.web.forms import SUGGESTED, Previewed, done, refusals, refuse, s
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
-_URL_HINT = f"As in https://example.org/health. The types are {', '.join(TYPES)}."
+_URL_HINT = (
+    f"As in https://example.org/health. The types are {', '.join(TYPES)}. "
+    "To hide a key in the URL, write it as in /v2/{secret:4f9a}."
+)
 _REARRANGED = "Someone has changed this service's checks meanwhile. They are shown below: edit them again."
 _EDIT_OWNER = Needs("FLEET LIST", "OWNER LIST", "FLEET LEASE", "OWNER SET")
 _EDIT = Needs(*_EDIT_OWNER.commands, "FOLLOWER SET")
@@ -201,13 +204,12 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
     form = ServiceForm()
     form.depends_on([service] if service else [])
     seen: list[TrialResult] = []
-    warnings: list[SheetProblem] = []
     changed = form.merge(single.service_cells(service or ListedFollower(""), roster))
     if form.is_submitted() and not form.errors:
         with form.refusals():
             if request.form.get("action") == "test":
                 visit.progress("probing from every node", 0, 0)
-                seen, warnings = single.probe_service(visit.cluster, service, changed)
+                seen = single.probe_service(visit.cluster, service, changed)
             else:
                 service_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
                 details = _new_owner_cells(form, roster)
@@ -219,7 +221,9 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
                     new_owner=is_new_owner,
                     token=visit.settings.payouts.token,
                 )
-                warn_of_addresses(plan, visit.settings)
+                verify_checks(visit.cluster, plan, visit.settings)
+                if plan.errors:
+                    raise CellsError(*plan.errors)
                 if not form.is_confirmed:
                     add_previews(visit.cluster, roster, plan, visit.progress)
                 if not (plan.previews or (service and plan.is_priced)):
@@ -235,7 +239,6 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
         owners=sorted(each.name for each in roster.owners.values())[:SUGGESTED],
         groups=roster.groups()[:SUGGESTED],
         seen=seen,
-        warnings=[sentence(each.message) for each in warnings],
         verdict=seen and decide(seen),
     )
 

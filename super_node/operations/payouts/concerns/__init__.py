@@ -53,7 +53,6 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("the doubts of a restore", "+period|page", payees.restored_books),
     ("gaps in the record", "+period|page", gaps.of_money),
     ("open requests", "+owner|list", payees.open_requests),
-    ("skipped health checks", "+raft|info", amounts.skipped_checks),
 ]
 
 

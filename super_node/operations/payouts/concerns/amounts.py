@@ -15,11 +15,9 @@ from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.payment_files import FORMATS, mismatch_text
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.operations.unmeasured import parse_unmeasured
 from super_node.pay.compute import base_of
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, thresholds
-from super_node.runtime.asking import parse_info
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import owner_label, period_label, service_label, service_labels, worded
 
@@ -178,18 +176,3 @@ def surplus_decimals(scope: Scope) -> Iterator[Concern]:
         if owners:
             text = f"no file can pay {abridged(owners, owner_label)}, because "
             yield Concern(ConcernCode.DECIMALS, text + mismatch_text(mismatch, payout.plan_origin), owners)
-
-
-def skipped_checks(scope: Scope) -> Iterator[Concern]:
-    """Yield the checks that the nodes skip now. A period's figures do not record skipped checks."""
-    if not scope.payout.result.lines:
-        return
-
-    info = parse_info(scope.cluster.ask("RAFT", "INFO"))
-    for skipped in parse_unmeasured(info.get("unmeasured", "")):
-        if skipped.is_partial:
-            yield Concern(
-                ConcernCode.SKIPPED_CHECKS,
-                f"at present, {skipped.problem()}. Such a service is paid by its other checks, and the "
-                "cluster does not record whether that happened in this period",
-            )

@@ -123,7 +123,6 @@ def _why_unusable(connection: Connection, check: Check, keeping: Collection[int]
 
     keeping: the positions of the endpoints with KEEPSECRETS. A host name is not resolved, because that would
     block other clients. If no node can dial it, the service is unmeasured."""
-    refuse_mistakes(check)
     guard = _guard(tuple(connection.server.settings.checks.networks))
     for position, endpoint in enumerate(check.endpoints):
         for option, path in endpoint.paths:
@@ -138,6 +137,7 @@ def _why_unusable(connection: Connection, check: Check, keeping: Collection[int]
         # Under older rules, the ledger would store the secret as a visible part of the URL.
         if endpoint.secret_url and connection.server.backend.rules_in_force() < Rules.SECRET_URLS:
             return _not_upgraded("0.14.0")
+    refuse_mistakes(check)
 
     if connection.server.backend.known_rules() < Rules.CHECK_TYPES and (
         rules_needed(check) >= Rules.CHECK_TYPES or check.target.scheme not in SCHEMES_9

@@ -100,10 +100,7 @@ def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
 
     # `unmeasured` has, for each cause, how many services the nodes could not measure. Ignore the causes that
     # have not lasted long.
-    lasting = []
-    for unmeasured in ledger.notices.unmeasured.copy().values():
-        if unmeasured.is_lasting:
-            lasting.append(unmeasured)
+    lasting = [cause for cause in ledger.notices.unmeasured.copy().values() if cause.is_lasting]
     if not lasting:
         return True
 

@@ -19,6 +19,7 @@ from super_node.checks.content import MOST_BYTES, Body, judge
 from super_node.checks.dial import DialedConnection
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
+from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Fault, FindingCode, split_status
 from super_node.security.authority import DAYS
@@ -61,7 +62,7 @@ RESPONSES: dict[str, tuple[Answer, dict[str, Any], tuple[FindingCode, int]]] = {
     "503": (page(status=503), {"text": "well"}, (FindingCode.WRONG_STATUS, 503)),
     "another status": (WELL, {"status": 401}, (FindingCode.WRONG_STATUS, 200)),
     "wanted error": (page(status=401), {"status": 401, "text": "well"}, (FindingCode.STATUS, 401)),
-    "redirect": (redirect("/"), {}, (FindingCode.WRONG_STATUS, 302)),
+    "redirect to another host": (redirect("http://b.test/"), {}, (FindingCode.WRONG_STATUS, 302)),
     "wanted redirect": (redirect("/"), {"status": 302}, (FindingCode.STATUS, 302)),
     "redirect to nowhere": (page(status=302), {"redirects": 1}, (FindingCode.WRONG_STATUS, 302)),
     "redirect to ftp": (
@@ -222,6 +223,38 @@ def test_secrets_follow_a_redirect_only_within_the_origin(change: str) -> None:
     ]
     both = ["ö", "Basic " + base64.b64encode(b"me:p@ss:").decode()]
     assert sent == [both, both if change == "nothing" else [None, None]]
+
+
+@pytest.mark.parametrize(
+    ("change", "options", "expected", "keys"),
+    [
+        ("nothing", "", UP, ["k", "k"]),
+        ("port", "", UP, ["k", None]),
+        ("host", "", (FindingCode.WRONG_STATUS, 302), ["k"]),
+        ("nothing", "STATUS 200", (FindingCode.WRONG_STATUS, 302), ["k"]),
+        ("nothing", "REDIRECTS 0", (FindingCode.WRONG_STATUS, 302), ["k"]),
+    ],
+)
+def test_by_default_redirects_are_followed_within_the_host(
+    change: str, options: str, expected: tuple[FindingCode, int], keys: list[str | None]
+) -> None:
+    with service() as first, service() as other:
+        second = other if change == "port" else first
+        location = second.url(host="b.test" if change == "host" else "a.test", path="/next")
+        first.answer = lambda sock: sock.sendall(WELL if first.requests[1:] else redirect(location))
+        arguments = f"HEADER X-Key k {options}".encode().split()
+        assert seen(parse_check(first.url(host="a.test").encode(), arguments)) == expected
+    assert [parsed(request)[1].get("X-Key") for request in first.requests + other.requests] == keys
+
+
+def test_a_probe_requests_the_secret_parts_of_a_url() -> None:
+    with service() as web:
+        url = web.url(host="{secret:key}.test", path="/v2/{secret:abc}")
+        assert seen(parse_check(url.encode(), [])) == UP
+        (result,) = results(parse_check(b"tcp://{secret:127.0.0.1}:9", []), networks=("public",))
+    request_line, headers, _ = parsed(web.requests[0])
+    assert (request_line, headers["Host"]) == ("GET /v2/abc", f"key.test:{web.port}")
+    assert result.saw is FindingCode.FORBIDDEN and "127.0.0.1" not in result.note
 
 
 @pytest.mark.parametrize(("status", "then"), [(302, ("GET /b", "")), (307, ("POST /b", "{}"))])

@@ -20,7 +20,7 @@ from super_node.runtime.rules import NEWEST
 from super_node.runtime.sockets import Poller, Stream
 from super_node.security.tls import Certificates
 from super_node.security.users import Users
-from super_node.settings import LimitSettings, Member, Settings
+from super_node.settings import CheckSettings, LimitSettings, Member, Settings
 from super_node.status import NodeStatus
 from tests.support.policy import START_MS
 
@@ -196,8 +196,11 @@ class Harness:
         self.fatal: list[tuple[str, BaseException]] = []
         self._poller = Poller()
         self._serves = True
+        settings = Settings(
+            limits=LimitSettings(**limits), checks=CheckSettings(networks=("public", "127.0.0.1"))
+        )
         self.server = ClientServer(
-            *(self.backend, Settings(limits=LimitSettings(**limits)), self._poller, "127.0.0.1", 0),
+            *(self.backend, settings, self._poller, "127.0.0.1", 0),
             on_fatal=lambda name, error: self.fatal.append((name, error)),
             users=users,
             certificates=certificates,

@@ -134,3 +134,39 @@ def test_no_error_or_log_repeats_a_secret(
     slow, refused = ask(with_users.connect(), "SLOWLOG GET -1", "ACL LOG")
     assert ["FOLLOWER", "CHECK"] in [each[3] for each in slow] and refused
     assert "hunter2" not in f"{replies} {wire.line()!r} {slow} {refused} {caplog.text}"
+
+
+@pytest.mark.parametrize(
+    ("check", "fix"),
+    [
+        ("http://a TEXT ready TEXT synced", "AND"),
+        ("http://a STATUS 200 STATUS 204", "twice"),
+        ("http://a TEXT ", "empty"),
+        ("http://a JSON version >= 1.10.0", "=="),
+        ("http://a FRESH height 5", "PEERS"),
+        ("http://a AND tcp://10.0.0.1:22", "checks.networks"),
+        ("http://a/v2/__secret__", "{secret:"),
+    ],
+)
+def test_a_check_that_would_be_misread_or_never_run_is_refused(
+    harness: Harness, check: str, fix: str
+) -> None:
+    wire = with_ledger(harness).connect()
+    replies = ask(wire, f"FOLLOWER CHECK new {check}", f"FOLLOWER SET new ENROLL CHECK {check}")
+    assert all(isinstance(reply, hiredis.ReplyError) and fix in str(reply) for reply in replies)
+    assert "NOFOLLOWER" in str(ask(wire, "FOLLOWER INFO new"))
+
+
+def test_only_a_service_or_its_owner_can_report(make_harness: Callable[..., Harness], tmp_path: Path) -> None:
+    keys = {"admin": "*", "service": "follower:web", "relay": "follower:w*", "ann": "owner:ann"}
+    lines = [f"user {name} on >{PASSWORD} ~{pattern} +@all" for name, pattern in keys.items()]
+    (tmp_path / "users").write_text("\n".join(["user default on nopass ~* +@all", *lines]))
+    harness = with_ledger(make_harness(users=Users(str(tmp_path / "users"))))
+    assert ask(harness.connect(), "OWNER SET ann NAME Ann", "FOLLOWER SET web OWNER ann") == ["OK", "OK"]
+
+    refused = []
+    for user in ("default", *keys):
+        report = "FOLLOWER REPORT web 1 data"
+        _, *replies = ask(harness.connect(), f"AUTH {user} {PASSWORD}", report, f"ONCE s 1 {report}")
+        refused += [user for reply in replies if str(reply).startswith("NOPERM")]
+    assert refused == ["admin", "admin"]

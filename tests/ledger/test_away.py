@@ -103,6 +103,7 @@ def test_each_month_pays_for_its_own_part(book: Driver) -> None:
     book.at_ms = ms("2027-02-10T00:00Z")
     assert (book.info("a")["away_left_s"], away(book, "now", 1)[:3]) == (0, "ERR")
     book.at_ms = ms("2027-03-01T00:00Z")
+    book.round("a")  # a window is kept until its time is counted
     assert (book.info("a")["away_left_s"], away(book, "now", 3600)) == (3600, "OK")
     assert len(book.ledger.terms.of("a").away) == 1, "what counts for no budget is forgotten"
 

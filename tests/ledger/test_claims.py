@@ -40,30 +40,30 @@ def test_rule_6_the_same_claim_id_gives_the_first_answer_again(rich: Driver) -> 
     assert rich.info("alice")["balance"] == 28
 
 
-def test_rule_6_more_than_the_balance_is_overclaim_and_one_penalty(rich: Driver) -> None:
+def test_rule_6_more_than_the_balance_is_overclaim_and_costs_nothing(rich: Driver) -> None:
     reply = rich.do("REWARD CLAIM", "alice", 31, "c1")
     assert isinstance(reply, Error)
     assert reply.startswith("OVERCLAIM ")
     assert "balance of 30" in reply
     info = rich.info("alice")
-    assert (info["balance"], info["penalties"], info["claimed"], info["misses_in_row"]) == (25, 5, 0, 0)
+    assert (info["balance"], info["penalties"], info["claimed"], info["misses_in_row"]) == (30, 0, 0, 0)
 
 
-def test_rule_6_overclaim_sent_again_is_the_same_answer_without_a_second_penalty(rich: Driver) -> None:
-    first = rich.do("REWARD CLAIM", "alice", 40, "c1")
+def test_rule_6_overclaim_sent_again_is_the_same_answer(rich: Driver) -> None:
+    first = rich.do("REWARD CLAIM", "alice", 50, "c1")
     rich.round("alice")
     before = rich.digest()
-    assert rich.do("REWARD CLAIM", "alice", 40, "c1") == first
+    assert rich.do("REWARD CLAIM", "alice", 50, "c1") == first
     assert rich.digest() == before
 
 
 def test_a_refused_claim_is_judged_anew_once_the_balance_covers_it(rich: Driver) -> None:
     assert isinstance(rich.do("REWARD CLAIM", "alice", 31, "c1"), Error)
     rich.round("alice")
-    assert rich.do("REWARD CLAIM", "alice", 31, "c1") == 4
-    assert rich.do("REWARD CLAIM", "alice", 31, "c1") == 4
+    assert rich.do("REWARD CLAIM", "alice", 31, "c1") == 9
+    assert rich.do("REWARD CLAIM", "alice", 31, "c1") == 9
     info = rich.info("alice")
-    assert (info["balance"], info["penalties"], info["claimed"]) == (4, 5, 31)
+    assert (info["balance"], info["penalties"], info["claimed"]) == (9, 0, 31)
 
 
 @under_rules(1)
@@ -113,7 +113,7 @@ def test_refused_claims_do_not_pile_up_for_mongodb(rich: Driver, monkeypatch: py
     assert batch is not None
     assert [claim.id for claim in batch.claims] == ["0", "1", "2", "good"]
     assert rich.ledger.outbox.dropped_rows == 2
-    assert rich.info("bob")["penalties"] == 25
+    assert rich.info("bob")["penalties"] == 0
 
 
 def test_an_adjustment_settles_a_dispute_once(rich: Driver) -> None:
@@ -147,7 +147,7 @@ def test_a_balance_below_zero_can_only_overclaim(book: Driver) -> None:
     book.join("a")
     book.round()
     assert str(book.do("REWARD CLAIM", "a", 1, "c")).startswith("OVERCLAIM ")
-    assert book.info("a")["balance"] == -10
+    assert book.info("a")["balance"] == -5
 
 
 def test_the_biggest_claim_is_still_an_overclaim(rich: Driver) -> None:
@@ -207,7 +207,8 @@ def test_a_member_may_claim() -> None:
     assert book.do("REWARD CLAIM", "node-1", 4, "c1") == 6
 
 
-def test_the_overclaim_penalty_is_that_of_the_latest_policy(rich: Driver) -> None:
+@under_rules(13)
+def test_under_rules_13_the_overclaim_penalty_is_that_of_the_latest_policy(rich: Driver) -> None:
     rich.open(penalty=9)
     rich.do("REWARD CLAIM", "alice", 31, "c1")
     assert rich.info("alice")["balance"] == 21

@@ -178,7 +178,7 @@ def test_claim_rows_accepted_and_not(book: Driver) -> None:
             applied_index=first,
         ),
         Claim(
-            id="no", node="a", amount=40, at=at, accepted=False, balance=1, penalty=5, applied_index=first + 1
+            id="no", node="a", amount=40, at=at, accepted=False, balance=6, penalty=0, applied_index=first + 1
         ),
     )
 

@@ -1,4 +1,4 @@
-"""A service is judged by the checks that the nodes can run, unless its owner has moved one out of reach."""
+"""A service whose checks the nodes cannot all run is down if another check fails, and else unmeasured."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 from super_node.checks.result import Result, combine
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.operations.unmeasured import UnmeasuredServices
-from tests.ledger.ledger_driver import Driver
+from tests.ledger.ledger_driver import Driver, under_rules
 
 RESULTS = {
     "+": Result(FindingCode.STATUS, 200),
@@ -39,27 +39,32 @@ def turn(book: Driver, seen: str) -> str:
 
 
 @pytest.mark.parametrize("cause", "f6ou")
-def test_the_checks_that_can_run_decide(book: Driver, cause: str) -> None:
+def test_a_skipped_check_is_no_pass_and_hides_no_failure(book: Driver, cause: str) -> None:
     found = [turn(book, each.replace("?", cause)) for each in ("+?+", "?5+", "5??", "???", "?")]
-    assert found == ["up", "down", "down", "unknown", "unknown"]
+    assert found == ["unknown", "down", "down", "unknown", "unknown"]
+
+
+@under_rules(13)
+def test_under_rules_13_the_checks_that_can_run_decide(book: Driver) -> None:
+    assert turn(book, "+f+") == "up"
 
 
 @pytest.mark.parametrize(
     ("seen", "health"),
     [
-        *((each, "up") for each in ("+5 +6 +6", "+m ++ ++")),
+        *((each, "up") for each in ("+6 ++ ++", "+m ++ ++")),
         *((each, "down") for each in ("m", "+m", "+M", "u+m", "+5 +5 +6", "+m +m +f", "m m f")),
-        *((each, "unknown") for each in ("+b", "5b", "+m +m ++", "+m +m u+", "m f f", "5 6 6")),
+        *((each, "unknown") for each in ("+5 +6 +6", "+b", "5b", "+m +m ++", "+m +m u+", "m f f", "5 6 6")),
     ],
 )
 def test_moved_checks_busy_nodes_and_nodes_that_differ(book: Driver, seen: str, health: str) -> None:
     assert turn(book, seen) == health
 
 
-def test_a_pass_names_the_skipped_checks_and_still_warns_of_a_certificate(book: Driver) -> None:
+def test_a_pass_names_the_skipped_checks(book: Driver) -> None:
     turn(book, "c6u")
     assert all(each in book.info("svc")["why"] for each in ("icmp://b", "IPv6", "check 3", "certificate"))
-    assert book.ledger.notices.kept
+    assert book.info("svc")["outcomes"][0][1] == "excused"
 
 
 def test_the_operator_is_alerted_while_most_nodes_skip_a_check(book: Driver) -> None:

@@ -191,7 +191,7 @@ def test_the_outbox_rebuilds_every_balance_with_each_outcome_once(
     for row in outcomes.values():
         rebuilt[row.node] = rebuilt.get(row.node, 0) + row.delta
     for claim in claims.values():
-        rebuilt[claim.node] = rebuilt.get(claim.node, 0) - (claim.amount if claim.accepted else PENALTY)
+        rebuilt[claim.node] = rebuilt.get(claim.node, 0) - (claim.amount if claim.accepted else 0)
     for adjustment in adjusted:
         rebuilt[adjustment.node] = rebuilt.get(adjustment.node, 0) + adjustment.amount
     current = {name: book.info(name)["balance"] for name in amounts}

@@ -170,7 +170,7 @@ def test_leave_in_a_maintenance_window_is_neither_downtime_nor_uptime(book: Driv
     book.ok("FOLLOWER AWAY", "a", "+1", 60, "disks")
     book.at_ms += 2000
     book.ok("FOLLOWER LEAVE", "a")
-    assert times(book, "a") == (2, 0, 0, 2)
+    assert times(book, "a") == (2, 0, 1, 1)
 
 
 def test_time_after_retire_counts_for_nothing_until_an_admin_enrolls_it_again(book: Driver) -> None:

@@ -157,4 +157,4 @@ def test_a_new_field_leaves_older_versions_alone(tmp_path: Path) -> None:
 @pytest.mark.proof
 def test_a_field_that_would_change_packed_bytes_is_reported(tmp_path: Path) -> None:
     add_fields(tmp_path, FollowerRow, Why)
-    assert "['Why " in output(tmp_path)
+    assert "'Why is packed" in output(tmp_path)

@@ -120,10 +120,16 @@ def test_an_unknown_column_is_named(admin: Admin) -> None:
     assert "'weight'" in result.err
 
 
-def test_warnings_of_a_forbidden_address_and_of_a_missing_url(admin: Admin) -> None:
+def test_a_missing_url_gets_a_warning(admin: Admin) -> None:
     warnings = json.loads(admin.run("name,url\na,HOST\nas of May,\n", "--json").out)["warnings"]
-    assert [each["row"] for each in warnings] == [3, None]
-    assert "checks.networks" in warnings[1]["message"]
+    assert [each["row"] for each in warnings] == [3]
+
+
+def test_a_check_that_the_nodes_would_not_run_is_refused_unless_it_is_stored(admin: Admin) -> None:
+    text = "name,id,url\na,a,HOST\na,a,tcp://10.0.0.1:22\n"
+    assert "checks.networks" in admin.errors(text)[3, "url"]
+    admin.cluster.ok("FOLLOWER", "CHECK", "a", "http://127.0.0.1:9", "AND", "tcp://10.0.0.1:22")
+    assert admin.apply(text) == {}
 
 
 def test_a_fractional_weight_is_refused_with_its_factor(admin: Admin) -> None:
@@ -231,8 +237,8 @@ def test_retired_followers_give_up_their_checks_for_room(
 def test_secrets_come_from_the_environment_and_are_never_printed(
     admin: Admin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    text = "name,url,header,body\na,http://me:${KEY}@127.0.0.1:9/?k=${TOKEN},X-Key: ${KEY},${TOKEN}\n"
-    assert {*admin.errors(text)} == {(2, "url"), (2, "header"), (2, "body")}
+    text = "name,url,header\na,http://me:${KEY}@127.0.0.1:9/?k=${TOKEN},X-Key: ${KEY}\n"
+    assert {*admin.errors(text)} == {(2, "url"), (2, "header")}
     printed = []
     for key, token in (("hunter#/?@%41", "hunter1"), ("hunter2", "hunter1"), ("hunter2", "hunter3")):
         monkeypatch.setenv("KEY", key)
@@ -240,25 +246,12 @@ def test_secrets_come_from_the_environment_and_are_never_printed(
         printed += [admin.run(text, "--dry-run", "--json"), admin.run(text)]
         check = admin.cluster.machine.ledger.terms.of("a").check
         assert check is not None
-        assert (check.headers, check.body) == ((("X-Key", key),), token)
+        assert (check.headers, check.secret_url) == ((("X-Key", key),), f"http://127.0.0.1:9/?k={token}")
         assert check.credentials == ("me:hunter2" if key == "hunter2" else "me:hunter%23%2F%3F%40%2541")
     monkeypatch.setenv("KEY", "hunter\n4")
     printed.append(admin.run(text))
     assert [each.code for each in printed] == [0] * 6 + [2]
     assert "hunter" not in str(printed)
-
-
-def test_storing_a_url_from_a_variable_causes_one_warning(
-    admin: Admin, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("KEY", "hunter2")
-    rows = ["a,http://me:${KEY}@127.0.0.1:9/", "b,http://127.0.0.1:9/$${KEY}", "b,http://127.0.0.1:9/${KEY}"]
-    text = "\n".join(["name,url", *rows, "c,http://127.0.0.1:9/?key=${KEY}"])
-    for expected in ([4], []):
-        result = admin.run(text, "--json")
-        warnings = json.loads(result.out)["warnings"]
-        assert [each["row"] for each in warnings if each["column"] == "url"] == expected
-        assert "hunter2" not in str(result)
 
 
 def test_an_export_keeps_secrets_without_showing_them(admin: Admin) -> None:

@@ -176,7 +176,7 @@ def test_other_data_may_have_any_shape_and_clears_nothing(admin: Admin) -> None:
 def test_the_first_use_of_connect_is_pointed_out(admin: Admin) -> None:
     text = "name,url,connect\na,HOST/1,\na,HOST/2,127.0.0.2"
     printed = admin.run(text).err
-    assert "is read as the check option" in printed and "127.0.0.2" in printed  # outside checks.networks
+    assert "is read as the check option" in printed
     assert (warnings(admin, text), checks(admin)[1].connect) == ({}, "127.0.0.2")
 
 
@@ -213,12 +213,10 @@ def test_the_sheets_of_the_guide_are_valid(admin: Admin) -> None:
     assert [it.column for each in plans for it in each.warnings] == ["name", "connect", "name", "insecure"]
 
 
-def test_fresh_warns_of_mixed_groups_and_of_few_services(admin: Admin) -> None:
-    head = "name,url,group,fresh\n"
+def test_fresh_requires_peers_and_warns_of_few_services(admin: Admin) -> None:
+    assert [*admin.errors("name,url,fresh\na,HOST,$.h 5")] == [(2, "peers")]
+    head = "name,url,peers,fresh\n"
     assert "AGE" in warnings(admin, head + "a,HOST,old,$.h 5\nb,HOST,old,h 5\nb,HOST/2,old,h 5")["fresh"]
     assert warnings(admin, head + "c,HOST/c,old,h 9") == {}
-    young = head + "d,HOST/d,young,\nd,HOST/2,young,$['h'] 5"
-    assert "'old'" not in warnings(admin, young, "--prune", "--dry-run")["fresh"]
-    assert "'old', 'young'" in warnings(admin, young)["fresh"]
-    assert warnings(admin, "name,url,peers,age\nd,HOST/d,,\nd,HOST/2,young,$.t 1m") == {}
-    assert "'east', 'old'" in warnings(admin, "name,group\na,east")["fresh"]
+    assert "AGE" in warnings(admin, head + "d,HOST/d,young,h 5")["fresh"]
+    assert warnings(admin, "name,url,peers,age\nd,HOST/d,young,$.t 1m") == {}

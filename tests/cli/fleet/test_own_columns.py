@@ -14,7 +14,7 @@ from tests.cli.fleet.fleet_support import Admin
 from tests.support.examples import sample
 from tests.support.local_cluster import LocalCluster
 
-ROW = "a,https://127.0.0.1:9/,Ann,$.height 5"
+ROW = "a,https://127.0.0.1:9/,Ann,"
 COLUMNS = [
     ("connect", "check connect", "127.0.0.2"),
     ("insecure", "Check_Insecure", "yes"),
@@ -26,9 +26,11 @@ COLUMNS = [
 ]
 
 
-def upgraded(folder: Path, *versions: int) -> Admin:
+def upgraded(folder: Path, *versions: int, fresh: bool = False) -> Admin:
     admin = Admin(folder, LocalCluster(9))
     admin.apply(f"name,url,owner,fresh\n{ROW}")
+    if fresh:  # without PEERS, which a new check requires
+        admin.cluster.ok("FOLLOWER", "CHECK", "a", "https://127.0.0.1:9/", "FRESH", "$.height", 5)
     for version in versions:
         admin.cluster.ok("~RULES", version)
     admin.cluster.machine = Machine.load("test", [*admin.cluster.machine.dump()])
@@ -39,11 +41,13 @@ def upgraded(folder: Path, *versions: int) -> Admin:
 def test_a_service_of_0_9_changes_only_on_request(
     tmp_path: Path, plain: str, explicit: str, cell: str
 ) -> None:
-    old, renamed = (f"name,url,owner,fresh,{header}\n{ROW},{cell}" for header in (plain, explicit))
-    assert upgraded(tmp_path).apply(old) == {}
-    admin = upgraded(tmp_path, NEWEST)
+    fresh = plain == "peers"
+    row = ROW + "$.height 5" if fresh else ROW
+    old, renamed = (f"name,url,owner,fresh,{header}\n{row},{cell}" for header in (plain, explicit))
+    assert upgraded(tmp_path, fresh=fresh).apply(old) == {}
+    admin = upgraded(tmp_path, NEWEST, fresh=fresh)
     assert admin.apply(old) == {}
-    assert admin.apply(renamed) == upgraded(tmp_path, 10, NEWEST).apply(old) != {}
+    assert admin.apply(renamed) == upgraded(tmp_path, 10, NEWEST, fresh=fresh).apply(old) != {}
     assert admin.apply(admin.cluster.command("fleet", "export").out) == {}
 
 

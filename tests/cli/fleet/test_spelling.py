@@ -12,6 +12,7 @@ from super_node.checks.content import compare
 from super_node.cli.main import main
 from super_node.operations.fleet.export import as_csv, export
 from super_node.operations.fleet.roster import read_roster
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST, Rules
 from tests.cli.fleet.fleet_support import HOST, Admin
 from tests.cli.fleet.test_checks import checks, warnings
@@ -92,18 +93,21 @@ def test_a_spelling_with_one_meaning_has_it(admin: Admin, typed: str, passes: An
         ]
     ),
 )
-def test_any_other_slip_is_stored_as_typed_with_a_warning(admin: Admin, typed: str) -> None:
-    text = sheet(json=f"$.a {typed}")
-    assert typed in warnings(admin, text)["json"] and is_stable(admin, text)
-    assert checks(admin)[0].json == ("$.a", *typed.split(" ", 1))
+def test_any_other_slip_is_refused(admin: Admin, typed: str) -> None:
+    assert typed in admin.errors(sheet(json=f"$.a {typed}"))[2, "json"]
+
+
+@pytest.mark.parametrize("url", ["HOST/a HOST/b", "HOST/a,HOST/b", "http://127.1:9/"])
+def test_a_misread_url_is_refused(admin: Admin, url: str) -> None:
+    assert [*admin.errors(sheet(url=url))] == [(2, "url")]
 
 
 @pytest.mark.parametrize("value", ["'error'", "= error", "error and $.b == 1"])
-def test_a_stored_condition_keeps_its_meaning_with_a_warning(admin: Admin, value: str) -> None:
+def test_a_stored_condition_keeps_its_meaning_until_its_check_changes(admin: Admin, value: str) -> None:
     admin.apply(sheet())
     admin.cluster.ask("FOLLOWER", "SET", "a", "CHECK", HOST, "JSON", "$.a", "!=", value)
     assert is_stable(admin, sheet(json=f"$.a != {value}"))
-    assert "json" in warnings(admin, sheet(json=f"$.a != {value}", within="900"))
+    assert [*admin.errors(sheet(json=f"$.a != {value}", within="900"))] == [(2, "json")]
     assert checks(admin)[0].json == ("$.a", "!=", value)
 
 
@@ -127,8 +131,6 @@ def test_an_ordinary_value_is_understood(admin: Admin, column: str, typed: str, 
 @pytest.mark.parametrize(
     ("column", "typed", "warns"),
     [
-        ("url", "HOST/a HOST/b", True),
-        ("url", "HOST/a,HOST/b", True),
         ("url", "HOST/probe?targets=HOST,HOST", False),
         ("email", "ann..x@example.org", True),
         ("account", "ann.@example.org", True),
@@ -140,9 +142,7 @@ def test_a_doubtful_value_applies_with_a_warning(admin: Admin, column: str, type
 
 
 @pytest.mark.process
-def test_the_form_the_trial_and_the_command_agree(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture
-) -> None:
+def test_the_form_the_trial_and_the_command_agree(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     def trial(*words: str) -> tuple[str, int]:
         main(["fleet", "test", *words, "--json", "--config", str(net.config)])
         result = json.loads(capsys.readouterr().out)
@@ -153,11 +153,16 @@ def test_the_form_the_trial_and_the_command_agree(
         network(tmp_path, checks={"networks": ["127.0.0.1/32"]}) as net,
     ):
         assert trial(web.url(), "JSON", "$.a", "!==", "'error'") == ("failed", 0)
-        net.cluster.ask("FOLLOWER", "CHECK", "a", web.url(), "JSON", "$.a", "!=", "nil")
-        assert "`$.a != nil`" in caplog.text
-        assert trial("a") == trial(web.url(), "JSON", "$.a", "!=", "nil") == ("passed", 1)
+        misread = web.url(), "JSON", "$.a", "!=", "nil"
+        with pytest.raises(ClusterError, match="write null"):
+            net.cluster.ask("FOLLOWER", "CHECK", "a", *misread)
+        assert main(["fleet", "test", *misread, "--config", str(net.config)]) == 2
+        assert "write null" in capsys.readouterr().err
+
+        net.cluster.ask("FOLLOWER", "CHECK", "a", web.url(), "JSON", "$.a", "!=", "null")
         olga = net.visitor("operator")
         for button in ("Test", "Save"):
             shown = olga.send("/services/a/edit", button, json="$.a != “error”\n$.a != NIL")
             assert "`$.a != NIL`" in shown.text
-        assert trial("a") == ("failed", 1)
+        assert "checks.networks" in olga.send("/services/a/edit", "Save", url="http://127.0.0.2:9/").text
+        assert trial("a") == ("passed", 0)

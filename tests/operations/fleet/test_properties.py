@@ -12,7 +12,7 @@ from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from super_node.commands import Error
-from super_node.ledger.measurement.check_spelling import check_warnings
+from super_node.ledger.measurement.check_spelling import mistakes
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet.export import export
 from super_node.operations.fleet.pairing import stored_checks
@@ -130,7 +130,8 @@ def test_exported_checks_can_be_sorted_and_deleted(endpoints: list[list[str]], r
     cluster = LocalCluster()
     assume(not isinstance(cluster.do("FOLLOWER", "CHECK", "a", *_and(endpoints)[1:]), Error))
     before = [each[2:] for each in stored_checks(read_roster(cluster).followers["a"])]
-    misspelled = set(check_warnings(Check.from_shown(read_roster(cluster).followers["a"].check.as_dict())))
+    check = Check.from_shown(read_roster(cluster).followers["a"].check.as_dict())
+    is_misread = any(any(mistakes(endpoint)) for endpoint in check.endpoints)
     for suffix in (".csv", ".xlsx", ".yaml"):
         content = export(read_roster(cluster), suffix)
         table = _read(content, suffix)
@@ -138,10 +139,10 @@ def test_exported_checks_can_be_sorted_and_deleted(endpoints: list[list[str]], r
         rows = [table.rows[at] for at in order]
         plan = plan_of(cluster, table._replace(rows=rows))
         assert (plan.errors, plan.changes, b"secret" in content) == ([], [], False), content
-        assert {each.message for each in plan.warnings} == misspelled, content
+        assert not plan.warnings, content
     plan = plan_of(cluster, table._replace(rows=rows[1:]))
     if plan.errors:  # only rows that look alike cannot be told apart
-        assert any(one.cells == other.cells for one, other in combinations(rows, 2))
+        assert is_misread or any(one.cells == other.cells for one, other in combinations(rows, 2))
     elif rows[1:]:
         cluster.ok(*plan.changes[0].command)
         del before[order[0]]

@@ -491,13 +491,14 @@ commands:
       From the next interval on, every voting node probes the service once per turn, and the majority decides the
       outcome. The command replaces any previous check, and readmits a follower that has left or is retired. It does not
       lift a ban. After `FOLLOWER CHECK name OFF`, the follower must send reports.
-      The command does not validate the address against `checks.networks`; each node does that when it probes.
+      A check that would be misread is refused, and so is an IP address that `checks.networks` does not allow.
       [Check a service](../guides/health-checks.md) lists the types and the options that each type takes. During an
       upgrade, a type or option is rejected until every node supports it.
     arguments:
       url: >-
         A URL with the scheme `http`, `https`, `ws`, `wss`, `grpc`, `grpcs`, `tcp`, `tls`, `starttls`, `dns` or `icmp`, in up
         to 1,024 bytes of UTF-8. A fragment is dropped. `user:password@` is a secret, and is sent as Basic authentication.
+        `{secret:text}` makes [any other part a secret](../guides/health-checks.md#keep-keys-and-passwords-secret).
       STATUS codes: The HTTP statuses that pass, from 200 to 599, as in `401` or `200-299,401`. The default is `200-299`.
       TEXT text: Case-sensitive text of 1 to 256 bytes that the first MiB of the response must contain. Write `AND` before a further `TEXT`.
       WITHIN ms: The longest response time of the service, without lookup and network distance, from 1 to 30,000.
@@ -511,9 +512,11 @@ commands:
         The value at this JSONPath must satisfy the comparison. `op` is `==`, `!=`, `<`, `<=`, `>` or `>=`. The path and
         the value may have 256 bytes each.
       FRESH path n: >-
-        The number at this JSONPath may be at most `n` below the median of the checks with the same `PEERS`, or else
-        with the same request and path.
-      REDIRECTS n: The number of redirects to follow, from 0 to 10. The default is 0.
+        The number at this JSONPath may be at most `n` below the median of the checks with the same `PEERS`, which
+        it requires.
+      REDIRECTS n: >-
+        The number of redirects to follow to any host, from 0 to 10. Without this option and `STATUS`, a probe follows up to
+        10 within the URL's host. `REDIRECTS 0` without `STATUS` is stored as `STATUS 200-299`.
       SEND text: Up to 4,096 bytes of UTF-8 to send after connecting. On a WebSocket, each `SEND` is one text message.
       PEERS name: The name of the checks that `FRESH` compares. Case is ignored.
       AGE path duration: The timestamp at this JSONPath may be at most this old, from 1 second to 366 days.
@@ -524,7 +527,7 @@ commands:
     reply: OK
     errors:
       NOFOLLOWER: "`OFF` was given for an unknown follower."
-      ERR: The URL or an option is invalid, an option is repeated or contradicts another, or the [limit for checks](limits.md#the-fleet) is reached.
+      ERR: The URL or an option is invalid or would be misread, an option is repeated or contradicts another, or the [limit for checks](limits.md#the-fleet) is reached.
   FOLLOWER JOIN:
     sent by: users
     notes: >-
@@ -548,7 +551,8 @@ commands:
     sent by: users
     notes: >-
       An acknowledged report counts even if nodes fail afterwards, unless a health check or a maintenance window decides
-      the turn. Repeating an acknowledged report changes nothing.
+      the turn. Repeating an acknowledged report changes nothing. A user with all keys (`~*`), such as an operator, cannot
+      report. The exception is `default`, which stands for the clients without a login.
     arguments:
       interval: The interval of the turn, from the previous reply to `JOIN` or `REPORT`.
       data: Up to 1,024 bytes, which are stored with the turn in MongoDB. May be empty.
@@ -600,9 +604,9 @@ commands:
         `FOLLOWER NOTIFY`. Transfers are [limited](limits.md#the-fleet).
       WEIGHT n: As in `FOLLOWER WEIGHT`.
       KEEPSECRETS: >-
-        The new check keeps all headers and the credentials of the most similar current check. It must not give any itself,
-        must have the same scheme, host, port and `CONNECT`, and must not add `INSECURE` or another `PIN`. For a further
-        check, write `AND KEEPSECRETS url`.
+        The new check keeps all secrets of the most similar current check. It must not give any itself,
+        must have the same scheme, host, port and `CONNECT`, and must not add `INSECURE` or another `PIN`. A URL with a
+        secret part must stay the same. For a further check, write `AND KEEPSECRETS url`.
       CHECK url …: As in `FOLLOWER CHECK`, including `OFF`. It must be the last option.
     reply: OK
     errors:
@@ -717,7 +721,8 @@ commands:
   FOLLOWER AWAY:
     sent by: users
     notes: >-
-      Every turn that overlaps the window is excused, except a turn that is already open. The window counts against
+      Every turn that overlaps the window is excused. A turn that is already open is excused only if its probes fail, or
+      its push reports a failure, inside the window. The window counts against
       `rewards.away_budget_s`, with the time between two turns as its minimum. The command is idempotent if `from` is an
       absolute time.
     arguments:
@@ -902,12 +907,12 @@ commands:
       A rejected claim can be sent again with the same id once the balance covers it. A follower that is banned or has
       left can still claim. `REWARD UNPAID` lists an accepted claim until `REWARD SETTLE` marks it as paid. After a
       [transfer](../guides/owners.md#transfer-a-service), the former owner's points must be paid first, and an admin's
-      claim of those points is listed for the former owner.
+      claim of those points is listed for the former owner. A new claim is refused while the pay plan has `basis: time`.
     reply: balance
     fields:
       balance: (integer) The balance after the claim
     errors:
-      OVERCLAIM: The amount exceeds the balance. The attempt costs `rewards.penalty` points.
+      OVERCLAIM: The amount exceeds the balance.
       NOFOLLOWER: *unknown
       ERR: >-
         The amount is not positive, or the id is invalid, was used for another amount or a former owner, or belongs to a
@@ -1845,6 +1850,7 @@ commands:
       database_lag:
       database_state:
       unmeasured:
+      checks_networks: (string) This node's `checks.networks`, separated by spaces
       excused_intervals:
       log_time_ms:
       log_time_held: (integer) 1 if log time continues from the last entry, because no majority of the clocks agrees with this node's clock, otherwise 0
@@ -2133,7 +2139,7 @@ commands:
     notes: This node has every member run `FLEET TEST`, and replies when all results have arrived or are overdue.
     arguments:
       name: The follower. With `CHECK`, it need not exist.
-      KEEPSECRETS: Adds the follower's stored headers and credentials to `CHECK`, as `FOLLOWER SET` does.
+      KEEPSECRETS: Adds the follower's stored secrets to `CHECK`, as `FOLLOWER SET` does.
     reply: "[map, ...]"
     fields:
       node: (integer) The member's id
@@ -2240,8 +2246,8 @@ errors:
     meaning: The follower's version is not in `rewards.follower_version`.
     retry: Yes, but it fails until you upgrade the follower.
   OVERCLAIM:
-    meaning: The claim exceeds the balance, and has cost `rewards.penalty` points.
-    retry: Yes, with the same id and amount, and no other rejected claim in between. Otherwise it costs another penalty.
+    meaning: The claim exceeds the balance.
+    retry: Yes, once the balance covers the amount.
   NOAUTH:
     meaning: The client has not authenticated, or its user has changed since it did. The command was not executed.
     retry: Yes, after authenticating.
@@ -2491,6 +2497,7 @@ collections:
       check.age:
       check.age.seconds: (int32)
       check.peers:
+      check.secret_url: (int32)
       check.also:
       weight: (int32 or int64) An int64 from 2^31 on
       away: (array) The maintenance windows, in order, including past windows that still count against the budget
@@ -2587,8 +2594,7 @@ collections:
   claims:
     for: each claim
     notes: >-
-      If a rejected claim is accepted later, the accepted claim replaces it. The penalty for the rejection stays in the
-      follower's `penalties`.
+      If a rejected claim is accepted later, the accepted claim replaces it.
     fields:
       _id: (object) The follower and the claim id, in this order
       _id.node: *follower

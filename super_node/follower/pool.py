@@ -94,6 +94,9 @@ class ReportingFollower:
         elif command[1] == "JOIN":
             self.refused = True
             log.error("%s: not admitted: %s", self.name, error)
+        elif error.startswith("NOPERM"):
+            self.refused = True
+            log.error("%s: cannot report: %s", self.name, error)
         else:
             self._ask_in(LATE_S)
             log.warning("%s: interval %s: %s", self.name, command[3], error)

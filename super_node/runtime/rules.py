@@ -159,6 +159,7 @@ class Rules(IntEnum):
     NO_REDIRECTS = 14  # REDIRECTS 0 is stored as STATUS 200-299, because a bare check follows redirects
     SECRET_URLS = 14  # {secret:…} marks a part of a check's URL as a secret
     FREE_OVERCLAIMS = 14  # a claim above the balance costs no penalty
+    UNPAID_POINTS = 14  # REWARD CLAIM is refused while the pay plan pays for time
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

@@ -74,6 +74,10 @@ def claim_points(
     if accepted is not None or is_reserved or claim_id in ledger.payouts:  # a payout's list never changes
         raise RefusedError(f"ERR claim-id '{claim_id}' belongs to a payout: take another")
     ledger.lineage.require_not_superseded()
+    if context.rules >= Rules.UNPAID_POINTS and ledger.plans.pays_for_time(context.at_ms):
+        raise RefusedError(
+            "ERR the pay plan pays for time, so a claim would be paid twice: wait for the period's payout"
+        )
 
     if context.rules < Rules.OWN_POINTS:
         owner = _claimant_before_own_points(ledger, context, follower)

@@ -64,7 +64,7 @@ def test_one_login_serves_all_followers_of_an_owner(net: LocalNetwork, run: Run,
 
 
 def test_only_a_self_reporting_follower_is_told_to_run_a_program(run: Run) -> None:
-    assert run("cli FOLLOWER CHECK checked tcp://127.0.0.1:9")[0] == 0
+    assert run("cli FOLLOWER CHECK checked tcp://localhost:9")[0] == 0
     assert "super-node follower" not in run("follower-access checked")[1]
     assert "super-node follower" in run("follower-access reporting")[1]
 

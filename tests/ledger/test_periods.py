@@ -30,6 +30,7 @@ from tests.ledger.periods_support import (
 )
 from tests.ledger.test_snapshot import restored
 from tests.support.examples import examples
+from tests.support.local_cluster import LocalCluster
 
 
 def figures(book: Driver, period: int, *fields: str) -> list[tuple[Any, ...]]:
@@ -464,3 +465,14 @@ def test_the_shares_add_up_and_no_point_is_claimed_twice(sequence: list[tuple[An
     assert tuple(total[name] for name in TIMES) == book.ledger.timesheet_of(follower).times
     assert total["points"] == follower.balance + follower.claimed
     assert restored(book).digest() == book.digest()
+
+
+def test_points_cannot_be_claimed_while_the_plan_pays_for_time() -> None:
+    cluster = LocalCluster()
+    cluster.begin_periods()
+    cluster.ok("FOLLOWER", "SET", "a", "ENROLL")
+    cluster.do("REWARD", "ADJUST", "a", 10, "gift", "gift")
+    assert cluster.do("REWARD", "CLAIM", "a", 4, "before") == 6
+    cluster.set_plan(pool="100")
+    assert "pays for time" in str(cluster.do("REWARD", "CLAIM", "a", 4, "after"))
+    assert cluster.do("REWARD", "CLAIM", "a", 4, "before") == 6

@@ -144,9 +144,9 @@ def test_rule_6_claims_are_paid_once(calm: Cluster) -> None:
     over = [refusal(calm, node, "REWARD", "CLAIM", "claimer", 10_000, "over") for node in calm.ids]
     assert len(set(over)) == 1 and over[0].startswith("OVERCLAIM ")
     for node in calm.ids:
-        assert calm.execute(node, "REWARD", "BALANCE", "claimer") == before - 1 - 5
+        assert calm.execute(node, "REWARD", "BALANCE", "claimer") == before - 1
         it = follower_info(calm, node, "claimer")
-        assert it["balance"] == it["earned"] - it["penalties"] - it["claimed"] == before - 6
+        assert it["balance"] == it["earned"] - it["penalties"] - it["claimed"] == before - 1
     assert refusal(calm, 1, "REWARD", "CLAIM", "nobody", 2, "x").startswith("NOFOLLOWER ")
 
 

@@ -31,6 +31,7 @@ class Book:
     claimed: int = 0
     paid_out: int = 0  # claimed by payouts
     refused_claims: int = 0
+    fined_claims: int = 0  # refused with a penalty, as older releases do
     claims: int = 0
     asks_again: bool = False  # for what was refused: MongoDB keeps the last answer to a claim alone
     leaves: bool = False  # it is away now and then by its own will
@@ -63,6 +64,6 @@ def check_book(book: Book, info: dict[str, Any], current: int, *, later: bool) -
         misses = sum(outcome == "missed" for outcome, _ in book.outcomes.values())
         if info["earned"] != REWARD * len(hits):
             wrong.append(f"earned {info['earned']} with {len(hits)} hits")
-        if info["penalties"] != PENALTY * (misses + book.refused_claims):
-            wrong.append(f"penalties {info['penalties']} for {misses} misses, {book.refused_claims} claims")
+        if info["penalties"] != PENALTY * (misses + book.fined_claims):
+            wrong.append(f"penalties {info['penalties']} for {misses} misses, {book.fined_claims} claims")
     return [f"follower {book.name}: {text}" for text in wrong]

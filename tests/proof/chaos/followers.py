@@ -119,18 +119,18 @@ class Follower(threading.Thread):
     def _claim(self) -> None:
         """Claim a little, under one id for however long it takes to get the reply.
 
-        The ledger remembers only the last rejected claim. Without ONCE, a copy that this client has given up
-        could arrive after the next claim, and would cost another penalty."""
+        Without ONCE, a rejected copy that this client has given up could arrive later, and be accepted."""
         self.book.claims += 1
         claim = ["REWARD", "CLAIM", self.name, CLAIM, f"{self.client.session}-{self.book.claims}"]
         reply = self._settle(["ONCE", self.client.session, self.book.claims, *claim])
         if code_of(reply) == "OVERCLAIM":
             self.book.refused_claims += 1
+            self.book.fined_claims += "penalty" in str(reply)
         elif reply is not None and not code_of(reply):
             self.book.claimed += CLAIM
             if (again := self._try(claim)) not in (None, reply):  # an accepted claim needs only its id
                 self._wrong(f"CLAIM answered {again} after {reply}")
-        elif reply is not None:
+        elif reply is not None and "pays for time" not in str(reply):
             self._wrong(f"CLAIM answered {reply}")
 
     def _settle(self, words: Sequence[str | int]) -> Any:

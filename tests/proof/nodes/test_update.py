@@ -77,6 +77,7 @@ class Insistent(Follower):
         reply = self._settle(["REWARD", "CLAIM", self.name, self.amount, claim_id])
         if code_of(reply) == "OVERCLAIM":
             self.book.refused_claims += not self.refusal
+            self.book.fined_claims += not self.refusal and "penalty" in str(reply)
             if str(reply) != (self.refusal or str(reply)):
                 self._wrong(f"{reply} after {self.refusal}")
             self.refusal = str(reply)

@@ -94,12 +94,14 @@ class Books:
     ) -> None:
         """An entry has carried out these commands, under this configuration."""
         last = len(self.opened)
+        rules_before = self.terms.rules
         self.roster.begin_entry(unclear=not self.exact and any(each[0] == b"~ONCE" for each in commands))
         for words in filter(None, (self.office.take(each, at_ms) for each in commands)):
             self.pieces += words[0] == b"~PIECE"
             if words[0] == b"~CLOSE":
                 self._close(machine, int(words[1]), no_quorum=words[3] == b"1")
-                self.verdicts.close(words, configuration.voters)
+                self.verdicts.close(words, configuration.voters, self.terms.rules)
+                self.verdicts.in_window = self.terms.probed_in_windows(int(words[1]), self.verdicts.delays)
             elif words[:2] == [b"FOLLOWER", b"REPORT"]:
                 self.reported.add((int(words[3]), words[2].decode()))
             if words[0] in (b"~CLOSE", b"~PIECE") and last in machine.ledger.intervals.closed:
@@ -140,7 +142,7 @@ class Books:
             if isinstance(row, Adjustment):
                 self.sums[row.node].adjusted += row.amount
             elif isinstance(row, Claim):
-                self._claim(index, row)
+                self._claim(index, row, rules_before)
         for each in touched:
             sums = self.sums[each.id]
             if Sums(each.earned, each.penalties, each.claimed, each.adjusted) != sums:
@@ -196,7 +198,7 @@ class Books:
                 violated(f"{name} has passed a probe at {at_ms} after its cooldown, and is still banned")
             cases["bans ended by a probe"] += is_back
 
-    def _claim(self, index: int, claim: Claim) -> None:
+    def _claim(self, index: int, claim: Claim, rules_before: int) -> None:
         key = (claim.node, claim.id)
         if key in self.paid:
             violated(f"claim {key} is paid at {self.claims[key]} and answered again at {index}")
@@ -208,7 +210,11 @@ class Books:
             self.paid.add(key)
             sums.claimed += claim.amount
         else:
-            sums.penalties += self.policy.penalty
+            # The entry may have raised the rules before or after the claim.
+            fines = {self.policy.penalty if rules < 14 else 0 for rules in (rules_before, self.terms.rules)}
+            if claim.penalty not in fines:
+                violated(f"claim {key} costs {claim.penalty} at {index}")
+            sums.penalties += claim.penalty
 
     def _open(self, index: int, machine: Machine, number: int) -> None:
         if number in self.opened:

@@ -85,6 +85,26 @@ class Agreements:
         """Whether the nodes probe or ping the follower."""
         return name.startswith("node-") or (name in self.latest and self.latest[name].url is not None)
 
+    def spans_of(self, name: str, opened: Opened) -> tuple[Span, ...]:
+        """Return the windows that count in a turn. Before version 14, a follower's own had to precede it."""
+        if self.rules >= 14:
+            opened = replace(opened, terms=self.latest)
+        return opened.spans_of(name, self.windows.values())
+
+    def probed_in_windows(self, number: int, delays: dict[str, list[int]]) -> set[str]:
+        """Return the services whose probes ran in a window, and so cannot fail their turn."""
+        opened = self.opened.get(number)
+        if self.rules < 14 or opened is None:
+            return set()
+
+        names = set()
+        for name, delays_ms in delays.items():
+            begin = opened.span[0] + min(delays_ms)
+            end = opened.span[0] + max(delays_ms) + 1
+            if Agreed(away=self.spans_of(name, opened)).touching(begin, end):
+                names.add(name)
+        return names
+
     def take(self, words: list[bytes], at_ms: int) -> None:
         """A command is carried out."""
         if words[0] == b"~RULES":

@@ -131,7 +131,7 @@ class Times:
     def _measured(self, name: str, told: str, begin: int, up: int, down: int, rest: int) -> str | None:
         """A turn decides all time since the last count, except for maintenance and gaps."""
         end, opened = self.closed_at[-1], self.terms.opened[len(self.closed_at)]
-        windows = opened.spans_of(name, self.terms.windows.values())
+        windows = self.terms.spans_of(name, opened)
         if rest < covered(windows, begin, end):
             violated(f"{told}, but it was in maintenance in {windows}")
         wanted = end - begin - covered([*self.gaps, *windows], begin, end)

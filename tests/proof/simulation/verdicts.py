@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 import msgspec
 
 from super_node.ledger.measurement.findings import FINDING, NOT_MOVED, REFERENCE_ANSWERED, FindingCode
+from super_node.runtime.rules import NEWEST
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.terms import Opened
 
@@ -71,10 +72,17 @@ class Verdicts:
     dark: dict[int, bool] = field(default_factory=dict)
     passed: set[str] = field(default_factory=set)
     answered: set[str] = field(default_factory=set)
+    delays: dict[str, list[int]] = field(
+        default_factory=dict
+    )  # of each service's probes in the newest ~CLOSE
+    incomplete: set[str] = field(default_factory=set)  # half of the nodes or more have skipped a check
+    in_window: set[str] = field(default_factory=set)  # probed in a window that came too late to prevent it
 
-    def close(self, command: list[bytes], voters: tuple[int, ...]) -> None:
+    def close(self, command: list[bytes], voters: tuple[int, ...], rules: int = NEWEST) -> None:
         """A ~CLOSE has of each voter only what that has found in this very interval."""
         number, self.leader, self.words = int(command[1]), int(command[2]), {}
+        self.delays = {}
+        self.incomplete = set()
         if command[-2] != b"FOUND":
             return
         names, by_node = msgspec.msgpack.decode(command[-1])
@@ -90,11 +98,16 @@ class Verdicts:
                     if code == FindingCode.PONG and (node, int(name[5:])) not in self.ponged:
                         violated(f"interval {number} has a pong of {name}, which {node} has not heard in it")
                 elif code != FindingCode.NOTHING:
+                    self.delays.setdefault(name, []).append(FINDING.unpack(finding)[2])
                     tests[node] += [code] * (finding[0] not in _NOT_DIALED)
                     if code in UNHEARD and FINDING.unpack(finding)[1] == REFERENCE_ANSWERED:
                         online.add(node)
                     if finding not in self.found[number, node, name]:
                         violated(f"interval {number} has a finding of {name} that {node} has not made in it")
+        for place, name in enumerate(names):
+            codes = [packed[place * FINDING.size] for packed in by_node.values()]
+            if rules >= 14 and 2 * codes.count(FindingCode.PARTLY_PASSED) >= len(codes):
+                self.incomplete.add(name)
         self.unreaching = {node for node, its in tests.items() if len(its) > 1 and UNHEARD.issuperset(its)}
         self.unreaching -= online
         self.reaching = online | {node for node, its in tests.items() if _ANSWERS.intersection(its)}
@@ -109,6 +122,9 @@ class Verdicts:
                 self.cases["turns in a maintenance"] += 1
                 if outcome != "excused":
                     violated(f"{turn} in a maintenance")
+            elif name in self.incomplete or (name in self.in_window and outcome != "hit"):
+                if outcome != "excused":
+                    violated(f"{turn}, though a check was skipped, or its probes ran in a maintenance")
             elif url := opened.tested(name):
                 if name not in self.words:
                     violated(f"{turn}, and no node was asked")
@@ -135,6 +151,9 @@ class Verdicts:
             if opened.away(name):
                 if health != "unmeasured":
                     violated(f"{turn}, though a maintenance kept the nodes from probing")
+            elif name in self.incomplete or (name in self.in_window and health != "up"):
+                if health != "unmeasured":
+                    violated(f"{turn}, though a check was skipped, or its probes ran in a maintenance")
             elif url := opened.tested(name):
                 words = self.words[name]
                 if not self._is_hidden(turn, health, name):

@@ -248,7 +248,7 @@ MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY FIND {too_man
 PERIOD GAPS / PERIOD BEFORE 2026-01 / PERIOD BEFORE 1999-01 / REWARD BEFORE o / MONEY TOKEN p a
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "ws", "set", "pin", "gone", "banned", "spammer", "old")
-PLAN = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)
+PLAN = Plan(currency="EUR", decimals=0, pool="9", basis="points", min_measured_percent=0)
 ACCOUNT = "a@example.org"
 SET_PLAN = f"PLAN SET 2026-01 {as_json(PlanFile(plan=as_json(PLAN)))}"
 # These need a membership change, a fault or a users file, which the scenario does not have.

@@ -85,9 +85,8 @@ class UnmeasuredServices(msgspec.Struct, frozen=True):
     def problem(self) -> str:
         """Return how many services cannot be measured, and why."""
         why, _ = explain_unmeasured(self.cause)
-        if self.is_partial:
-            why = f"for one of their checks, {why}"
-        return f"{self.services:,} of {counted(self.probed, 'service')} cannot be measured: {why}"
+        measured = "fully measured" if self.is_partial else "measured"
+        return f"{self.services:,} of {counted(self.probed, 'service')} cannot be {measured}: {why}"
 
     def sentence(self) -> str:
         """Return the problem and its fix."""

@@ -112,6 +112,7 @@ def everything(cluster: LocalCluster) -> None:
     for change in (correct, withdraw, pay_bonus, move):
         change(cluster)
     cluster.ok("NODE", "SITE", 1, "Bern")
+    cluster.set_plan(basis="points", pool="100")  # a plan that pays for time refuses claims
     cluster.ok("REWARD", "CLAIM", "always", 10, "later-5")
 
 

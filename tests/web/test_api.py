@@ -117,7 +117,7 @@ def test_a_checked_follower_is_as_described(node: RaftNode) -> None:
     """Its service is this node's own HTTP port, which checks.networks does not allow."""
     import schemathesis  # here, because it is slow to import, and every worker collects this file
 
-    url = f"http://127.0.0.1:{node.member.http_port}/health/live"
+    url = f"http://localhost:{node.member.http_port}/health/live"
     through(
         node,
         ("FOLLOWER", "CHECK", "web", f"{url}?token=hunter2", "WITHIN", "50"),

@@ -15,7 +15,6 @@ from playwright.sync_api import Page
 
 from super_node.ledger.enrollment import audit
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.measurement.unmeasured import Unmeasured
 from super_node.ledger.money import doubts
 from super_node.ledger.money.journal_kinds import JournalEntryKind
 from super_node.ledger.state import Context
@@ -137,12 +136,6 @@ def stop_for_two_hours(desk: Desk) -> None:
     desk.club.machine.ledger.timeline.add_gap(desk.club.now_ms - 7_200_000, desk.club.now_ms + 1)
 
 
-def skip_checks(desk: Desk) -> None:
-    desk.club.machine.ledger.notices.unmeasured["partly_forbidden"] = Unmeasured(
-        turns=3, services=1, probed=2
-    )
-
-
 def restore_with_doubt(desk: Desk) -> None:
     machine = desk.club.machine
     context = Context(machine.applied_index, 1, desk.club.now_ms, NEWEST)
@@ -228,7 +221,6 @@ BEFORE_THE_PAYOUT: Causes = {
     ),
     ConcernCode.NO_BUDGET: ("s-1, s-2", [plan(pool=None, budgets={"gold": {"pool": "9"}}), day()]),
     ConcernCode.NO_OWNER: ("(carried|owed): s-3", ["FOLLOWER SET s-3 ENROLL", day()]),
-    ConcernCode.SKIPPED_CHECKS: ("1 of 2 services", [day(), skip_checks]),
     ConcernCode.PROPOSED_ACCOUNT: (f"{NEW_IBAN}.*moved", [day(), PROPOSAL]),
     ConcernCode.DISPUTE: (f"{BOB}.*uplink", [day(s_2=2), DISPUTE, SEND, day()]),
     ConcernCode.PROPOSED_URL: (

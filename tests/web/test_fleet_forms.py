@@ -139,10 +139,21 @@ def test_a_stale_form_changes_only_what_it_touched(olga: Operator) -> None:
     assert (roof.weight, roof.group, roof.check.within_ms, roof.check.redirects) == (7, "west", 900, 1)
 
 
-def test_a_form_warns_when_fresh_spans_groups(olga: Operator) -> None:
-    assert "AGE" in olga.send(ROOF, "Save", fresh="h 5").text
-    assert "(none), 'north'" in olga.send("/services/barn/edit", "Save", fresh="$.h 5").text
-    olga.send(olga.preview("name,fresh\nroof,\nbarn,", overwrite_all="y"), "Apply")
+def test_a_form_refuses_fresh_without_peers(olga: Operator) -> None:
+    assert "requires PEERS" in olga.send(ROOF, "Save", fresh="h 5").text
+    assert olga.service("roof").check.fresh is None
+    assert "AGE" in olga.send(ROOF, "Save", fresh="h 5", peers="mainnet").text
+    olga.send(olga.preview("name,fresh,peers\nroof,,", overwrite_all="y"), "Apply")
+
+
+def test_a_form_hides_and_keeps_a_secret_part_of_a_url(olga: Operator) -> None:
+    page = olga.send("/services/new", "Save", name="rpc", url="http://127.0.0.1:9/v2/{secret:hunter2}")
+    digest = olga.service("rpc").secrets
+    assert "hunter2" not in page.text + olga.send("/services/rpc/edit", "Save", within="900").text
+    service = olga.service("rpc")
+    assert (service.url, service.check.within_ms) == ("http://127.0.0.1:9/v2/__secret__", 900)
+    assert service.secrets == digest is not None
+    olga.send("/services/rpc/edit", "Retire the service")
 
 
 def test_an_owner_is_edited(olga: Operator) -> None:

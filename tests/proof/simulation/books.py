@@ -62,6 +62,7 @@ class Books:
     acknowledged: set[Turn] = field(default_factory=set)
     bans: int = 0
     pieces: int = 0
+    rules_before: int = 1  # the version before the newest entry
     excused: dict[int, bool] = field(default_factory=dict)  # by interval, as its ~CLOSE has it
     reported: set[Turn] = field(default_factory=set)
     judging: dict[str, tuple[str, int]] = field(default_factory=dict)
@@ -94,7 +95,7 @@ class Books:
     ) -> None:
         """An entry has carried out these commands, under this configuration."""
         last = len(self.opened)
-        rules_before = self.terms.rules
+        self.rules_before = self.terms.rules
         self.roster.begin_entry(unclear=not self.exact and any(each[0] == b"~ONCE" for each in commands))
         for words in filter(None, (self.office.take(each, at_ms) for each in commands)):
             self.pieces += words[0] == b"~PIECE"
@@ -142,7 +143,7 @@ class Books:
             if isinstance(row, Adjustment):
                 self.sums[row.node].adjusted += row.amount
             elif isinstance(row, Claim):
-                self._claim(index, row, rules_before)
+                self._claim(index, row)
         for each in touched:
             sums = self.sums[each.id]
             if Sums(each.earned, each.penalties, each.claimed, each.adjusted) != sums:
@@ -198,7 +199,7 @@ class Books:
                 violated(f"{name} has passed a probe at {at_ms} after its cooldown, and is still banned")
             cases["bans ended by a probe"] += is_back
 
-    def _claim(self, index: int, claim: Claim, rules_before: int) -> None:
+    def _claim(self, index: int, claim: Claim) -> None:
         key = (claim.node, claim.id)
         if key in self.paid:
             violated(f"claim {key} is paid at {self.claims[key]} and answered again at {index}")
@@ -211,7 +212,9 @@ class Books:
             sums.claimed += claim.amount
         else:
             # The entry may have raised the rules before or after the claim.
-            fines = {self.policy.penalty if rules < 14 else 0 for rules in (rules_before, self.terms.rules)}
+            fines = {
+                self.policy.penalty if rules < 14 else 0 for rules in (self.rules_before, self.terms.rules)
+            }
             if claim.penalty not in fines:
                 violated(f"claim {key} costs {claim.penalty} at {index}")
             sums.penalties += claim.penalty

@@ -97,7 +97,7 @@ REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1 / REWARD PAYO
 """
 REWARDS = {"interval_ms": 1000, "penalty": 1, "max_spam": 2, "ban_threshold": 4, "ban_cooldown_s": 1}
 PAGES = "/ /cluster /status /health/live /health/ready /metrics /f/w /o/o /public /api/v1/followers/t"
-PLAN = {"currency": "EUR", "pool": 100, "basis": "points"}  # a plan that pays for time refuses claims
+PLAN = {"currency": "EUR", "pool": 0}  # a plan that pays anything forbids a payout of points
 SUBCOMMANDS = {
     "fleet": "apply export list test excuse window push correct withdraw",
     "money": "balances payments entries adjust move undo confirm return reopen reconcile",

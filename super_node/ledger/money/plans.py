@@ -85,6 +85,15 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
             budgets[budget.group] = budget
         return budgets
 
+    @property
+    def pays_anything(self) -> bool:
+        """Whether any budget has neither a pool of 0 nor a rate of 0."""
+        for budget in self.by_group().values():
+            amounts = [amount for amount in (budget.pool, budget.rate) if amount is not None]
+            if all(amount.strip("0.") for amount in amounts):
+                return True
+        return False
+
 
 def read_plan(text: str) -> Plan | None:
     """Return the plan in a JSON text; None if it is no plan."""

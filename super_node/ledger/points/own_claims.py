@@ -16,6 +16,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.tenure_spans import Tenure
 from super_node.ledger.handlers import WithLedger, handler
+from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.balances import RESERVED_SUFFIXES, make_claim
 from super_node.ledger.points.claims import Claim, ClaimState, OwnClaim, PaidClaim, PayoutClaim
 from super_node.ledger.points.former_owners import claimant, is_admin
@@ -74,10 +75,8 @@ def claim_points(
     if accepted is not None or is_reserved or claim_id in ledger.payouts:  # a payout's list never changes
         raise RefusedError(f"ERR claim-id '{claim_id}' belongs to a payout: take another")
     ledger.lineage.require_not_superseded()
-    if context.rules >= Rules.UNPAID_POINTS and ledger.plans.pays_for_time(context.at_ms):
-        raise RefusedError(
-            "ERR the pay plan pays for time, so a claim would be paid twice: wait for the period's payout"
-        )
+    if context.rules >= Rules.UNPAID_POINTS:
+        _require_no_pay_for_time(ledger, context)
 
     if context.rules < Rules.OWN_POINTS:
         owner = _claimant_before_own_points(ledger, context, follower)
@@ -85,6 +84,15 @@ def claim_points(
         owner = claimant(ledger, context, follower, amount)
     claim = make_claim(ledger, context, follower, claim_id, amount, penalty, owed_to=owner)
     return claim.answer(context.rules)
+
+
+def _require_no_pay_for_time(ledger: Ledger, context: Context) -> None:
+    change = ledger.plans.at(context.at_ms)
+    plan = read_plan(change.plan) if change else None
+    if plan is not None and plan.basis == "time" and plan.pays_anything:
+        raise RefusedError(
+            "ERR the pay plan pays for time, so a claim would be paid twice: wait for the period's payout"
+        )
 
 
 def _claimant_before_own_points(ledger: Ledger, context: Context, follower: Follower) -> str | None:

@@ -188,10 +188,10 @@ FOLLOWER JOIN spammer 1.0 / FOLLOWER REPORT spammer 999999 a / FOLLOWER PARDON s
 FOLLOWER JOIN banned 1.0 / FOLLOWER REPORT banned 999999 a / FOLLOWER JOIN gone 1.0 / FOLLOWER LEAVE gone
 FOLLOWER CHECK web {url} STATUS 418 TEXT a WITHIN 100 / FOLLOWER WEIGHT web 2 / FOLLOWER PARDON web reason
 FOLLOWER CHECK tls https://127.0.0.1:{port} CERT 1 / FOLLOWER CHECK no OFF / FOLLOWER PARDON quiet reason
-FOLLOWER CHECK rpc {url} BODY a HEADER a b JSON a == 1 FRESH a 1 REDIRECTS 1 / FOLLOWER INFO rpc
+FOLLOWER CHECK rpc {url} BODY a HEADER a b JSON a == 1 FRESH a 1 PEERS b REDIRECTS 1 / FOLLOWER INFO rpc
 FOLLOWER CHECK ws wss://a CONNECT 127.0.0.1:{port} SEND a SEND b TEXT a TEXT b INSECURE AGE a 1 AND {url}
 FOLLOWER CHECK set {url} STATUS 2xx JSON a == 1 JSON b == 1 FRESH a 1 PEERS a / FOLLOWER INFO set
-FOLLOWER CHECK pin tls://127.0.0.1:{port} PIN AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=
+FOLLOWER CHECK pin tls://{{secret:127.0.0.1}}:{port} PIN AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=
 FOLLOWER INFO ws / FOLLOWER INFO pin
 FOLLOWER JOIN old 1.0 / FOLLOWER INFO old / FOLLOWER RETIRE old / FOLLOWER RETIRE no
 FOLLOWER AWAY w +3600 60 a / FOLLOWER AWAY gone now 1 a
@@ -247,7 +247,7 @@ MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY FIND {too_man
 PERIOD GAPS / PERIOD BEFORE 2026-01 / PERIOD BEFORE 1999-01 / REWARD BEFORE o / MONEY TOKEN p a
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "ws", "set", "pin", "gone", "banned", "spammer", "old")
-PLAN = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)
+PLAN = Plan(currency="EUR", decimals=0, pool="9", basis="points", min_measured_percent=0)
 ACCOUNT = "a@example.org"
 SET_PLAN = f"PLAN SET 2026-01 {as_json(PlanFile(plan=as_json(PLAN)))}"
 # These need a membership change, a fault or a users file, which the scenario does not have.

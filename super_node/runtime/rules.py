@@ -165,6 +165,13 @@ class Rules(IntEnum):
     APPROVERS_ADDRESS = 14  # a user with the maker's email address does not count as a second person
     CHAINLESS_ACCOUNTS = 14  # the prefix eth: is rejected like that of any other chain
 
+    LATE_WINDOWS = 14  # a maintenance window counts at once, also in a turn that is open
+    WHOLE_CHECKS = 14  # a service is up only if a majority of the nodes could run all of its checks
+    NO_REDIRECTS = 14  # REDIRECTS 0 is stored as STATUS 200-299, because a bare check follows redirects
+    SECRET_URLS = 14  # {secret:…} marks a part of a check's URL as a secret
+    FREE_OVERCLAIMS = 14  # a claim above the balance costs no penalty
+    UNPAID_POINTS = 14  # REWARD CLAIM is refused while the pay plan pays for time
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

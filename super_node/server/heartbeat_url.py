@@ -13,7 +13,6 @@ import time
 import urllib.request
 from urllib.error import HTTPError
 
-from super_node.ledger.measurement.unmeasured import PARTLY
 from super_node.ledger.notification.leases import Lease
 from super_node.ledger.state import Ledger
 from super_node.operations.sender import can_send_mail
@@ -100,11 +99,8 @@ def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
         return False
 
     # `unmeasured` has, for each cause, how many services the nodes could not measure. Ignore the causes that
-    # have not lasted long, and those that leave a service partly measured.
-    lasting = []
-    for cause, unmeasured in ledger.notices.unmeasured.copy().items():
-        if unmeasured.is_lasting and not cause.startswith(PARTLY):
-            lasting.append(unmeasured)
+    # have not lasted long.
+    lasting = [cause for cause in ledger.notices.unmeasured.copy().values() if cause.is_lasting]
     if not lasting:
         return True
 

@@ -6066,6 +6066,7 @@ state in a snapshot 16:
   - insecure bool
   - age tuple[str, int] | None
   - peers str | None
+  - secret_url str | None
   - secrets_index int
   - secrets_lost bool
   - also tuple[Endpoint, ...]
@@ -6162,6 +6163,7 @@ state in a snapshot 16:
   - findings Findings
   - cut_off list[int]
   - banned dict[str, int]
+  - excuses dict[str, str]
   Edit:
     field: str
     user: str
@@ -6190,6 +6192,7 @@ state in a snapshot 16:
   - insecure bool
   - age tuple[str, int] | None
   - peers str | None
+  - secret_url str | None
   Entry:
   - kind str
   - owner str

@@ -16,6 +16,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.tenure_spans import Tenure
 from super_node.ledger.handlers import WithLedger, handler
+from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.balances import RESERVED_SUFFIXES, make_claim
 from super_node.ledger.points.claims import Claim, ClaimState, OwnClaim, PaidClaim, PayoutClaim
 from super_node.ledger.points.former_owners import claimant, is_admin
@@ -49,35 +50,49 @@ ClaimId = Annotated[str, arguments.claim_id]
 def claim_points(
     ledger: Ledger, context: Context, follower_id: FollowerId, amount: ClaimAmount, claim_id: ClaimId
 ) -> Reply:
-    """A claim above the balance returns OVERCLAIM, and costs one penalty. A follower that has left or is
-    banned may still claim what it has earned.
+    """A claim above the balance returns OVERCLAIM. A follower that has left or is banned may still claim
+    what it has earned.
 
     The retry of an accepted claim always returns the first reply. The retry of a refused claim does so until
     the balance covers it, or the follower makes another claim."""
     penalty = ledger.policy_in_force().penalty
+    if context.rules >= Rules.FREE_OVERCLAIMS:
+        penalty = 0
     follower = ledger.known(follower_id)
 
     accepted = ledger.claims.find(follower_id, claim_id)
     if accepted is not None and not isinstance(accepted, PayoutClaim):
         _check_retry(ledger, context, accepted, amount)
-        return accepted.answer()
+        return accepted.answer(context.rules)
 
     refused = ledger.refused_claims.get(follower_id)
     if refused is not None and refused.id == claim_id and refused.amount == amount:
         may_retry = amount <= follower.balance and context.rules >= Rules.CLAIM_RETRY
         if not may_retry:
-            return refused.answer()
+            return refused.answer(context.rules)
 
     is_reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(RESERVED_SUFFIXES)
     if accepted is not None or is_reserved or claim_id in ledger.payouts:  # a payout's list never changes
         raise RefusedError(f"ERR claim-id '{claim_id}' belongs to a payout: take another")
     ledger.lineage.require_not_superseded()
+    if context.rules >= Rules.UNPAID_POINTS:
+        _require_no_pay_for_time(ledger, context)
 
     if context.rules < Rules.OWN_POINTS:
         owner = _claimant_before_own_points(ledger, context, follower)
     else:
         owner = claimant(ledger, context, follower, amount)
-    return make_claim(ledger, context, follower, claim_id, amount, penalty, owed_to=owner).answer()
+    claim = make_claim(ledger, context, follower, claim_id, amount, penalty, owed_to=owner)
+    return claim.answer(context.rules)
+
+
+def _require_no_pay_for_time(ledger: Ledger, context: Context) -> None:
+    change = ledger.plans.at(context.at_ms)
+    plan = read_plan(change.plan) if change else None
+    if plan is not None and plan.basis == "time" and plan.pays_anything:
+        raise RefusedError(
+            "ERR the pay plan pays for time, so a claim would be paid twice: wait for the period's payout"
+        )
 
 
 def _claimant_before_own_points(ledger: Ledger, context: Context, follower: Follower) -> str | None:

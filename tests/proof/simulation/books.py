@@ -62,6 +62,7 @@ class Books:
     acknowledged: set[Turn] = field(default_factory=set)
     bans: int = 0
     pieces: int = 0
+    rules_before: int = 1  # the version before the newest entry
     excused: dict[int, bool] = field(default_factory=dict)  # by interval, as its ~CLOSE has it
     reported: set[Turn] = field(default_factory=set)
     judging: dict[str, tuple[str, int]] = field(default_factory=dict)
@@ -94,12 +95,14 @@ class Books:
     ) -> None:
         """An entry has carried out these commands, under this configuration."""
         last = len(self.opened)
+        self.rules_before = self.terms.rules
         self.roster.begin_entry(unclear=not self.exact and any(each[0] == b"~ONCE" for each in commands))
         for words in filter(None, (self.office.take(each, at_ms) for each in commands)):
             self.pieces += words[0] == b"~PIECE"
             if words[0] == b"~CLOSE":
                 self._close(machine, int(words[1]), no_quorum=words[3] == b"1")
-                self.verdicts.close(words, configuration.voters)
+                self.verdicts.close(words, configuration.voters, self.terms.rules)
+                self.verdicts.in_window = self.terms.probed_in_windows(int(words[1]), self.verdicts.delays)
             elif words[:2] == [b"FOLLOWER", b"REPORT"]:
                 self.reported.add((int(words[3]), words[2].decode()))
             if words[0] in (b"~CLOSE", b"~PIECE") and last in machine.ledger.intervals.closed:
@@ -208,7 +211,13 @@ class Books:
             self.paid.add(key)
             sums.claimed += claim.amount
         else:
-            sums.penalties += self.policy.penalty
+            # The entry may have raised the rules before or after the claim.
+            fines = {
+                self.policy.penalty if rules < 14 else 0 for rules in (self.rules_before, self.terms.rules)
+            }
+            if claim.penalty not in fines:
+                violated(f"claim {key} costs {claim.penalty} at {index}")
+            sums.penalties += claim.penalty
 
     def _open(self, index: int, machine: Machine, number: int) -> None:
         if number in self.opened:

@@ -1931,7 +1931,7 @@ commands:
     notes: >-
       Downtime from `from` to `until` becomes maintenance. Points do not change. One call handles a part of the followers,
       so send the same command again until `done` equals `total`. Without an option, the correction is for all followers
-      except the cluster's own nodes.
+      except the cluster's own nodes. `GROUP` covers each follower for the time in which it was in that group.
     arguments:
       from: A past time. An offset such as `-2h` counts from the first call.
       until: A later time that is not in the future.
@@ -1947,7 +1947,7 @@ commands:
       incomplete: (integer) How many followers may have more downtime in the window, in outages that the ledger no longer keeps
     errors:
       NOFOLLOWER: *unknown
-      ERR: An argument is invalid, no follower is in the group, or the id was used for another correction.
+      ERR: An argument is invalid, the group has no follower now or had none at that time, or the id was used for another correction.
   FLEET CORRECT:
     sent by: users
     notes: >-
@@ -1964,7 +1964,9 @@ commands:
     reply: OK
     errors:
       NOFOLLOWER: *unknown
-      ERR: An argument is invalid, a period has a payout or cannot be divided at that time, or the id was used for another correction.
+      ERR: >-
+        An argument is invalid, a period has a payout or cannot be divided at that time, or the id was used for another correction.
+        A wrong first owner would keep earlier unpaid time, or the follower would gain or lose a group's excuse.
   FLEET WITHDRAW:
     sent by: users
     notes: >-
@@ -1976,7 +1978,7 @@ commands:
     reply: OK
     errors:
       NOFOLLOWER: *unknown
-      ERR: The id is unknown, a payout includes all of it, or a later correction builds on it.
+      ERR: The id is unknown, a payout includes all of it, or a later correction or a group's excuse builds on it.
   FLEET REVERT:
     sent by: program
     notes: >-

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Annotated, Any
 
 from super_node.ledger.enrollment.audit import AuditEntry
@@ -150,6 +151,8 @@ def rebuild_derived(ledger: Ledger) -> None:
     ledger.terms.rebuild_derived()
     ledger.pushes.rebuild_derived()
     ledger.requests.rebuild_derived()
+    ledger.audit_trail.rebuild_derived()
+    ledger.account_uses = Counter(owner.account.lower() for owner in ledger.owners.values())
     ledger.erased_index = max((owner.erased_index for owner in ledger.owners.values()), default=0)
     ledger.own_claims.rebuild_derived(ledger.claims.own.values())
     ledger.periods.rebuild_derived()

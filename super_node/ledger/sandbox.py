@@ -42,6 +42,15 @@ def _payees(ledger: Ledger, names: Sequence[str]) -> set[str]:
 class _UnrecordedLedger(Ledger):
     """Skips the history, on which no amount depends."""
 
+    def __init__(self, real: Ledger) -> None:
+        super().__init__()
+        self._real = real
+
+    @property
+    def real(self) -> Ledger:
+        """The ledger of which this is a copy, only for reading."""
+        return self._real
+
     def audit(self, *_change: object, **_subject: object) -> None:
         """Record nothing."""
 
@@ -54,7 +63,7 @@ class Sandbox:
 
     def __init__(self, real: Ledger, names: Sequence[str]) -> None:
         self._real = real
-        ledger = _UnrecordedLedger()
+        ledger = _UnrecordedLedger(real)
         self.ledger: Ledger = ledger
 
         # Shared
@@ -71,6 +80,7 @@ class Sandbox:
 
         # Copied
         ledger.owners = cast("dict[str, Owner]", ChainMap({}, real.owners))  # writes go to the first dict
+        ledger.account_uses = cast("dict[str, int]", ChainMap({}, real.account_uses))
         ledger.terms = real.terms.copy_for(names)
         ledger.books = real.books.copy_for(_payees(real, names))
         ledger.periods = real.periods.copy()

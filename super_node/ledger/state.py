@@ -106,6 +106,7 @@ class Ledger:
         self.followers = Followers()
         self.terms = AllTerms()
         self.owners: dict[str, Owner] = {}  # by id, for ever
+        self.account_uses: dict[str, int] = {}  # derived: the number of owners by account, in lower case
         self.erased_index = 0  # derived: the highest of the owners
         self.requests = OwnerRequests()
         self.logins = Logins()
@@ -200,7 +201,24 @@ class Ledger:
         """Whether there has never been a plan or a service, so that nothing refers to a period's name."""
         return not self.plans.changes and all(follower.kind == MEMBER for follower in self.followers.in_order)
 
+    @property
+    def real(self) -> Ledger:
+        """The ledger with all followers and their history. It is another ledger only in a sandbox."""
+        return self
+
     # --- Records ---
+
+    def put_owner(self, owner: Owner) -> None:
+        """Store a new, changed or restored owner."""
+        if before := self.owners.get(owner.id):
+            old_account = before.account.lower()
+            self.account_uses[old_account] -= 1
+            if not self.account_uses[old_account]:
+                del self.account_uses[old_account]
+
+        account = owner.account.lower()
+        self.account_uses[account] = self.account_uses.get(account, 0) + 1
+        self.owners[owner.id] = owner
 
     def audit(
         self,

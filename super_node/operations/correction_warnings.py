@@ -1,4 +1,4 @@
-"""Names what a correction overrides, and refuses one that leaves pay with a wrong first owner.
+"""Names what a correction overrides.
 
 `entries` is always the audit trail since the correction's start, oldest first.
 """
@@ -11,14 +11,11 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.correction_replies import audited_corrections
 from super_node.ledger.money.corrections import CorrectedValues
-from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.service_changes import corrected_value, first_batch, old_and_new
 from super_node.operations.service_history import term_change
-from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.wording import moment_label, owner_label, period_label, service_label
+from super_node.runtime.wording import moment_label, owner_label, service_label
 
 _MAX_SHOWN = 10  # in a sentence
 
@@ -109,53 +106,3 @@ def new_first_owners(roster: Roster, values: ValuesByService) -> Iterator[str]:
     if names := [service.name for service in with_new_owner if not service.owner]:
         text = "whatever the start, the new owner gets all pay from the time without an owner"
         yield f"{text}: {abridged(names)}"
-
-
-def require_whole_first_tenure(
-    cluster: Asker,
-    entries: Sequence[ListedAuditEntry],
-    values: ValuesByService,
-    span: Span,
-    unpaid: Sequence[ListedPeriod],
-) -> None:
-    """Raise ClusterError if a correction replaces a first owner, who would keep the earlier unpaid time.
-
-    unpaid: newest first."""
-    first_period = _earliest_correctable(unpaid, span[0])
-    if first_period is None or first_period.begins_at >= span[0]:
-        return
-
-    added = set()
-    services = []
-    for entry in entries:
-        if entry.follower not in values or not span[0] <= entry.at < span[1]:
-            continue
-        if entry.action == AuditAction.ADD:
-            added.add(entry.follower)
-        if entry.action == AuditAction.OWNER and not entry.old and entry.follower not in added:
-            right_owner = values[entry.follower or ""].owner
-            if right_owner and right_owner != entry.new:
-                services.append(entry.follower or "")
-
-    services = [service for service in services if not _had_gap(cluster, service)]
-    if services:
-        raise ClusterError(
-            f"the wrong first owner would keep the pay from before {moment_label(span[0])}, when these "
-            f"services had no owner: {abridged(services, service_label)}. Correct "
-            f"{period_label(first_period.name)} from its start, and onward"
-        )
-
-
-def _had_gap(cluster: Asker, service: str) -> bool:
-    """Whether a service was without an owner between two owners. The pay for that time follows by itself."""
-    return any(not former.owner for former in LedgerClient(cluster).follower.info(service).former_owners)
-
-
-def _earliest_correctable(unpaid: Sequence[ListedPeriod], at_ms: int) -> ListedPeriod | None:
-    """Return the oldest period from which a correction reaches a moment. It cannot pass a payout."""
-    earliest = None
-    for period in unpaid:
-        if period.begins_at <= at_ms <= period.until:
-            earliest = period
-            at_ms = period.begins_at
-    return earliest

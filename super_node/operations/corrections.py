@@ -20,11 +20,11 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import correct_command, excuse_command
 from super_node.ledger_client.section import CommandWords
-from super_node.operations.correction_warnings import new_first_owners, overridden, require_whole_first_tenure
+from super_node.operations.correction_warnings import new_first_owners, overridden
 from super_node.operations.effects import Preview, for_programs
 from super_node.operations.fleet.forecast import later_periods, with_expected
 from super_node.operations.fleet.maintenance import services_of
-from super_node.operations.fleet.regrouping import changed_members, lost_maintenance, mismatched_excuses
+from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
@@ -164,10 +164,7 @@ def preview_backdated(
     outlook = preview_commands(cluster, roster, commands, None, progress)
 
     entries, _ = read_audit(cluster, span[0])
-    require_whole_first_tenure(cluster, entries, values, span, unpaid_periods(cluster))
-    groups = {service: corrected.group for service, corrected in values.items()}
     warnings = list(overridden(entries, values, span, has_start=correction.begin > 0))
-    warnings += mismatched_excuses(entries, groups, span)
     free_in_steps(entries)
     return Outlook(outlook.previews, warnings + outlook.warnings)
 
@@ -203,12 +200,13 @@ def preview_excuse(
     """Return who gains and loses by a new excuse for a follower, a group, or else all services.
 
     until_ms: None if the window ends now."""
-    command = excuse_command(uuid4().hex, str(begin_ms), str(until_ms or "now"), "preview")
+    if group is not None:
+        follower = None
+        group = roster.group(group)
+    command = excuse_command(uuid4().hex, str(begin_ms), str(until_ms or "now"), "preview", group=group)
     commands = {}
-    for service in services_of(roster, follower, group):
+    for service in services_of(roster, follower, None):  # the ledger knows who was in the group
         if roster.followers[service].uptime_percent != 100:  # no uptime is rounded up to 100%
             commands[service] = [command]
 
-    outlook = preview_commands(cluster, roster, commands, (begin_ms, until_ms or LAST_MS), progress)
-    outlook.warnings.extend(changed_members(cluster, roster, group, begin_ms))
-    return outlook
+    return preview_commands(cluster, roster, commands, (begin_ms, until_ms or LAST_MS), progress)

@@ -23,7 +23,7 @@ from super_node.ledger_client.fleet import undo_command
 from super_node.ledger_client.follower import retire_command, set_command
 from super_node.ledger_client.section import CommandWords
 from super_node.operations.corrections import Outlook, preview_commands, send
-from super_node.operations.fleet.regrouping import lost_maintenance, mismatched_excuses
+from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected
@@ -72,11 +72,11 @@ class UndoPlan:
         self._periods = LedgerClient(cluster).period.all_periods()[::-1]
         services = {entry.follower for entry in changes if entry.follower}
         trail, _ = read_audit(cluster, 0)  # a withdrawn correction may be older than any change
-        self._entries = [entry for entry in trail if not entry.follower or entry.follower in services]
+        entries = [entry for entry in trail if not entry.follower or entry.follower in services]
         free_in_steps(trail)
 
-        self._histories = histories_of(self._entries, services)
-        self.names = _former_names(changes, self._entries)
+        self._histories = histories_of(entries, services)
+        self.names = _former_names(changes, entries)
         self.restored: list[RestoredValue] = []
         self._paid_periods: set[str] = set()
 
@@ -134,13 +134,8 @@ class UndoPlan:
             outlook.warnings.append(f"the pay for {periods} has a payout, and stays as it is: {fix}")
 
         regrouped = [restored for restored in self.restored if restored.change.term == "group"]
-        if regrouped:
-            groups = {restored.service: restored.values.group for restored in regrouped}
-            onward = {restored.service: restored.values.group for restored in regrouped if not restored.until}
-            begin = min(restored.spans[0][0] for restored in regrouped)
-            end = max(restored.until or LAST_MS for restored in regrouped)
-            outlook.warnings.extend(mismatched_excuses(self._entries, groups, (begin, end)))
-            outlook.warnings.extend(lost_maintenance(cluster, roster, onward))
+        onward = {restored.service: restored.values.group for restored in regrouped if not restored.until}
+        outlook.warnings.extend(lost_maintenance(cluster, roster, onward))
         return outlook
 
     def apply(self, cluster: BatchAsker, record_id: str, reason: str, progress: Progress = quiet) -> None:

@@ -80,7 +80,7 @@ class ExcuseOrCorrection(NamedTuple):
     @property
     def has_settings(self) -> bool:
         """Whether it has set values from its moment on that a withdrawal can reset."""
-        return any(record.replaced for record in self.records.values())
+        return any(record.replaced or _lacks_former_values(record) for record in self.records.values())
 
     @property
     def keeps_settings(self) -> bool:
@@ -230,7 +230,8 @@ def preview_withdrawal(
         )
     if commands and listed.kind == WithdrawnKind.ADJUSTMENT:
         warnings.append("these points stay in the balance, but their period pays no money for them")
-    warnings += _remaining_settings(roster, listed, onward=onward)
+    if not onward:
+        _require_no_settings(roster, listed)
     if commands and listed.first.is_undo:
         _require_no_later_undo(cluster, listed)
         warnings += _after_an_undo(roster, listed)
@@ -264,27 +265,21 @@ def _paid_parts(cluster: Asker, listed: ExcuseOrCorrection, *, onward: bool) -> 
     return warnings
 
 
-def _remaining_settings(roster: Roster, listed: ExcuseOrCorrection, *, onward: bool) -> list[str]:
-    """Raise ClusterError if a correction's values would stay without `onward`. Return a warning about those
-    of a correction from before Rules.FULL_WITHDRAWALS, whose former values are not on record."""
+def _require_no_settings(roster: Roster, listed: ExcuseOrCorrection) -> None:
+    """Raise ClusterError if a correction's values are still in force."""
     settings = []
     for service_id, record in listed.records.items():
         service = roster.followers.get(service_id)
-        is_reset = record.reversal or (onward and record.replaced)
-        if record.values and service and record.until == record.at and not is_reset:
+        if record.values and service and record.until == record.at and not record.reversal:
             text = _still_in_force(record.values, service).in_words(owner_label)
             if text:
                 settings.append(f"{service.name}: {text}")
-    if not settings:
-        return []
 
-    since = moment_label(listed.first.at)
-    if listed.has_settings and not onward:
+    if settings:
+        since = moment_label(listed.first.at)
         raise ClusterError(
             f"these values would still be paid from {since} on: {abbreviated(settings)}. Add --onward"
         )
-    fix = "To change them, enter a new correction"
-    return [f"these settings stay, and are paid from {since} on: {abbreviated(settings)}. {fix}"]
 
 
 def _still_in_force(values: CorrectedValues, service: ListedFollower) -> CorrectedValues:
@@ -302,10 +297,10 @@ def _commands(
 ) -> dict[str, list[CommandWords]]:
     """Return the commands of a withdrawal by service.
 
-    FLEET REVERT cannot tell a correction's value from the same value that was set again later. Such a
-    service gets an undo instead, which ends at the next change."""
+    FLEET REVERT cannot tell a correction's value from the same value that was set again later, and it
+    requires the former values. Otherwise a service gets an undo instead, which ends at the next change."""
     commands = listed.commands(reason, onward=onward)
-    own_changes = _changes_before_repeats(cluster, listed) if onward and listed.keeps_settings else []
+    own_changes = _changes_to_undo(cluster, listed) if onward else []
     if not own_changes:
         return commands
 
@@ -316,12 +311,21 @@ def _commands(
     return {service: sequence for service, sequence in commands.items() if sequence}
 
 
-def _changes_before_repeats(cluster: Asker, listed: ExcuseOrCorrection) -> list[ListedAuditEntry]:
-    """Return the changes that a correction has made to the services that got one of its values again."""
-    entries, _ = read_audit(cluster, 0)
+def _lacks_former_values(record: Correction) -> bool:
+    """Whether a correction has set values before Rules.FULL_WITHDRAWALS. Only the audit trail has them."""
+    return record.values is not None and record.until == record.at and record.replaced is None
+
+
+def _changes_to_undo(cluster: Asker, listed: ExcuseOrCorrection) -> list[ListedAuditEntry]:
+    """Return the changes that a correction has made to the services that FLEET REVERT cannot reset."""
+    unrecorded = {service for service, record in listed.records.items() if _lacks_former_values(record)}
+    if not (unrecorded or listed.keeps_settings):
+        return []
+
+    entries, missing_before = read_audit(cluster, 0)
     histories = histories_of(entries, listed.records)
     own_changes = []
-    repeated = set()
+    services = set(unrecorded)
     for entry in entries:
         record = listed.records.get(entry.follower or "")
         change = term_change(entry)
@@ -333,11 +337,17 @@ def _changes_before_repeats(cluster: Asker, listed: ExcuseOrCorrection) -> list[
         if is_same_value and entry.at == record.at:
             own_changes.append(entry)
         elif is_same_value and not history.is_by_correction(change) and history.has_effect(change):
-            repeated.add(entry.follower)
+            services.add(entry.follower or "")
     free_in_steps(entries)
 
-    own_changes = [entry for entry in own_changes if entry.follower in repeated]
-    if first_owners := [entry.follower or "" for entry in own_changes if not can_be_corrected(entry)]:
+    own_changes = [entry for entry in own_changes if entry.follower in services]
+    first_owners = [entry.follower or "" for entry in own_changes if not can_be_corrected(entry)]
+    if unrecorded and (listed.first.at < missing_before or unrecorded.intersection(first_owners)):
+        raise ClusterError(
+            f"the values from before {listed.first.id!r} cannot be restored: instead of undoing it, enter a "
+            "new correction with the right values, from the same period and onward"
+        )
+    if first_owners:
         raise ClusterError(
             f"these services were changed again since they got this owner: "
             f"{abridged(first_owners, service_label)}. First undo those changes on the page Corrections"

@@ -154,6 +154,8 @@ class Rules(IntEnum):
 
     OWN_ACCOUNTS = 14  # an owner gets another owner's account only with SHARED
     CORRECTED_HEIRS = 14  # a corrected owner gets the balance that has passed from a service without an owner
+    WHOLE_FIRST_TENURE = 14  # the correction of a first owner must include the earlier unpaid time
+    PAST_GROUPS = 14  # a group's excuse covers the members of the excused time
     SOLD_LOGINS = 14  # a transfer ends the login of the service's access file
     OWN_LOGINS = 14  # LOGIN ADD does not give an existing login to a new user's address
     LATER_BACKUPS = 14  # a cluster stops paying if a backup has its later history

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import json
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from super_node.commands import Error
 from super_node.ledger.enrollment import requests
+from super_node.ledger.enrollment.erasure import erase
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.state import Context
 from super_node.machine.machine import Machine
+from super_node.runtime.rules import NEWEST
 from tests.ledger.findings_support import check, judge
 from tests.ledger.ledger_driver import Driver
+from tests.ledger.test_snapshot import restored
 from tests.ledger.test_uptime import times
 
 IBAN = "DE89370400440532013000"
@@ -173,3 +178,20 @@ def test_another_owners_account_needs_shared(book: Driver) -> None:
     book.ok("OWNER SET", "ann", "ACCOUNT", "bob@example.org", "SHARED")
     book.ok("OWNER SET", "ann", "ACCOUNT", "bob@example.org", "NAME", "SHARED")
     book.ok("REQUEST ACCEPT", "r")
+
+
+def test_an_account_is_taken_until_its_last_holder_gives_it_up(book: Driver) -> None:
+    book.ok("OWNER SET", "cy", "ACCOUNT", "Bob@example.org", "SHARED")
+    book.ok("OWNER SET", "bob", "ACCOUNT", IBAN)
+    for driver in (restored(book), book):
+        assert refused(driver, "admin", "OWNER SET", "ann", "ACCOUNT", IBAN)
+        assert refused(driver, "admin", "OWNER SET", "ann", "ACCOUNT", "bob@example.org")
+        erase(driver.ledger, Context(10**6, 1, 0, NEWEST), "cy")
+        assert "bob@example.org" not in driver.ledger.account_uses
+        driver.ok("OWNER SET", "ann", "ACCOUNT", "bob@example.org")
+
+
+def test_a_new_account_needs_no_search_of_the_owners(book: Driver) -> None:
+    book.ledger.owners = owners = mock.MagicMock(wraps=book.ledger.owners)
+    book.ok("OWNER SET", "cy", "ACCOUNT", IBAN)
+    owners.values.assert_not_called()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Any
 
@@ -10,9 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.ledger.measurement.uptime_replies import ListedWindow
-from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations.fleet import forecast
-from super_node.operations.fleet.maintenance import announce_window, excuse_downtime
+from super_node.operations.fleet.maintenance import announce_window
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import find_plan
@@ -39,39 +37,6 @@ def test_a_corrected_sheet_takes_back_the_services_that_the_wrong_sheet_has_adde
     calculation = Calculation(paid.plan, paid.period.length_ms, paid.result)
     (line,) = [each for each in paid.result.lines if each.follower == "x"]
     assert "corrected its weight to 0" in calculation.sentence(line)
-
-
-@pytest.mark.parametrize(
-    ("wrong", "right", "warning"), [("town", "hill", "does not cover a"), ("hill", "town", "still covers a")]
-)
-def test_a_corrected_group_names_that_groups_excuse(wrong: str, right: str, warning: str) -> None:
-    fleet = Fleet(pool="900")
-    fleet.ok("FOLLOWER", "SET", "a", "GROUP", wrong)
-    fleet.live(1, "a", "b")
-    fleet.live(5)
-    excuse_downtime(
-        fleet, "cut", str(fleet.period(1).begins_at), str(fleet.period(1).until), "power", group="hill"
-    )
-    fleet.correct(CorrectedValues(group=right))
-    assert warning in str(fleet.warnings)
-    fleet.correct(CorrectedValues(group=right), 2, "next-period")
-    assert "power" not in str(fleet.warnings)
-    fleet.withdraw("cut")
-    fleet.correct(CorrectedValues(group=right), its_id="again")
-    assert "power" not in str(fleet.warnings)
-
-
-def test_an_excuse_names_the_services_that_have_changed_their_group_since() -> None:
-    fleet = Fleet()
-    fleet.live(1, "a", "b", "c")
-    for service, group in (("a", "town"), ("b", "town"), ("b", "hill"), ("c", "hill")):
-        fleet.ok("FOLLOWER", "SET", service, "GROUP", group)
-    window = "--from", str(fleet.period(1).begins_at), "--until", str(fleet.now_ms)
-    run = fleet.command(
-        "fleet", "excuse", "cut", "--group", "Hill", *window, "--reason", "power", "--dry-run", "--json"
-    )
-    left, joined = json.loads(run.out)["warnings"]
-    assert left.endswith("of their own: a") and joined.endswith("excused too: c")
 
 
 def test_leaving_a_group_names_its_planned_maintenance(tmp_path: Path) -> None:

@@ -313,7 +313,10 @@ def test_a_wrong_first_owner_cannot_keep_an_earlier_unpaid_period(fleet: Fleet) 
     change(fleet, "FOLLOWER SET spare ENROLL WEIGHT 3", turns=4)
     change(fleet, "FOLLOWER SET spare OWNER bob")
     refused = correct_first_owner(fleet, 2)
-    assert refused.code == 1 and f"Correct {fleet.period(1).name} from" in refused.err
+    assert refused.code == 1 and f"period {fleet.period(1).name} from" in refused.err
+    fleet.restart()
+    reply = fleet.do("FLEET", "CORRECT", "raw", "spare", fleet.period(2).name, "typo", "OWNER", "cy")
+    assert f"period {fleet.period(1).name} from" in reply
 
     assert correct_first_owner(fleet, 1).code == 0
     assert fleet.earned(1) == {"ann": "150.00", "bob": "150.00", "cy": "600.00"}

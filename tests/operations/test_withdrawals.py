@@ -202,6 +202,48 @@ def test_a_payout_of_rules_11_keeps_its_scaled_bonus() -> None:
     assert LedgerClient(cluster).period.all_shares(period)[0].corrected_points == 20
 
 
+def corrected_under_rules_11(*values: str) -> LocalCluster:
+    cluster = LocalCluster(Rules.DRAFT_PERIODS, **SLOW_POLICY)
+    cluster.begin_periods()
+    cluster.add_fleet()
+    cluster.ask("FOLLOWER", "SET", "spare", "ENROLL")
+    cluster.run_interval()
+    cluster.ask("FLEET", "CORRECT", "fix", "spare", running_period(cluster), "typo", *values)
+    cluster.run_interval()
+    cluster.ok("~RULES", NEWEST)
+    return cluster
+
+
+def running_period(cluster: LocalCluster) -> str:
+    return LedgerClient(cluster).period.all_periods()[0].name
+
+
+def test_the_values_of_a_correction_of_rules_11_are_undone_too() -> None:
+    cluster = corrected_under_rules_11("WEIGHT", "7")
+    period = running_period(cluster)
+    words = "fleet", "withdraw", "fix", "--reason", "typo"
+    refusal = cluster.command(*words)
+    assert refusal.code == 1 and "--onward" in refusal.err
+
+    for _ in range(2):
+        result = cluster.command(*words, "--onward")
+        assert (result.code, result.err) == (0, "")
+        cluster.run_interval()
+    assert read_roster(cluster).followers["spare"].weight == 1
+    (share,) = [row for row in LedgerClient(cluster).period.all_shares(period) if row.follower == "spare"]
+    assert share.weight_ms == share.up_ms + share.down_ms + share.maintenance_ms + share.unmeasured_ms
+
+
+def test_a_first_owner_of_rules_11_is_corrected_instead_of_undone() -> None:
+    cluster = corrected_under_rules_11("OWNER", "ann")
+    refusal = cluster.command("fleet", "withdraw", "fix", "--reason", "typo", "--onward")
+    assert refusal.code == 1 and "new correction" in refusal.err
+
+    options = "--follower", "spare", "--owner", "bob", "--period", running_period(cluster), "--onward"
+    assert cluster.command("fleet", "correct", "right", *options, "--reason", "typo").code == 0
+    assert read_roster(cluster).followers["spare"].owner == "bob"
+
+
 def test_retired_time_is_paid_at_the_weight_before_it() -> None:
     fleet = Fleet(rate="30")
     fleet.ask("FOLLOWER", "WEIGHT", "a", "4")

@@ -37,7 +37,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--reason", required=True, metavar="TEXT", help="the reason, which owners can see")
     scope = parser.add_mutually_exclusive_group(required=True)
     scope.add_argument("--follower", metavar="NAME", help="one service (name or id)")
-    scope.add_argument("--group", metavar="NAME", help="the services that are in this group now")
+    scope.add_argument("--group", metavar="NAME", help="the services that were in this group at that time")
     scope.add_argument("--all", action="store_true", help="all services except the cluster's own nodes")
     add_dry_run(parser)
     add_timezone(parser)

@@ -14,6 +14,7 @@ from super_node.ledger.field_types import Long, Time
 from super_node.runtime.rules import Rules
 
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
+_MOVES = frozenset((AuditAction.GROUP, AuditAction.OWNER))
 _DROPPED_AT_ONCE = 5000
 # The actions whose values are personal as a whole, and the personal keys in the values of other actions.
 _PERSONAL = DETAIL_ACTIONS | {AuditAction.CHECK, AuditAction.NOTIFY}
@@ -61,6 +62,7 @@ class AuditTrail:
 
     def __init__(self) -> None:
         self.entries: list[AuditEntry] = []
+        self._moves: dict[str, list[AuditEntry]] = {}  # derived: each follower's changes of group or owner
 
     @property
     def newest(self) -> int:
@@ -71,6 +73,7 @@ class AuditTrail:
         """Append an entry, and drop the oldest ones beyond the bound. Any owner can cause entries about
         maintenance, so those never displace the others from their half."""
         self.entries.append(entry)
+        self._index(entry)
         if len(self.entries) < MAX_AUDIT_ENTRIES + _DROPPED_AT_ONCE:
             return
 
@@ -81,6 +84,21 @@ class AuditTrail:
         else:
             end = places[_DROPPED_AT_ONCE]
             self.entries[:end] = [older for older in self.entries[:end] if older.action != maintenance]
+        self.rebuild_derived()
+
+    def _index(self, entry: AuditEntry) -> None:
+        if entry.action in _MOVES and entry.follower:
+            self._moves.setdefault(entry.follower, []).append(entry)
+
+    def rebuild_derived(self) -> None:
+        """Make what a snapshot leaves out."""
+        self._moves = {}
+        for entry in [entry for entry in self.entries if entry.action in _MOVES]:
+            self._index(entry)
+
+    def moves_of(self, name: str, action: AuditAction) -> list[AuditEntry]:
+        """Return a follower's entries with the action GROUP or OWNER, oldest first."""
+        return [entry for entry in self._moves.get(name, ()) if entry.action == action]
 
     def before(self, serial: int, limit: int) -> list[AuditEntry]:
         """Return up to `limit` entries that precede this serial number, newest first."""

@@ -52,7 +52,7 @@ def erase(ledger: Ledger, context: Context, owner_id: str) -> None:
 
     # An empty name defaults to the id, so a sheet could match a new owner of that name to this owner.
     name = f"Erased owner {[*ledger.owners].index(owner_id) + 1}"
-    ledger.owners[owner_id] = Owner(owner_id, name, applied_index=context.index, erased_index=context.index)
+    ledger.put_owner(Owner(owner_id, name, applied_index=context.index, erased_index=context.index))
     ledger.for_mongodb(ledger.owners[owner_id])
     ledger.erased_index = context.index
 

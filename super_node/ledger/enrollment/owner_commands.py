@@ -69,6 +69,8 @@ def other_holder(ledger: Ledger, context: Context, owner_id: str, details: Mappi
     current = ledger.owners.get(owner_id) or Owner(owner_id)
     if context.rules < Rules.OWN_ACCOUNTS or account in ("", current.account.lower()):
         return ""
+    if account not in ledger.account_uses:
+        return ""
     return next((owner.id for owner in ledger.owners.values() if owner.account.lower() == account), "")
 
 
@@ -104,7 +106,7 @@ def change_owner(ledger: Ledger, context: Context, owner_id: str, details: Mappi
             owner = msgspec.structs.replace(owner, account_changed_at=context.at_ms)
         _notify(ledger, context, before, owner)
 
-    ledger.owners[owner_id] = owner
+    ledger.put_owner(owner)
     ledger.for_mongodb(owner)
 
 

@@ -16,7 +16,7 @@ from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.money import journal, own_ids
 from super_node.ledger.money.approval import account_of, require_approval
 from super_node.ledger.money.books import BookedPayment, PayoutBook
-from super_node.ledger.money.corrected_figures import owner_with
+from super_node.ledger.money.corrected_figures import value_with
 from super_node.ledger.money.journal import (
     ENTRIES_A_PAGE,
     Booking,
@@ -471,7 +471,7 @@ def heir_of(ledger: Ledger, follower_id: str, rules: int) -> str:
     for former in reversed(terms.former_owners):
         if not former.owner:
             if rules >= Rules.CORRECTED_HEIRS:
-                return owner_with(ledger.corrections.of(follower_id), heir, former.until) or heir
+                return value_with(ledger.corrections.of(follower_id), "owner", heir, former.until) or heir
             break
         heir = former.owner
     return heir

@@ -130,13 +130,17 @@ def corrected(measured: PeriodFigures, period: Period, records: Sequence[Correct
     return figures
 
 
-def owner_with(records: Sequence[Correction], recorded_owner: str, at_ms: int) -> str:
-    """Return who owned a follower just after a moment, with its corrections."""
-    owner: str = unwound(records, "owner", recorded_owner, at_ms, at_ms)
+def value_with(
+    records: Sequence[Correction], term: Literal["owner", "group"], recorded: str, at_ms: int
+) -> str:
+    """Return a follower's owner or group just after a moment, with its corrections."""
+    value: str = unwound(records, term, recorded, at_ms, at_ms)
     for record in by_precedence(records):
         if any(begin <= at_ms < end for begin, end in record.in_force):
-            owner = values_at(record, records, at_ms).owner or owner
-    return owner
+            corrected_value = getattr(values_at(record, records, at_ms), term)
+            if corrected_value is not None:
+                value = corrected_value
+    return value
 
 
 def by_precedence(records: Iterable[Correction]) -> list[Correction]:

@@ -24,7 +24,7 @@ from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.handlers import handler
-from super_node.ledger.money import cuts, heirs
+from super_node.ledger.money import cuts, group_excuses, heirs
 from super_node.ledger.money.corrected_figures import corrected, divided, position_at
 from super_node.ledger.money.corrections import (
     MAX_KEPT,
@@ -80,8 +80,11 @@ def correct(
         _require_whole_parts(ledger, follower, correction, periods)
     else:
         _require_divisible(ledger, follower, correction, PeriodReader(ledger, periods[0]).measured(follower))
+        if context.rules >= Rules.WHOLE_FIRST_TENURE:
+            _require_whole_first_tenure(ledger, follower, correction)
 
     records = (*ledger.corrections.of(follower.id), correction)
+    group_excuses.require_same_excuses(ledger, context, follower, correction, records)
     heir_changes = heirs.heir_changes(ledger, context, follower.id, records)
 
     values = correction.values or CorrectedValues()
@@ -250,6 +253,39 @@ def _require_correctable(ledger: Ledger, follower: Follower, correction: Correct
     records = ledger.corrections.unexpired(follower.id, ledger.periods)
     if len([record for record in records if record.values]) >= MAX_KEPT:
         raise RefusedError(f"ERR {follower.id} has {MAX_KEPT} corrections: enter a bonus or a deduction")
+
+
+def _require_whole_first_tenure(ledger: Ledger, follower: Follower, correction: Correction) -> None:
+    """Raise RefusedError if a correction replaces a first owner, who would keep the earlier unpaid time."""
+    terms = ledger.terms.of(follower.id)
+    right_owner = correction.values.owner if correction.values else None
+    if right_owner in (None, terms.owner_at(0)):
+        return
+    if not all(former.owner for former in terms.former_owners):  # the pay for a gap follows by itself
+        return
+
+    moves = ledger.real.audit_trail.moves_of(follower.id, AuditAction.OWNER)
+    if not any(move.old == b"null" and correction.begins_at <= move.at <= correction.until for move in moves):
+        return
+
+    first_period = _earliest_correctable(ledger, correction.begins_at)
+    enrolled_since = ledger.corrections.enrolled_since(follower.id, ledger.timesheet_of(follower))
+    if max(first_period.begins_at, enrolled_since) < correction.begins_at:
+        raise RefusedError(
+            f"ERR the wrong first owner would keep the earlier pay of {follower.id}, from the time without "
+            f"an owner: correct period {first_period.name} from its start, and onward"
+        )
+
+
+def _earliest_correctable(ledger: Ledger, at_ms: int) -> Period:
+    """Return the oldest period from which a correction reaches a moment. It cannot pass a payout."""
+    payouts = payouts_by_period(ledger)
+    *earlier, earliest = ledger.periods.begun(at_ms)
+    for period in reversed(earlier):
+        if period.name in payouts or period.expired_at:
+            break
+        earliest = period
+    return earliest
 
 
 def _divided_at(

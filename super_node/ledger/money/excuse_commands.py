@@ -20,12 +20,13 @@ from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.tenure_spans import Tenure
 from super_node.ledger.enrollment.term_changes import put_terms
 from super_node.ledger.enrollment.terms import FormerOwner
+from super_node.ledger.field_types import Spans
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement import counting, windows
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.excuses import Excuse, ExcuseRow
 from super_node.ledger.measurement.uptime import DOWN, overlap_ms
-from super_node.ledger.money import cuts
+from super_node.ledger.money import cuts, group_excuses
 from super_node.ledger.money.correction_replies import ExcuseProgress
 from super_node.ledger.money.corrections import Correction, Downtime, spans_of
 from super_node.ledger.notification.notice_kinds import CorrectedNotice, NoticeDetails, PayChange
@@ -147,7 +148,9 @@ _request = attrgetter("typed", "reason", "follower", "group")  # the same for a 
 
 
 def _begin(ledger: Ledger, context: Context, excuse_id: str, excuse: Excuse) -> None:
-    windows.require_group(ledger, excuse.group)
+    windows.require_group(ledger.real, excuse.group)
+    if excuse.group and context.rules >= Rules.PAST_GROUPS:
+        group_excuses.require_members(ledger.real, excuse)
     if len(ledger.excuses) >= MAX_EXCUSES:
         raise RefusedError(f"ERR the ledger is full: it holds {MAX_EXCUSES} corrections")
 
@@ -168,19 +171,30 @@ def _excuse_next_followers(ledger: Ledger, context: Context, excuse_id: str, exc
     end = min(excuse.done + _PIECE, excuse.total)
     for follower in ledger.followers.in_order[excuse.done : end]:
         excuse.done += 1
-        if not _covers(ledger, excuse, follower):
+        covered = _covered_time(ledger, context, excuse, follower)
+        if not covered:
             continue
 
         work += 1 + len(follower.timesheet) // _TIMESHEET_BYTES
-        already_excused = ledger.corrections.excused(follower.id, excuse.begins_at, excuse.until)
-        if _excuse_follower(ledger, context, follower, excuse_id, excuse):
+        already_excused = _excused_within(ledger, follower.id, covered)
+        if _excuse_follower(ledger, context, follower, excuse_id, excuse, covered):
             work += _CHANGE
         if already_excused:
-            _excuse_again(ledger, context, follower.id, excuse_id, excuse)
+            _excuse_again(ledger, context, follower.id, excuse_id, excuse, covered)
             work += _CHANGE + len(already_excused)
         if work >= _PIECE:
             break
     ledger.events.worked_on += work // _CHANGE
+
+
+def _covered_time(ledger: Ledger, context: Context, excuse: Excuse, follower: Follower) -> Spans:
+    if excuse.group and follower.kind == OUTSIDE and context.rules >= Rules.PAST_GROUPS:
+        return group_excuses.time_in_group(ledger, follower.id, ledger.corrections.of(follower.id), excuse)
+    return ((excuse.begins_at, excuse.until),) if _covers(ledger, excuse, follower) else ()
+
+
+def _excused_within(ledger: Ledger, name: str, spans: Spans) -> tuple[Downtime, ...]:
+    return tuple(outage for begin, end in spans for outage in ledger.corrections.excused(name, begin, end))
 
 
 def _covers(ledger: Ledger, excuse: Excuse, follower: Follower) -> bool:
@@ -190,11 +204,11 @@ def _covers(ledger: Ledger, excuse: Excuse, follower: Follower) -> bool:
 
 
 def _excuse_follower(
-    ledger: Ledger, context: Context, follower: Follower, excuse_id: str, excuse: Excuse
+    ledger: Ledger, context: Context, follower: Follower, excuse_id: str, excuse: Excuse, covered: Spans
 ) -> bool:
-    """Excuse one follower's downtime in the window. Return whether its row has changed."""
-    begin = excuse.begins_at
-    end = excuse.until
+    """Excuse one follower's downtime in the covered time. Return whether its row has changed."""
+    begin, _ = covered[0]
+    _, end = covered[-1]
     timesheet = ledger.timesheet_of(follower)
     past_outages = timesheet.past_spans()
     if timesheet.may_lack_outages_after(begin, past_outages):
@@ -213,10 +227,14 @@ def _excuse_follower(
 
     timesheet = ledger.timesheet_of(follower)
     old = {"down_s": timesheet.down_ms / 1000}
-    outages = timesheet.outages_within(begin, end)
-    ended, spans = timesheet.excuse(begin, end)
-    if ended:
-        ledger.for_mongodb(OutageRow.of(follower.id, ended, context.index))
+    outages = []
+    spans: Spans = ()
+    for window in covered:
+        outages += timesheet.outages_within(*window)
+        ended, excused = timesheet.excuse(*window)
+        spans += excused
+        if ended:
+            ledger.for_mongodb(OutageRow.of(follower.id, ended, context.index))
     follower.timesheet = timesheet.encode()
     timekeeping.note_change(ledger, context, follower)
 
@@ -265,14 +283,16 @@ def _owned_spans(row: ExcuseRow, tenure: Tenure) -> list[tuple[int, int]]:
     return spans
 
 
-def _excuse_again(ledger: Ledger, context: Context, name: str, excuse_id: str, excuse: Excuse) -> None:
+def _excuse_again(
+    ledger: Ledger, context: Context, name: str, excuse_id: str, excuse: Excuse, covered: Spans
+) -> None:
     """Add the downtime that was excused already to an excuse's record, so that it outlasts the withdrawal of
     the earlier excuse."""
     recorded = ledger.corrections.find(name, excuse_id)
     if recorded and recorded.at < context.at_ms:  # a retry after a restore
         return
 
-    outages = tuple(ledger.corrections.excused(name, excuse.begins_at, excuse.until))
+    outages = _excused_within(ledger, name, covered)
     record = Correction(
         id=excuse_id,
         at=context.at_ms,

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from super_node.ledger.field_types import MAX_LONG
 from super_node.ledger.money import booking
-from super_node.ledger.money.corrected_figures import owner_with
+from super_node.ledger.money.corrected_figures import value_with
 from super_node.ledger.money.corrections import Correction
 from super_node.ledger.money.journal import JournalEntry
 from super_node.ledger.money.journal_kinds import JournalAction
@@ -80,8 +80,8 @@ def heir_changes(
         if move.at in returned_at:  # a correction or a withdrawal has made it
             continue
         named_at = _named_at(ledger, follower_id, move.at)
-        old_heir = owner_with(ledger.corrections.of(follower_id), move.owner, named_at)
-        new_heir = owner_with(new_records, move.owner, named_at)
+        old_heir = value_with(ledger.corrections.of(follower_id), "owner", move.owner, named_at)
+        new_heir = value_with(new_records, "owner", move.owner, named_at)
         units = min(move.units, held[old_heir, move.currency])
         if old_heir != new_heir and units > 0:
             held[old_heir, move.currency] -= units

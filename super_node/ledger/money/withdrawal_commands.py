@@ -21,7 +21,7 @@ from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.roster import MAX_TRANSFERS
 from super_node.ledger.field_types import LAST_MS, MAX_LONG, Spans
 from super_node.ledger.measurement.uptime import without
-from super_node.ledger.money import booking, cuts, excuse_commands, heirs
+from super_node.ledger.money import booking, cuts, excuse_commands, group_excuses, heirs
 from super_node.ledger.money.corrected_figures import corrected, reverted_terms
 from super_node.ledger.money.correction_commands import (
     WORK,
@@ -78,8 +78,8 @@ def withdraw(
     if record.outages:
         _withdraw_excuse(ledger, context, follower, record, withdrawal)
     else:
-        withdrawn = record.withdrawn(withdrawal, WithdrawnKind.CORRECTION)
-        records = [withdrawn if other is record else other for other in ledger.corrections.of(follower.id)]
+        records = _records_after(ledger, follower, record, withdrawal, WithdrawnKind.CORRECTION)
+        group_excuses.require_same_excuses(ledger, context, follower, record, records)
         heir_changes = heirs.heir_changes(ledger, context, follower.id, records)
 
         periods = ledger.periods.overlapping(spans)
@@ -89,6 +89,14 @@ def withdraw(
         _mark_corrected(ledger, context, spans)
         heirs.move_to_heirs(ledger, context, follower.id, heir_changes, reason)
     return OK
+
+
+def _records_after(
+    ledger: Ledger, follower: Follower, record: Correction, withdrawal: Withdrawal, kind: WithdrawnKind
+) -> list[Correction]:
+    """Return the records that a follower would have after a withdrawal."""
+    withdrawn = record.withdrawn(withdrawal, kind)
+    return [withdrawn if other is record else other for other in ledger.corrections.of(follower.id)]
 
 
 def _known_record(ledger: Ledger, context: Context, follower: Follower, record_id: str) -> Correction:
@@ -234,17 +242,21 @@ def revert(
     stays = tuple(without(final, earlier.spans if earlier else ()))
     begin = max(record.settings_from, ledger.periods.in_order[0].begins_at)
     reversal = _new_withdrawal(context, reason, begin, stays)
+    if earlier:
+        reversal = replace(reversal, at=earlier.at)
+    records = _records_after(ledger, follower, record, reversal, WithdrawnKind.SETTING)
+    group_excuses.require_same_excuses(ledger, context, follower, record, records)
 
     if earlier is None:
         cut_now(ledger, context, follower)
         _keep(ledger, context, follower, record, reversal, WithdrawnKind.SETTING)
         _reset_terms(ledger, context, follower)
     elif reversal.spans != earlier.spans:
-        _keep(ledger, context, follower, record, replace(reversal, at=earlier.at), WithdrawnKind.SETTING)
+        _keep(ledger, context, follower, record, reversal, WithdrawnKind.SETTING)
     _mark_corrected(ledger, context, tuple(without(reversal.spans, earlier.spans if earlier else ())))
 
     if heir := record.heir:
-        _return_balances(ledger, context, follower, heir, (record.at, (earlier or reversal).at), reason)
+        _return_balances(ledger, context, follower, heir, (record.at, reversal.at), reason)
     return OK
 
 

@@ -42,7 +42,8 @@ def apply_history(ledger: Ledger, later: LaterRows, context: Context) -> None:
     later_followers.take_intervals(ledger, later)
     later_followers.take_followers(ledger, later, context)
     later_followers.take_terms(ledger, later, context)
-    ledger.owners.update({owner.id: owner for owner in in_log_order(later.owners)})
+    for restored_owner in in_log_order(later.owners):
+        ledger.put_owner(restored_owner)
     for window in later.windows:
         ledger.terms.put_window(window)
     _take_audit_trail(ledger, later)

@@ -186,7 +186,7 @@ def test_an_account_is_taken_until_its_last_holder_gives_it_up(book: Driver) -> 
     for driver in (restored(book), book):
         assert refused(driver, "admin", "OWNER SET", "ann", "ACCOUNT", IBAN)
         assert refused(driver, "admin", "OWNER SET", "ann", "ACCOUNT", "bob@example.org")
-        erase(driver.ledger, Context(10**6, 1, 0, NEWEST), "cy")
+        erase(driver.ledger, Context(driver.index, 1, 0, NEWEST), "cy")
         assert "bob@example.org" not in driver.ledger.account_uses
         driver.ok("OWNER SET", "ann", "ACCOUNT", "bob@example.org")
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import random
 from dataclasses import dataclass, field
+from itertools import pairwise
 
 from super_node.commands import Arguments
 from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.state import Ledger
+from super_node.runtime.rules import Rules
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.roster import UNKNOWN, Roster
 from tests.proof.simulation.terms import Agreed, Agreements, Span
@@ -24,7 +26,7 @@ _AUDITED = ("weight", "group", "owner", "owner.account", "remove")
 class Office:
     """accounts: by owner. lease: the run and its end. removed: by an admin's LEAVE. expected: the audit
     entries of the newest log entry, as (user, action, about, new value). corrections: of that entry, with the
-    followers that each one is for. excuses: the id and follower of each that has excused downtime."""
+    time of each follower. excuses: the id and follower of each that has excused downtime."""
 
     terms: Agreements
     roster: Roster
@@ -34,7 +36,10 @@ class Office:
     removed: set[str] = field(default_factory=set)
     windows: dict[bytes, Span] = field(default_factory=dict)  # of the excuses, by id
     expected: list[tuple[str, str, str, object]] = field(default_factory=list)
-    corrections: list[tuple[int, int, list[str]]] = field(default_factory=list)
+    corrections: list[dict[str, list[Span]]] = field(default_factory=list)
+    groups: dict[str, list[tuple[int, str]]] = field(
+        default_factory=dict
+    )  # by follower: since when, and which
     excuses: list[tuple[str, str]] = field(default_factory=list)
     guests: list[str] = field(default_factory=list)
     withdraws: bool = False  # the newest entry
@@ -60,7 +65,7 @@ class Office:
                 self.accounts[owner] = account
                 self.expected.append((user, "owner.account", owner, account))
         elif words[0] == b"FOLLOWER" and self.terms.rules >= 9:
-            return words if self._follower(user, role, words) else None
+            return words if self._follower(user, role, words, at_ms) else None
         return words
 
     def _fleet(self, words: Arguments, at_ms: int) -> None:
@@ -73,15 +78,25 @@ class Office:
         self.withdraws |= words[1] == b"WITHDRAW"
         group = words[-1].decode() if words[-2] == b"GROUP" else ""
         if words[1] == b"EXCUSE" and words[2] not in self.windows and self.terms.has_group(group):
-            self.windows[words[2]] = int(words[3]), int(words[4])
-            names = [
-                name
-                for name in self.times.timesheets
-                if self.terms.latest.get(name, Agreed()).is_in(name, group)
-            ]
-            self.corrections.append((int(words[3]), int(words[4]), names))
+            window = int(words[3]), int(words[4])
+            spans = {name: self._excusable(name, group, window) for name in self.times.timesheets}
+            if any(spans.values()) or not group or self.terms.rules < Rules.PAST_GROUPS:
+                self.windows[words[2]] = window
+                self.corrections.append(spans)
 
-    def _follower(self, user: str, role: str, words: Arguments) -> bool:
+    def _excusable(self, name: str, group: str, window: Span) -> list[Span]:
+        """Return the time for which an excuse covers a follower."""
+        if not group or self.terms.rules < Rules.PAST_GROUPS:
+            return [window] if self.terms.latest.get(name, Agreed()).is_in(name, group) else []
+
+        spans = []
+        for (begin, joined), (end, _) in pairwise([*self.groups.get(name, ()), (window[1], "")]):
+            span = max(begin, window[0]), min(end, window[1])
+            if joined == group and span[0] < span[1]:
+                spans.append(span)
+        return spans
+
+    def _follower(self, user: str, role: str, words: Arguments, at_ms: int) -> bool:
         """Return whether the ledger carries the command out."""
         verb, name = words[1], words[2].decode()
         before = self.terms.latest.get(name, Agreed())
@@ -92,6 +107,8 @@ class Office:
             given = {"weight": words[3]} if verb == b"WEIGHT" else self.terms.options(words)
             if given.get("owner") and given["owner"].decode() not in self.accounts:
                 return False
+            if "group" in given:
+                self.groups.setdefault(name, []).append((at_ms, given["group"].decode()))
             for key in given.keys() & _AUDITED:
                 new = int(given[key]) if key == "weight" else given[key].decode()
                 self.expected += [(user, key, name, new)] * (new != getattr(before, key))
@@ -138,7 +155,7 @@ class Office:
         for name, old in self.times.timesheets.items():
             if any(row.withdrawn for row in rows if row.node == name):
                 continue  # the outages have changed within the entry
-            windows = [(begin, end) for begin, end, names in self.corrections if name in names]
+            windows = [window for by_name in self.corrections for window in by_name.get(name, ())]
             spans = [span for row in rows if row.node == name for span in row.spans]
             outages = [
                 (each.begins_at, each.until or old.until)

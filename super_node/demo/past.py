@@ -81,6 +81,8 @@ class LocalCluster:
         self.ask_all([command])
 
     def _run(self, words: Arguments) -> Any:
+        if words == [b"RAFT", b"INFO"]:  # only a node has it, and the caller then uses its own settings
+            return ""
         machine, found = self.machine, lookup(words)
         if not isinstance(found, Error) and found.kind is READ:
             reply = machine.read(words, self.at_ms)

@@ -159,7 +159,8 @@ def test_the_cluster_that_takes_over_is_the_later_one_even_if_its_clock_is_behin
 
 
 def test_a_node_that_must_not_pay_yet_answers_only_retries(local: LocalNetwork, period: str) -> None:
-    claim = ("REWARD", "CLAIM", "roof", "1", "first")
+    local.cluster.set_plan(basis="points")
+    claim = ("REWARD", "CLAIM", "roof", "1", "own")
     accepted = local.admin.ask(*claim)
     assert local.run("payout", "first", "--period", period).code == 0
     local.cluster.do("MONEY", "ADJUST", "ann", "5", "EUR", "bonus", "1")

@@ -202,7 +202,10 @@ class History(LocalCluster):
         return self.machine.ledger.periods.closing(self.now_ms) is not None
 
     def payout(self, period: str, *, dry_run: bool = False) -> PeriodPayout:
-        return pay_period(self, DAILY, self.new_id(), period, dry_run=dry_run)
+        """A partial period gets the whole pool, so that a change of the calendar moves money."""
+        unnamed = pay_period(self, DAILY, "preview", period, dry_run=True).unnamed_pool
+        pool = unnamed.whole if unnamed else None
+        return pay_period(self, DAILY, self.new_id(), period, pool=pool, dry_run=dry_run)
 
     def pay_all(self) -> list[PeriodPayout]:
         return [self.payout(period) for period in self.payable()]

@@ -238,7 +238,10 @@ BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
     ConcernCode.LATE_REJECTION: ("200.00 EUR.* should come back", [debit("200", 1), reject, day()]),
     ConcernCode.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
-    ConcernCode.CLAIMED_POINTS: ("s-1, s-2", [day(), "REWARD CLAIM s-1 5 own", "REWARD CLAIM s-2 5 own"]),
+    ConcernCode.CLAIMED_POINTS: (
+        "s-1, s-2",
+        [plan(basis="points"), day(), "REWARD CLAIM s-1 5 own", "REWARD CLAIM s-2 5 own"],
+    ),
     ConcernCode.FORGOTTEN: ("unsent is still (due|pending)", [day(), make(name="unsent"), day()]),
     ConcernCode.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),
 }

@@ -56,7 +56,7 @@ def test_the_first_page_of_a_single_machine_recommends_backups_elsewhere(local: 
 def test_the_first_period_follows_the_chosen_calendar(local: LocalNetwork, unit: str, zone: str) -> None:
     olga = local.visitor("operator")
     saved = olga.send("/settings", "Save", period=unit, timezone=zone, payer_name="Valley Net").text
-    assert "The settings are saved" in saved and "not reduced" not in saved
+    assert "The settings are saved" in saved and "asks for its pool" not in saved
     assert [(it.kind, it.zone) for it in LedgerClient(local.cluster).period.all_periods()] == [(unit, zone)]
     set_plan(olga)
     change = find_plan(local.cluster, None).change
@@ -65,7 +65,7 @@ def test_the_first_period_follows_the_chosen_calendar(local: LocalNetwork, unit:
 
 def test_a_period_with_a_service_keeps_its_name(local: LocalNetwork) -> None:
     add_service(local)
-    assert "not reduced" in local.visitor("operator").send("/settings", "Save", period="day").text
+    assert "asks for its pool" in local.visitor("operator").send("/settings", "Save", period="day").text
     assert unit_of(find_plan(local.cluster, None).coming[0]) == "day"
     assert LedgerClient(local.cluster).period.all_periods()[-1].kind == "month"
 

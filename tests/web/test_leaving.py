@@ -18,6 +18,8 @@ pytestmark = pytest.mark.process
 def files_with(directory: Path, text: str) -> list[Path]:
     found = []
     for each in filter(Path.is_file, directory.rglob("*")):
+        if "backups" in each.parts:  # they expire after backup.keep days
+            continue
         with suppress(FileNotFoundError):
             if text.encode() in each.read_bytes():
                 found.append(each)

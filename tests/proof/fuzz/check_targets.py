@@ -12,7 +12,7 @@ from super_node.checks.content import Body, Conditions
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.roster import parse_settings
 from super_node.ledger.measurement.check_parser import parse_change, words_keeping_secrets
-from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
+from super_node.ledger.measurement.check_spelling import mistakes, words_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.runtime.rules import NEWEST
 from tests.proof.fuzz.target import FuzzFailure, Target, check
@@ -53,7 +53,7 @@ def spelling(data: bytes) -> None:
         parsed, _ = parse_change(meant)
     except RefusedError as error:
         raise FuzzFailure(f"{typed} is rewritten to {meant}: {error}") from error
-    check(all(check_warnings(parsed)), "an empty warning")
+    check(all(text for endpoint in parsed.endpoints for _, text in mistakes(endpoint)), "an empty mistake")
 
 
 def replies(data: bytes) -> None:

@@ -83,10 +83,11 @@ class SteppedNode:
         application.stalled = lambda *_: None  # a busy machine must not excuse a turn
         node_type.start, node_type.iterate = started, iterated
 
-        # A cluster's own ids are random, and the scenarios name and compare ids. test_own_ids.py covers them.
-        with suppress(ModuleNotFoundError):  # before 0.12.0
-            own_ids = module("ledger.money.own_ids")
-            own_ids.seed_new_cluster = own_ids.switch = lambda *_: None
+        # Own ids are random, and the scenarios of older releases name and compare those releases' ids.
+        if os.environ.get("PLAIN_IDS"):
+            with suppress(ModuleNotFoundError):  # before 0.12.0
+                own_ids = module("ledger.money.own_ids")
+                own_ids.seed_new_cluster = own_ids.switch = lambda *_: None
 
     def _read_requests(self, node: Any) -> None:
         for line in os.fdopen(os.dup(0)):  # sys.stdin's lock would block the exit

@@ -82,7 +82,7 @@ def run(
             command, bar, fields = lines[label].partition(" | ")
             lines[label] = f"{command} {options}{bar}{fields}"
     steps = [*lines.items()]
-    with closing(Installation(checkout, directory)) as installation:
+    with closing(Installation(checkout, directory, plain_ids=scenario.runs_on("0.11.0"))) as installation:
         for name, text in scenario.files.items():
             (installation.home / name).write_text(text)
         if archive and not is_recording:
@@ -130,13 +130,14 @@ def _seconds(day: str) -> int:
 class Installation:
     """A node and the command line of one checkout. home: their working directory."""
 
-    def __init__(self, checkout: Path, directory: Path) -> None:
+    def __init__(self, checkout: Path, directory: Path, *, plain_ids: bool) -> None:
         self.home, self._log = directory / "home", directory / "log"
         self._outputs = directory / "stdout", directory / "stderr"
         self._checkout, self._now, self._processes = checkout, _seconds(START), ExitStack()
         ports = dict(zip(("raft_port", "client_port", "http_port"), free_ports(3), strict=True))
         self._url = f"http://127.0.0.1:{ports['http_port']}"
         self._environment = {
+            "PLAIN_IDS": "1" if plain_ids else "",
             "PYTHONUTF8": "1",
             "TZ": "UTC",
             "SUPER_NODE_CLUSTER__NODES": json.dumps([{"id": 1, "host": "127.0.0.1", **ports}]),

@@ -20,7 +20,7 @@ from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.browser_conflicts import Overwrite
 from super_node.operations.fleet.handover import OwnerAnswers
-from super_node.operations.fleet.planning import FleetPlan
+from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
 from super_node.operations.fleet.sheet_review import summary

@@ -13,7 +13,7 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.effects import for_programs
 from super_node.operations.fleet.browser_conflicts import Conflict
 from super_node.operations.fleet.check_change import COUNT
-from super_node.operations.fleet.planning import ChangeAction, FleetChange, FleetPlan
+from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPlan
 from super_node.operations.fleet.sheet import SheetProblem
 from super_node.runtime.formatting import printable, utc_minute
 

@@ -19,7 +19,8 @@ from super_node.operations.fleet.browser_conflicts import Overwrite, keep_all
 from super_node.operations.fleet.handover import NO_ANSWERS, OwnerAnswers
 from super_node.operations.fleet.lease import FleetLease, RejectedError
 from super_node.operations.fleet.pay_changes import add_previews
-from super_node.operations.fleet.planning import FleetChange, FleetPlan, make_plan
+from super_node.operations.fleet.plan import FleetChange, FleetPlan
+from super_node.operations.fleet.planning import make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetProblem
 from super_node.operations.fleet.undialable import address_problems

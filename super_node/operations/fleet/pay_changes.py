@@ -15,7 +15,7 @@ from super_node.ledger_client import owner as owner_commands
 from super_node.ledger_client.section import CommandWords
 from super_node.operations.corrections import CorrectionRequest, preview_backdated, span_of
 from super_node.operations.fleet.forecast import forecast
-from super_node.operations.fleet.planning import SAME_TERMS, ChangeAction, FleetChange, FleetPlan
+from super_node.operations.fleet.plan import SAME_TERMS, ChangeAction, FleetChange, FleetPlan
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetProblem

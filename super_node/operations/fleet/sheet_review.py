@@ -11,7 +11,7 @@ from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.fleet.check_change import COUNT, Fields
 from super_node.operations.fleet.export import as_csv
-from super_node.operations.fleet.planning import ChangeAction, FleetChange, FleetPlan
+from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPlan
 from super_node.operations.fleet.sheet import follower_noun
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import moment_label

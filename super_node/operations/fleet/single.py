@@ -24,7 +24,9 @@ from super_node.operations.fleet.handover import RENAMED_LABEL, OwnerAnswers
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.lease import FleetLease
 from super_node.operations.fleet.owner_columns import PAYEE_COLUMNS
-from super_node.operations.fleet.planning import FleetPlan, make_plan, plan_owners, refuse_shared
+from super_node.operations.fleet.owner_planning import plan_owners, refuse_shared
+from super_node.operations.fleet.plan import FleetPlan
+from super_node.operations.fleet.planning import make_plan
 from super_node.operations.fleet.roster import NotFoundError, Roster, folded
 from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, validate
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS

@@ -29,7 +29,7 @@ from super_node.operations.fleet.forecast import forecast
 from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL
 from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
 from super_node.operations.fleet.pay_changes import add_previews
-from super_node.operations.fleet.planning import FleetPlan
+from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
 from super_node.operations.fleet.single import CHECK_COLUMNS, CHECK_NUMBERS, Cells, CellsError, numbered

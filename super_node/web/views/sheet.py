@@ -27,7 +27,7 @@ from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
 from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL, SOLD_LABEL, OwnerAnswers
-from super_node.operations.fleet.planning import FleetPlan
+from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
 from super_node.operations.fleet.sheet_review import review_file, sections_of, summary

@@ -7,7 +7,8 @@ import re
 from pathlib import Path
 from typing import Any
 
-from super_node.operations.fleet.planning import FleetPlan, make_plan
+from super_node.operations.fleet.plan import FleetPlan
+from super_node.operations.fleet.planning import make_plan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import validate
 from super_node.tables.reader import Table

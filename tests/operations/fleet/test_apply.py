@@ -8,7 +8,7 @@ import pytest
 
 from super_node.clients.asker import UserAsker
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
-from super_node.operations.fleet.planning import FleetPlan
+from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import SheetError, read_sheet
 from super_node.runtime.rules import NEWEST

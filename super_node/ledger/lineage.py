@@ -18,6 +18,7 @@ from super_node.commands import RefusedError
 
 AT_WEB_URL = "web.url"
 IN_MONGODB = "MongoDB"
+IN_BACKUPS = "backups"
 LATER_HISTORY = "later history in MongoDB"
 LATER_BACKUP = "later history in a backup"  # from Rules.LATER_BACKUPS on
 
@@ -92,6 +93,10 @@ class Lineage(msgspec.Struct, frozen=True):
     def is_behind(self) -> bool:
         """Whether the successor is this cluster's own later history."""
         return self.successor is not None and self.successor.place in (LATER_HISTORY, LATER_BACKUP)
+
+    def succeeds(self, other: Lineage) -> bool:
+        """Return whether this cluster has taken over the other cluster's books."""
+        return bool(self.secret) and self.secret == other.secret and self.restored_at > other.restored_at
 
     def taken_over(self, at_ms: int) -> Lineage:
         """Return the lineage of a cluster that is authoritative from now on, even if a clock is behind."""

@@ -59,18 +59,25 @@ def _changes(directory: Directory, *actions: str) -> Iterator[_Change]:
 
 
 def end_service_logins(directory: Directory) -> None:
-    """Delete the user of each service that was just transferred, because the seller has its access file."""
+    """Delete the user of each service that was just transferred, because the seller has its access file.
+
+    The service may also have reported with the seller's own access file, which no longer covers it."""
     ledger = directory.ledger
+    lines = directory.users.lines
     while ledger.events.transferred:
         service_id = ledger.events.transferred.pop()
-        user = user_of(service_id)
-        line = directory.users.lines.get(user)
-        if line is None or rights_of(line).keys != [f"follower:{service_id}"]:
-            continue
+        seller = OWNER_PREFIX + ledger.terms.of(service_id).former_owners[-1].owner
+        has_lost_access = seller in lines and bool(rights_of(lines[seller]).hashes)
 
-        delete_users(directory.users, [b"ACL", b"DELUSER", user.encode()])
-        directory.note_change(user, line)
-        await_new_access(ledger, directory.context, ledger.known(service_id))
+        user = user_of(service_id)
+        line = lines.get(user)
+        if line is not None and rights_of(line).keys == [f"follower:{service_id}"]:
+            delete_users(directory.users, [b"ACL", b"DELUSER", user.encode()])
+            directory.note_change(user, line)
+            has_lost_access = True
+
+        if has_lost_access:
+            await_new_access(ledger, directory.context, ledger.known(service_id))
 
 
 def remember_deleted_owners(directory: Directory) -> None:

@@ -29,6 +29,7 @@ import hashlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, MutableMapping
 from functools import cache
+from itertools import islice
 from operator import attrgetter
 from types import SimpleNamespace
 from typing import Any, Protocol, TypeVar, get_origin
@@ -37,6 +38,7 @@ import msgspec
 
 from super_node.ledger import replicated, versioned
 from super_node.ledger.invariants import check_ledger
+from super_node.ledger.lineage import Lineage
 from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.strings import KeyValue
@@ -265,6 +267,18 @@ def load(machine: M, chunks: Iterable[bytes], on_progress: Progress | None = Non
             raise
         raise SnapshotFormatError(f"not a snapshot of the machine: {error}") from error
     return machine
+
+
+def lineage_in(chunks: Iterable[bytes]) -> Lineage:
+    """Return the lineage in the output of dump(), without loading the state. Raise SnapshotFormatError."""
+    try:
+        for content in islice(_frames(chunks), 1, None):
+            path, value = _frame.decode(content)
+            if path == "ledger.lineage":
+                return msgspec.msgpack.decode(value, type=Lineage)
+    except msgspec.MsgspecError as error:
+        raise SnapshotFormatError(f"not a snapshot of the machine: {error}") from error
+    return Lineage()
 
 
 def _read(machine: State, frames: Iterator[bytes], on_progress: Progress | None) -> None:

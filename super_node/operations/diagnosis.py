@@ -328,7 +328,7 @@ def _database(cluster: ClusterFacts) -> Iterator[Problem]:
         yield Problem(
             code=Code.DATABASE_UNREACHABLE,
             text="MongoDB is unreachable",
-            detail="measuring and payouts work without it, and it catches up later",
+            detail="measuring continues, and it catches up later. A node that starts meanwhile does not pay",
             fix="Start it, or correct database.uri: the queued history is kept until then. To discard that "
             "history and run without MongoDB, set database.enabled to false",
         )

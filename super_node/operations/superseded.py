@@ -7,7 +7,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from super_node.ledger.lineage import IN_MONGODB, Successor
+from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, Successor
 from super_node.ledger.points.claims import PayoutRecord
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.program import PROGRAM
@@ -25,7 +25,8 @@ def restored_elsewhere(
     """Return the problem of a cluster that has been restored elsewhere. payouts: its own."""
     machine = managed_machine(settings)
     hosts = ", ".join(dict.fromkeys(member.host for member in settings.cluster.nodes))
-    place = "has taken over MongoDB" if successor.place == IN_MONGODB else "answers at web.url"
+    places = {IN_MONGODB: "has taken over MongoDB", AT_WEB_URL: "answers at web.url"}
+    place = places.get(successor.place, f"has made backups in {settings.backup_dir.resolve()}")
     detail = (
         f"a cluster that was restored from its books {place}. So the old cluster, on {hosts}, makes no more "
         "payouts, payment files, mails, heartbeats or backups. It deletes nothing"

@@ -28,7 +28,7 @@ from super_node.restore import directories
 from super_node.restore.errors import RestoreError
 from super_node.restore.from_mongodb.reading import OtherContinuationError
 from super_node.restore.left_out import LeftOut, Unprojected, settle
-from super_node.restore.newer_backups import refuse_outdated
+from super_node.restore.newer_backups import Source, refuse_outdated
 from super_node.restore.restored import Restored, RestoredNode
 from super_node.restore.restored_settings import RestoredSettings, review_settings
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RollForwardError, roll_forward
@@ -49,6 +49,7 @@ class _Recovered(NamedTuple):
     backup_at: datetime
     later: RecoveredChanges | None
     settings: RestoredSettings
+    former_lineage: Lineage
     left_out: LeftOut = LeftOut()
 
 
@@ -71,20 +72,21 @@ def restore(
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{directories.TEMPORARY}*")))
-    loaded, log, backup_at, later, reviewed, left_out = _recover(
+    loaded, log, backup_at, later, reviewed, former_lineage, left_out = _recover(
         file, settings, paid, stage, advance, is_drill=is_drill, overrule=overrule
     )
 
     header = loaded.header
     machine = loaded.machine
+    predecessor = later.predecessor if later else ""
     if not (overrule or is_drill):
         # MongoDB may have supplied what a newer backup has.
         index = max(log.last_index if log else header.index, written_index(machine.ledger.outbox))
-        refuse_outdated(file, header, index, settings, stage, advance)
+        refuse_outdated(Source(file, header, former_lineage, index, predecessor), settings, stage, advance)
 
     backup_of = machine.cluster_name
     machine.cluster_name = settings.cluster.name
-    configuration = directories.new_configuration(settings, later.predecessor if later else "")
+    configuration = directories.new_configuration(settings, predecessor)
 
     keys = len(machine.kv.values)
     users = len(machine.users.lines)
@@ -265,7 +267,7 @@ def _continue(
     left_out: the payouts in log entries that the restore leaves out."""
     backup_at = to_date(loaded.machine.at_ms)
     audited = loaded.machine.ledger.audit_trail.newest
-    was_superseded = loaded.machine.ledger.lineage.successor is not None
+    lineage = loaded.machine.ledger.lineage
     _take_over(loaded.machine.ledger, _now_ms(loaded.machine))
     try:
         later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance, left_out)
@@ -281,10 +283,10 @@ def _continue(
     reviewed = review_settings(
         loaded.machine, settings, audited, is_drill=is_drill, continues_database=continues_database
     )
-    reviewed = msgspec.structs.replace(reviewed, was_superseded=was_superseded)
+    reviewed = msgspec.structs.replace(reviewed, was_superseded=lineage.successor is not None)
     if is_drill:  # without the secret, it can never pass for a successor
         loaded.machine.ledger.lineage = Lineage()
-    return _Recovered(loaded, log, backup_at, later, reviewed)
+    return _Recovered(loaded, log, backup_at, later, reviewed, lineage)
 
 
 def _take_over(ledger: Ledger, at_ms: int) -> None:

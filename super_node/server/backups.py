@@ -32,7 +32,6 @@ from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.storage.snapshots import SYNC_BYTES, NewSnapshotFile, RawReader, SnapshotFile
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.formatting import utc_minute
-from super_node.runtime.mounts import missing_mount
 from super_node.server import retention
 from super_node.server.later_backups import LaterBackups
 from super_node.server.retention import DAILY, EXTRA, DatedBackup, Origin
@@ -78,7 +77,7 @@ class AutomaticBackups:
         self._wall = wall
         self._node_id = parts.board.current.node_id
         self.directory = settings().backup_dir / f"node-{self._node_id}"
-        self.later = LaterBackups(parts, machine, self.directory, settings().storage.node_dir(self._node_id))
+        self.later = LaterBackups(parts, machine, settings(), self.directory)
         self._has_looked = threading.Event()  # set after the first attempt to compare the backups
         self._disk = Disk()
         self.newest: DatedBackup | None = None  # the newest backup of either kind
@@ -92,9 +91,7 @@ class AutomaticBackups:
         """Make each backup that is due, until the node stops."""
         with suppress(StorageError, OSError):  # the first step() reports the error
             try:
-                if self._settings().backup.dir:
-                    self.later.keep_log_end()
-                self._compare(catch_up=lambda: False)
+                self.later.compare(catch_up=lambda: False)
             finally:
                 self._has_looked.set()
 
@@ -104,7 +101,7 @@ class AutomaticBackups:
                     break
                 if stopping.wait(_STARTUP_POLL_S):
                     return
-                self._compare(self._catch_up)
+                self.later.compare(self._catch_up)
             self._find_newest()
 
         pause_s = CHECK_S
@@ -122,7 +119,7 @@ class AutomaticBackups:
 
         self._enabled_since_s = self._enabled_since_s or self._wall()
         try:
-            self._compare(self._catch_up)
+            self.later.compare(self._catch_up)
             kind = self._due_kind() if self.later.is_compared else None
             if kind is None or not self._catch_up():
                 return CHECK_S
@@ -177,16 +174,11 @@ class AutomaticBackups:
         unread = f"{self._label('node')} has not yet compared the backups in {self.directory} with its log"
         if failure := self._failure:
             return Error(
-                f"ERR {unread}, so a payout in one of them could be made again: {failure.detail}. Make that "
-                "directory readable. If its backups are lost for good, change backup.dir and restart the node"
+                f"ERR {unread}, so a payout in one of them could be made again: {failure.detail}. Mount "
+                "that directory, and make it readable. If its backups are lost for good, create it again, or "
+                "change backup.dir"
             )
         return Error(f"BUSY {unread}. If this lasts, check that the directory can be read")
-
-    def _compare(self, catch_up: Callable[[], bool]) -> None:
-        """Compare the backups with the log. Raise StorageError or OSError if they cannot be read."""
-        if self._settings().backup.dir and (mount_point := missing_mount(self.directory)):
-            raise StorageError(f"{mount_point} is in /etc/fstab, but is not mounted")
-        self.later.compare(catch_up)
 
     def _catch_up(self) -> bool:
         """Wait until this node has applied every acknowledged write, and return whether it has."""

@@ -17,9 +17,11 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
+from super_node.ledger.lineage import Lineage
+from super_node.machine.snapshot import lineage_in
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
 from super_node.raft.storage.disk import ReadOnlyDisk
-from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.errors import SnapshotFormatError, StorageError
 from super_node.raft.storage.snapshots import SnapshotFile
 
 # The two kinds of backups. Each value is the suffix of the file names.
@@ -54,6 +56,14 @@ def origin_of(file: Path) -> Origin | None:
         return Origin(header.cluster, decode_configuration(header.configuration).cluster_id)
     except (StorageError, ConfigurationFormatError, FileNotFoundError):
         return None
+
+
+def lineage_of(file: Path) -> Lineage:
+    """Return the lineage in a backup. It is empty if the file is not a readable backup."""
+    try:
+        return lineage_in(SnapshotFile(ReadOnlyDisk(), file).chunks())
+    except (StorageError, SnapshotFormatError, FileNotFoundError):
+        return Lineage()
 
 
 def new_name(now_s: float, kind: str = DAILY) -> str:

@@ -23,6 +23,7 @@ from super_node.remote.link import login_options
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.program import PROGRAM
 from super_node.security.authority import make_ca
+from super_node.security.rights import user_of
 from super_node.settings import ConfigError
 from tests.support.asking import connect, pack, read_replies, word
 from tests.support.fake_nodes import FakeError, fake_cluster
@@ -267,6 +268,20 @@ def test_a_sale_ends_the_access_file_and_the_buyer_is_unmeasured_until_a_report(
     report = ("FOLLOWER", "REPORT", "eu:barn", str(ledger.intervals.open.number), "done")
     assert as_owner(net, buyer, report) == ["ok", "ok"]
     assert "eu:barn" not in ledger.pushes.jobs
+
+
+def test_a_service_that_reported_with_the_sellers_own_file_is_unmeasured_after_a_sale(
+    net: LocalNetwork, run: Run
+) -> None:
+    run("eu:barn", "--json")
+    net.admin.ask("FOLLOWER", "JOIN", "eu:barn", "2.1")
+    sell(net, "eu:barn", "ann")
+    net.admin.ask("ACL", "DELUSER", user_of("eu:barn"))
+    net.admin.ask("ACL", "SETUSER", "owner.ann", "on", ">a-long-enough-password")
+
+    sell(net, "eu:barn", "cy")
+    net.cluster.run_interval(down=["eu:barn"])
+    assert net.cluster.machine.ledger.known("eu:barn").penalties == 0
 
 
 def test_a_sale_is_refused_while_the_users_file_has_the_services_login(net: LocalNetwork) -> None:

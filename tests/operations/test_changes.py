@@ -162,6 +162,18 @@ def test_a_changed_check_is_a_row_with_the_pay(
     assert "hush" not in str(payout)
 
 
+def test_the_end_of_the_wait_for_new_access_after_a_sale_is_no_row() -> None:
+    fleet = checked_fleet()
+    fleet.ask("FOLLOWER", *PUSH.split())
+    fleet.close_period()
+    fleet.pay(1)
+    fleet.pay(2)
+    fleet.ask("FOLLOWER", "SET", "d", "OWNER", "dee")
+    fleet.close_period()
+    fleet.ask("FOLLOWER", "PUSH", "d", "OFF")
+    assert "push" not in str(review(fleet, 3)["changes"])
+
+
 @pytest.mark.parametrize(("turns_before", "is_listed_again"), [(0, False), (2, True)])
 def test_a_check_that_was_changed_late_is_listed_again(turns_before: int, is_listed_again: bool) -> None:
     fleet = checked_fleet()

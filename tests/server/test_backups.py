@@ -11,16 +11,18 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from super_node.ledger.lineage import IN_MONGODB, Lineage, Successor
+from super_node.ledger.lineage import IN_BACKUPS, IN_MONGODB, Lineage, Successor
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.state import Ledger
 from super_node.raft.storage.disk import Disk
-from super_node.raft.storage.snapshots import RawReader
+from super_node.raft.storage.snapshots import RawReader, SnapshotStore
 from super_node.restore.verification import load_file
 from super_node.server.backups import DAY_S, EXTRAS, AutomaticBackups, has_changed
+from super_node.server.retention import new_name
 from super_node.settings import BackupSettings, Settings
 from super_node.status import LOW_DISK_BYTES
+from tests.cli.backup.backup_support import write_snapshot
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
@@ -303,3 +305,43 @@ def test_a_later_backup_is_found_although_its_mount_was_absent_for_several_start
     monkeypatch.setattr("os.path.ismount", lambda _: True)
     world.step()
     assert world.backups.later.successor.cluster_id == f"node-1/{later.name}"
+
+
+@pytest.mark.process
+def test_a_directory_that_had_backups_is_not_created_again(world: World) -> None:
+    nas = world.directory / "nas"
+    world.backup_dir = str(nas)
+    world.forget()
+    assert world.step() == world.step() == "D"
+
+    nas.rename(world.directory / "unmounted")
+    world.forget()
+    world.step()
+    assert "is missing" in world.backups.why_not_paying() and not nas.exists()
+
+    world.backups.directory.mkdir(parents=True)
+    assert world.step() == "D" and world.backups.why_not_paying() is None
+
+
+@pytest.mark.process
+@pytest.mark.parametrize("later_ms", [1, 0, -1])
+def test_only_the_backup_of_a_cluster_that_was_restored_later_is_a_successors(
+    world: World, later_ms: int
+) -> None:
+    ledger = world.node.parts.machine.ledger
+    eventually(lambda: ledger.lineage.secret, "the secret", 10)
+    ledger.lineage = replace(ledger.lineage, restored_at=1000)
+    world.step()
+
+    other = load_file(world.files()[0], lambda _: None).machine
+    other.ledger.lineage = replace(ledger.lineage, restored_at=1000 + later_ms)
+    directory = world.backups.directory.with_name("node-7")
+    directory.mkdir()
+    file = write_snapshot(SnapshotStore.open(directory, other.cluster_name), other, "cd" * 16)
+    file.rename(directory / new_name(world.now_s))
+    world.step()
+    assert world.backups.later.successor == (Successor("cd" * 16, 1001, IN_BACKUPS) if later_ms > 0 else None)
+
+    ledger.lineage = ledger.lineage.taken_over(2000)
+    world.step()
+    assert world.backups.later.successor is None and world.backups.why_not_paying() is None

@@ -52,7 +52,7 @@ EXCUSES = {
     BLOCKED: "pushes could not reach the cluster",
     WAITING: "waiting for the first push",
     INTERRUPTED: "waiting for the next push after maintenance or an interruption of the cluster",
-    NO_TOKEN: "a transfer or a restore has ended its push token; the operator must create a new token",
+    NO_TOKEN: "a transfer or a restore has ended its push token or access file; it needs a new one",
 }
 OUTCOMES = {ON_TIME: HIT, OVERDUE: MISSED, FAILED: MISSED, **dict.fromkeys(EXCUSES, EXCUSED)}
 

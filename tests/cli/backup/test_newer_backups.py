@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import deepcopy
 from pathlib import Path
 
 import pytest
@@ -74,3 +75,29 @@ def test_a_newer_backup_does_not_count_if_mongodb_has_its_changes(
     lost.data("SET", "a", "b")
     back_up(lost, lost.file.with_name("late.backup"))
     assert [payout.payout for payout in lost.restore().later.payouts] == ["paid"]
+
+
+@pytest.mark.parametrize("has_paid", [True, False])
+def test_the_backup_of_a_restored_cluster_counts_once_it_has_changes(tmp_path: Path, has_paid: bool) -> None:
+    lost = Lost(tmp_path, absent_mongodb())
+    lost.data("~RULES", NEWEST)
+    lost.data("~LINEAGE", "secret")
+    successor = deepcopy(lost.data)
+    for _ in range(5):  # the old cluster's log stays the longer one
+        lost.data("SET", "a", "b")
+    lost.file = back_up(lost, tmp_path / "nas/node-1/old.backup")
+
+    lost.data = successor
+    ledger = successor.machine.ledger
+    ledger.lineage = ledger.lineage.taken_over(successor.machine.at_ms + 1)
+    if not has_paid:
+        back_up(lost, tmp_path / "nas/node-2/restored.backup", "cd" * 16)
+        assert lost.restore().index == successor.machine.applied_index + 5
+        return
+
+    successor("REWARD", "PAYOUT", "paid", 0)
+    newer = back_up(lost, tmp_path / "nas/node-2/restored.backup", "cd" * 16)
+    with pytest.raises(RestoreError, match=f"Restore the newer backup {newer}"):
+        lost.restore()
+    lost.file = newer
+    assert lost.restore().index == successor.machine.applied_index

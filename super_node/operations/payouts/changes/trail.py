@@ -77,7 +77,7 @@ class Trail:
         for service, measurements in self.measurements.items():
             others = self.by_service.get(service, ())
             moments = {entry.at for entry in others if entry.action in _END_TOKENS}
-            measurements[:] = [entry for entry in measurements if not _has_ended_token(entry, moments)]
+            measurements[:] = _without_ended_tokens(measurements, moments)
 
     def _add(self, entry: ListedAuditEntry) -> None:
         if entry.action == AuditAction.ADD:
@@ -174,11 +174,20 @@ class Trail:
         return since <= entry.at and (is_first_owner or entry.at < period.until)
 
 
-def _has_ended_token(entry: ListedAuditEntry, moments: set[int]) -> bool:
-    """A retirement or a transfer ends a push token by itself. That is no change of its own."""
-    if entry.action != AuditAction.PUSH or entry.at not in moments:
-        return False
-    return entry.new is None or entry.new["token"] == TokenChange.ENDED
+def _without_ended_tokens(entries: list[ListedAuditEntry], moments: set[int]) -> list[ListedAuditEntry]:
+    """A retirement or a transfer ends a push token or an access file by itself. That is no change of its own.
+
+    Neither is the end of the wait for a new one."""
+    changes = []
+    is_waiting = False
+    for entry in entries:
+        if entry.action == AuditAction.PUSH:
+            has_ended = entry.new is None or entry.new["token"] == TokenChange.ENDED
+            is_waiting = has_ended and (is_waiting or entry.at in moments)
+            if is_waiting:
+                continue
+        changes.append(entry)
+    return changes
 
 
 def authors_of(entries: Sequence[ListedAuditEntry]) -> list[Author]:

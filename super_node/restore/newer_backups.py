@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
-from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -28,13 +27,13 @@ from super_node.settings import Settings
 class Source(NamedTuple):
     """A file or a data directory, and the state that a restore has made of it.
 
-    index: the last entry that the state has, also from MongoDB.
+    last_index: the last entry that the state has, also from MongoDB.
     continued_id: the cluster that has written those later entries to MongoDB, or ""."""
 
     path: Path
     header: SnapshotHeader
     lineage: Lineage
-    index: int
+    last_index: int
     continued_id: str
 
 
@@ -46,7 +45,7 @@ def refuse_outdated(source: Source, settings: Settings, stage: Stage, advance: A
         with suppress(StorageError, OSError):
             header = SnapshotFile(ReadOnlyDisk(), file).header
             cluster_id = _cluster_id(header)
-            if cluster_id and (cluster_id != source_id or header.index > source.index):
+            if cluster_id and (cluster_id != source_id or header.index > source.last_index):
                 by_cluster[cluster_id].append((header.index, file))
 
     newer: list[tuple[int, int, Path]] = []
@@ -59,9 +58,11 @@ def refuse_outdated(source: Source, settings: Settings, stage: Stage, advance: A
             except RestoreError:  # a damaged backup is no alternative
                 continue
 
-            is_same_history = cluster_id in (source_id, source.continued_id)
-            is_same_history |= succeeds(source.continued_id, cluster_id)
-            if has_changed(ledger, source.index if is_same_history else _shared_index(ledger, source.index)):
+            shared = source.last_index
+            is_continued = cluster_id == source.continued_id or succeeds(source.continued_id, cluster_id)
+            if cluster_id != source_id and not is_continued:
+                shared = _shared_index(ledger, shared)
+            if has_changed(ledger, shared):
                 newer.append((ledger.lineage.restored_at, index, file))
             break
 
@@ -75,8 +76,9 @@ def refuse_outdated(source: Source, settings: Settings, stage: Stage, advance: A
 
 def _shared_index(successor: Ledger, index: int) -> int:
     """Return the last entry up to `index` that precedes all of the successor's own changes."""
-    changes = chain(successor.books.journal, successor.audit_trail.entries)
-    own = (change.applied_index for change in changes if change.at >= successor.lineage.restored_at)
+    since = successor.lineage.restored_at
+    own = [change.applied_index for change in successor.books.journal if change.at >= since]
+    own += [change.applied_index for change in successor.audit_trail.entries if change.at >= since]
     return min(index, min(own, default=index + 1) - 1)
 
 

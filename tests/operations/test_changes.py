@@ -168,10 +168,13 @@ def test_the_end_of_the_wait_for_new_access_after_a_sale_is_no_row() -> None:
     fleet.close_period()
     fleet.pay(1)
     fleet.pay(2)
+    fleet.ask("OWNER", "SET", "dee")
     fleet.ask("FOLLOWER", "SET", "d", "OWNER", "dee")
     fleet.close_period()
     fleet.ask("FOLLOWER", "PUSH", "d", "OFF")
-    assert "push" not in str(review(fleet, 3)["changes"])
+    fleet.close_period()
+    (row,) = review(fleet, 4)["changes"]
+    assert "owned by dee" in row["text"]
 
 
 @pytest.mark.parametrize(("turns_before", "is_listed_again"), [(0, False), (2, True)])

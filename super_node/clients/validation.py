@@ -189,6 +189,8 @@ def _request_url(connection: Connection, arguments: Arguments) -> Error | None:
         check = parse_check(arguments[4], [])
     except RefusedError:  # the ledger explains the error
         return None
+    if any(SECRET_PART in endpoint.probed_url for endpoint in check.endpoints):
+        return Error(f"ERR {SECRET_PART} hides a secret: give the whole URL to the operator instead")
     return _why_unusable(connection, check)
 
 

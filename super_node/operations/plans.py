@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState, unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
@@ -15,6 +16,7 @@ from super_node.ledger.money.plans import PlanFile
 from super_node.ledger_client import LedgerClient
 from super_node.operations.effects import Basis, Effect, Preview
 from super_node.operations.payouts.lookups import read_groups
+from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.operations.previews import Previewer
 from super_node.pay.compute import PlanError
@@ -244,15 +246,19 @@ def _with_effects(previewer: Previewer, update: PlanUpdate, plan: Plan, *, is_co
     if sample.payout and not is_coming:
         update.warnings.append(f"period {sample.name} has the payout '{sample.payout}', so its plan is fixed")
 
+    def payments_under(plan: Plan) -> list[Payment]:
+        if is_coming:
+            return previewer.payments_under(sample, plan, is_stand_in=True)
+        return previewer.payments_under(sample, expected_plan(sample, plan))
+
     before = {}
     if old := update.before.plan:
         with suppress(PlanError):
-            old_payments = previewer.payments_under(sample, old, is_stand_in=is_coming)
-            before = {payment.owner: payment.earned for payment in old_payments}
+            before = {payment.owner: payment.earned for payment in payments_under(old)}
 
     effects = [
         Effect(payment.owner, payment.name, before.get(payment.owner), payment.earned)
-        for payment in previewer.payments_under(sample, plan, is_stand_in=is_coming)
+        for payment in payments_under(plan)
     ]
     return update._replace(
         sample=sample.name,
@@ -272,7 +278,7 @@ def _later_effects(previewer: Previewer, update: PlanUpdate, plan: Plan) -> list
         old = previewer.plan_of(period) if is_later and not period.payout else None
         if old and (old.currency, old.decimals) == (plan.currency, plan.decimals):
             with suppress(PlanError):
-                previews.append(previewer.under_plan(period, old, plan))
+                previews.append(previewer.under_plan(period, old, expected_plan(period, plan)))
         is_later = is_later or period.name == update.before.period
     return [preview for preview in previews if preview.owners]
 

@@ -28,6 +28,7 @@ from super_node.ledger_client.section import CommandWords
 from super_node.operations.effects import Basis, Preview, compared, earned
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.lookups import frozen_plan
+from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.operations.payouts.settlement import CompletePayouts, Settlement
 from super_node.operations.rest_of_period import read_rest
 from super_node.pay.back_pay import fitted_to
@@ -89,7 +90,7 @@ class Previewer:
             payout = self.client.reward.find_payout(period.payout) if period.payout else None
             if payout is None:
                 period_plan = self.client.plan.show(period.name)
-                plan = period_plan.plan if period_plan else None
+                plan = expected_plan(period, period_plan.plan) if period_plan and period_plan.plan else None
             elif not (payout.totals and payout.is_from_list):
                 plan = frozen_plan(payout)
             self._plans[period.name] = plan

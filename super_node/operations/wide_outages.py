@@ -339,6 +339,7 @@ def priced(cluster: Asker, outages: Sequence[WideOutage]) -> list[WideOutage]:
 def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[WideOutage]:
     from super_node.ledger.money.periods import PeriodState
     from super_node.operations.effects import earned
+    from super_node.operations.payouts.partial_periods import expected_plan
     from super_node.operations.rest_of_period import read_rest
 
     periods = client.period.all_periods()
@@ -347,7 +348,7 @@ def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[Wid
     if running is None or planned is None or planned.plan is None:
         return list(outages)
 
-    plan = planned.plan
+    plan = expected_plan(running, planned.plan)
     so_far = client.period.all_shares(running.name, full=True)
     shares = read_rest(client, running, so_far).completed(so_far)
     before = earned(plan, running.length_ms, shares)

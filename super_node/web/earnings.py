@@ -30,6 +30,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger.views.board import Board, BoardRow
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import totals_of
+from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statement_facts import by_owner
 from super_node.pay.compute import PayoutResult, PlanError
@@ -309,9 +310,8 @@ class EarningsReader:
 
     def _plan_of(self, period: ListedPeriod) -> Plan | None:
         planned = LedgerClient(self._cluster).plan.show(period.name)
-        if planned and planned.plan:
-            return planned.plan
-        return self._configured
+        plan = planned.plan if planned and planned.plan else self._configured
+        return expected_plan(period, plan) if plan else None
 
     @cached_property
     def _configured(self) -> Plan | None:

@@ -157,6 +157,11 @@ def test_a_check_that_would_be_misread_or_never_run_is_refused(
     assert "NOFOLLOWER" in str(ask(wire, "FOLLOWER INFO new"))
 
 
+def test_a_proposed_url_with_a_hidden_secret_is_left_to_the_operator(harness: Harness) -> None:
+    (reply,) = ask(with_ledger(harness).connect(), "REQUEST URL r1 web http://a/v2/__secret__")
+    assert "operator" in str(reply) and "{secret:" not in str(reply)
+
+
 def test_only_a_service_or_its_owner_can_report(make_harness: Callable[..., Harness], tmp_path: Path) -> None:
     keys = {"admin": "*", "service": "follower:web", "relay": "follower:w*", "ann": "owner:ann"}
     lines = [f"user {name} on >{PASSWORD} ~{pattern} +@all" for name, pattern in keys.items()]

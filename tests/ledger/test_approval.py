@@ -164,6 +164,19 @@ def test_nobody_exports_with_a_token_that_no_other_user_has_approved(role: str) 
         books.export("tina", "0xAA", role)
 
 
+@pytest.mark.parametrize(
+    ("rules", "advice"),
+    [(Rules.APPROVED_TOKENS - 1, "has a new token"), (Rules.APPROVED_TOKENS, "such as tina, must export")],
+)
+def test_the_only_approver_of_a_token_leaves_the_export_to_another_user(rules: int, advice: str) -> None:
+    books = Books(rules)
+    books.approve("otto")
+    books.by("otto", "MONEY", "TOKEN", "p", "0xAA")
+    with pytest.raises(ClusterError, match=advice):
+        books.export("otto", "0xAA", "browser:admin")
+    books.export("tina", "0xAA", "browser:admin")
+
+
 def test_under_older_rules_the_command_line_exports_with_a_token_that_nobody_has_named() -> None:
     books = Books(Rules.APPROVED_TOKENS - 1)
     books.approve("otto")

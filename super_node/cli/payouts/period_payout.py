@@ -208,10 +208,14 @@ def _with_shared(shared: Shared, own: Settings, request: FileRequest) -> tuple[S
 
 def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout) -> None:
     command = command_line(options.config, "payout", payout.name)
+    approval = payout.books.approval if payout.books else None
     if payout.books and payout.needs_approval:
         if payout.books.needs_two_approvals:
             print(f"{approvals.LOST_MAKER}, so it needs two approvals")
         print(printable(f"before the export, {payout.books.next_approver} must run: {command} --approve"))
+    elif options.approve and approval and approval.excluded_exporter:
+        exporter = f"a user other than {approval.excluded_exporter}"
+        print(printable(f"to export it, {exporter} must add --safe FILE to: {command}"))
     elif options.approve:
         print(f"to export it, add a file's option to: {command}")
     print(f"once the money is sent: {command} --paid\nto undo the payout: {command} --undo")

@@ -148,6 +148,15 @@ def _require_token(ledger: Ledger, context: Context, book: PayoutBook, token: st
         if approved.key.lower() == token and approved.user != user:
             return
 
+    is_approver = book.approved is not None and book.approved.user == user
+    has_approved_token = any(approved.key.lower() == token for approved in book.tokens)
+    if context.rules >= Rules.APPROVED_TOKENS and is_approver and has_approved_token:
+        example = "" if book.is_imported or book.opened.user == user else f", such as {book.opened.user},"
+        raise RefusedError(
+            f"ERR only {user} has approved the token of payout '{book.name}': another user{example} must "
+            "export the Safe file"
+        )
+
     was_approved_under_0_10 = book.approved is not None and book.approved.at < ledger.upgraded_at
     is_exempt = was_approved_under_0_10 or not context.actor.in_browser
     has_other_token = any(approved.key.lower() != token for approved in book.tokens)

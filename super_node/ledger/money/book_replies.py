@@ -159,6 +159,12 @@ class ApprovalStatus(msgspec.Struct, frozen=True, omit_defaults=True):
         """Return the users who have approved this token."""
         return sorted({approved.user for approved in self.tokens if approved.token.lower() == token.lower()})
 
+    @property
+    def excluded_exporter(self) -> str:
+        """The approver who cannot export a Safe file, because nobody else has approved the latest token."""
+        token_users = self.users_of(self.tokens[-1].token) if self.tokens else []
+        return token_users[0] if len(token_users) == 1 and token_users[0] in self.users else ""
+
 
 class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A reply to MONEY PAYOUT. states: how many payments have each state."""

@@ -1,7 +1,8 @@
 """Has the payer name the pool of a period that is shorter than its month, week or day.
 
 A rate is paid for the time that a service was enrolled, but a pool is paid whole. The first period of a
-cluster is usually partial, and only the payer knows whether that period is worth the whole pool.
+cluster is usually partial, and only the payer knows whether that period is worth the whole pool. Until the
+pool is named, all forecasts, previews and dry runs use the pro-rata pool: see `expected_plan`.
 
 If groups have pools of their own, the named amount is the sum of all pools, which keep their proportions.
 """
@@ -48,8 +49,18 @@ def unnamed_pool(
     if stored is not None and stored.decimals == plan.decimals and sum(_pools(stored).values()) != whole:
         return None
 
-    pro_rata = whole * (period.until - period.begins_at) // period.length_ms
+    pro_rata = _pro_rata(period, whole)
     return UnnamedPool(plan.currency, to_money(whole, plan.decimals), to_money(pro_rata, plan.decimals))
+
+
+def expected_plan(period: ListedPeriod, plan: Plan) -> Plan:
+    """Return the plan that prices a period until its pool is named. plan: has the pools of a whole period."""
+    whole = sum(_pools(plan).values())
+    return _scaled(plan, _pro_rata(period, whole)) if period.is_partial and whole else plan
+
+
+def _pro_rata(period: ListedPeriod, units: int) -> int:
+    return units * (period.until - period.begins_at) // period.length_ms
 
 
 def names_all_pools(period: ListedPeriod, plan: Plan) -> bool:
@@ -59,7 +70,10 @@ def names_all_pools(period: ListedPeriod, plan: Plan) -> bool:
 
 def with_total(plan: Plan, typed: str) -> Plan:
     """Return the plan with pools that have this sum, and the same proportions. Raises ConfigError."""
-    total = to_units(typed_amount(typed, plan.currency, plan.decimals, "--pool"), plan.decimals)
+    return _scaled(plan, to_units(typed_amount(typed, plan.currency, plan.decimals, "--pool"), plan.decimals))
+
+
+def _scaled(plan: Plan, total: int) -> Plan:
     pools = _pools(plan)
     whole = sum(pools.values())
 
@@ -69,7 +83,7 @@ def with_total(plan: Plan, typed: str) -> Plan:
 
     amounts = {group: to_money(units, plan.decimals) for group, units in scaled.items()}
     budgets = tuple(replace(budget, pool=amounts.get(budget.group)) for budget in plan.budgets or ())
-    return replace(plan, pool=amounts.get(""), budgets=budgets)
+    return replace(plan, pool=amounts.get(""), budgets=budgets or plan.budgets)
 
 
 def _pools(plan: Plan) -> dict[str, int]:

@@ -346,6 +346,8 @@ def _preview(
     period = settlement.period
     chosen = _choose_plan(settlement, settings, pool, variables, prefer_settings=period.payout is not None)
     plan, unit, warnings = chosen
+    if unnamed := _unnamed_pool(settlement, plan, pool):
+        plan = partial_periods.expected_plan(period, plan)
     payment_files.check(files, settings, plan, PlanOrigin(period.name, period.payout or ""))
     result = settlement.compute(plan)
 
@@ -360,7 +362,7 @@ def _preview(
         result=result,
         noted=noted_by(settlement, warnings),
         unit=unit,
-        unnamed_pool=_unnamed_pool(settlement, plan, pool),
+        unnamed_pool=unnamed,
     )
 
 

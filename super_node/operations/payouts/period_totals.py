@@ -9,6 +9,7 @@ from typing import NamedTuple
 from super_node.ledger.money.journal import decimals_of, sum_of
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PayoutResult, PlanError
 from super_node.pay.currency_units import display, to_units
@@ -50,12 +51,13 @@ def read_period_totals(
         with suppress(PlanError, ClusterError):
             settlement = Settlement(cluster, period, progress)
             is_running = period.state == PeriodState.RUNNING
-            result = settlement.expected(planned.plan) if is_running else settlement.compute(planned.plan)
+            plan = expected_plan(period, planned.plan)
+            result = settlement.expected(plan) if is_running else settlement.compute(plan)
             amount = earned_in(result) if is_running or totals else result.totals.total
             note = "to pay, without the balances" if amount != result.totals.total else "to pay"
             if is_running:
                 note = "expected without further downtime"
-            totals[period.name] = PeriodTotal(amount, planned.plan.currency, note)
+            totals[period.name] = PeriodTotal(amount, plan.currency, note)
     return totals
 
 

@@ -92,6 +92,7 @@ def payment_file() -> Response:
         payout=payout,
         kind=kind,
         is_repeat=is_repeat,
+        has_pending=any(payment.state.is_open for payment in payout.payments),
         parts=draft.files.export.files if draft else [],
     )
 

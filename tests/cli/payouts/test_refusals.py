@@ -111,6 +111,46 @@ def test_the_page_proposes_the_pro_rata_pool(late_start: LocalNetwork) -> None:
     assert late_start.cluster.machine.ledger.payouts
 
 
+def test_all_amounts_of_a_partial_period_are_pro_rata(late_start: LocalNetwork, tmp_path: Path) -> None:
+    treasurer, ann = late_start.visitor("treasurer"), late_start.visitor(owner="ann")
+    sheet, plan = tmp_path / "fleet.csv", tmp_path / "plan.yaml"
+    sheet.write_text("service,weight\nroof,2\n")
+    plan.write_text("payouts: {currency: EUR, pool: 6200}")
+
+    def assert_pro_rata() -> None:
+        dry_run = late_start.run(*JANUARY, "--dry-run", "--json")
+        assert amounts(dry_run.json) == {"ann": "66.66", "bob": "133.33"}
+        assert "--pool 200.00" in dry_run.err and "overrides" not in dry_run.err
+        assert "66.66 EUR" in ann.get("/o/ann").text
+        assert "199.99 EUR" in treasurer.get("/payouts").text
+        doubled = late_start.run("plan", "set", str(plan), "--from", "2031-01", "--dry-run").out
+        assert "66.66" in doubled and "266.66" in doubled
+
+    assert late_start.run("login", "add", "tina@example.org", "--role", "treasurer").code == 0
+    late_start.start_notifier()
+    late_start.cluster.run_interval()
+    assert_pro_rata()
+    assert "199.99 EUR" in treasurer.get("/payouts/periods/2031-01").text
+    assert "199.99 before" in late_start.run("fleet", "apply", str(sheet), "--dry-run").out
+
+    late_start.cluster.close_period()
+    assert_pro_rata()
+    start_page = treasurer.get("/").text
+    assert start_page.count("199.99 EUR") == 2 and "3,100" not in start_page  # the task, and the period
+    assert "Review and pay January: 199.99 EUR" in [mail.title for mail in late_start.mails()]
+    assert late_start.run(*JANUARY, "--pool", "200.00", "--json").json["total"] == "199.99"
+
+
+@pytest.mark.parametrize(("pool", "is_listed"), [("200.00", False), ("500", True)])
+def test_a_named_pool_is_no_change_of_the_plan(late_start: LocalNetwork, pool: str, is_listed: bool) -> None:
+    late_start.cluster.close_period()
+    january = late_start.run(*JANUARY, "--pool", pool)
+    assert january.code == 0 and ("instead of" in january.out + january.err) == is_listed
+
+    february = late_start.run("payout", "February", "--period", late_start.cluster.close_period())
+    assert february.code == 0 and "instead of" not in february.out + february.err
+
+
 # --- The plan
 
 
@@ -252,6 +292,7 @@ def test_the_page_offers_no_copy_with_a_paid_payment(local: LocalNetwork) -> Non
 
     assert local.run("payout", "first", "--paid").code == 0
     assert "Get the SEPA file" not in treasurer.get("/payouts/payout?name=first").text
+    assert "no payment is pending" in treasurer.get(url).text and "reissue" not in treasurer.get(url).text
     assert treasurer.send(reissue, "Download the file", understood="y").code == 422
 
 
@@ -272,6 +313,34 @@ def test_a_second_user_approves_the_token_of_the_exporters_own_configuration(off
     with logged_in(office, "olaf"):
         assert USDC_ON_BASE in office.run("payout", "first", "--approve", "--yes").out
     pay_in(office, USDC_ON_BASE)
+    office.pay("first", "--safe", "safe.csv")
+
+
+def test_the_approver_of_a_token_is_not_told_to_export(local: LocalNetwork) -> None:
+    local.cluster.add_fleet()
+    local.cluster.set_plan(currency="USD", approval=True)
+    local.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", ADDRESS)
+    local.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "0x" + "12" * 20)
+    assert local.run("settings", "set", "payouts.token", USDC_ON_BASE).code == 0
+    period = local.cluster.close_period()
+    maker, approver = local.visitor("treasurer", user="tina"), local.visitor("treasurer", user="otto")
+    maker.send(f"/payouts/periods/{period}", "Make the payout", understood="y")
+
+    url = f"/payouts/payout?name={period}"
+    page = approver.send(url, "Approve the payout and the token")
+    assert "another user must download" in page.text and "Download the file" not in page.text
+    assert ADDRESS.encode() in maker.send(url, "Download the file", understood="y").body
+
+
+def test_the_command_line_tells_the_approver_of_a_token_who_exports(office: Office) -> None:
+    Path("plan.yaml").write_text("payouts: {currency: USD, pool: 300, approval: true}")
+    shown(office, "plan", "set", "plan.yaml")
+    set_accounts(office, ADDRESS, ADDRESS)
+    pay_in(office, USDC_ON_BASE)
+    office.pay("first", "--period", office.day())
+    with logged_in(office, "olaf"):
+        assert "other than olaf must add --safe" in office.run("payout", "first", "--approve", "--yes").out
+        assert "must export" in office.run("payout", "first", "--safe", "safe.csv").err
     office.pay("first", "--safe", "safe.csv")
 
 

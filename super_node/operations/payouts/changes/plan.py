@@ -16,6 +16,7 @@ from super_node.operations.payouts.changes.pricing import larger_side
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.concerns.actions import plan_difference
 from super_node.operations.payouts.lookups import frozen_plan
+from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.operations.payouts.recompute import payees_of
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.back_pay import fitted_to
@@ -32,21 +33,23 @@ def of_plan(baseline: Baseline) -> Changes:
     period_plan = baseline.scope.client.plan.show(period.name)
     own = period_plan.plan if period_plan else None
     previous = _previous_plan(baseline)
-    before = previous if previous and previous != payout.plan else own
-    if before is None or before == payout.plan:
+    is_pro_rata = own is not None and payout.plan == expected_plan(period, own)
+    after = own if own and is_pro_rata else payout.plan
+    before = previous if previous and previous != after else own
+    if before is None or before == after:
         return Changes([], [])
 
     authors = []
     change = period_plan.change if period_plan else None
     if change and own != before:
         authors.append(Author(change.user, change.at))
-    if payout.books and own != payout.plan:
+    if payout.books and own != after:
         authors.append(Author(payout.books.opened.user, payout.books.opened.at, "for this payout only"))
 
-    gains = _gains(baseline, before)
+    gains = _gains(baseline, expected_plan(period, before) if is_pro_rata else before)
     row = Change(
         code=ConcernCode.CHANGED_PLAN,
-        summary=f"plan: {plan_difference(before, payout.plan, period.kind)}",
+        summary=f"plan: {plan_difference(before, after, period.kind)}",
         amount=as_decimal(larger_side(gains), payout.plan.decimals),
         owners=sorted(owner for owner, units in gains.items() if units),
         authors=authors,
@@ -55,11 +58,13 @@ def of_plan(baseline: Baseline) -> Changes:
 
 
 def _previous_plan(baseline: Baseline) -> Plan | None:
-    """Without a previous payout, return the first plan that was replaced for this period."""
-    previous = baseline.previous
-    if previous and not previous.is_from_list:
-        return frozen_plan(previous)
-    if previous:
+    """Without a previous payout, return the first plan that was replaced for this period.
+
+    The pool that was named for a partial period is no part of the plan."""
+    if previous := baseline.previous:
+        paid_period = baseline.periods.get(previous.period)
+        if not (previous.is_from_list or (paid_period and paid_period.is_partial)):
+            return frozen_plan(previous)
         period_plan = baseline.scope.client.plan.show(previous.period)
         return period_plan.plan if period_plan else None
 

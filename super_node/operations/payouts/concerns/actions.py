@@ -26,6 +26,7 @@ from super_node.operations.payouts.concerns.corrections import corrections_in
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.lookups import frozen_plan, recorded_details, totals_of
 from super_node.operations.payouts.money_list import abridged
+from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, in_words
 from super_node.runtime.formatting import duration
@@ -185,7 +186,7 @@ def of_plan(scope: Scope) -> Iterator[Concern]:
             yield Concern(ConcernCode.CHANGED_PLAN, f"{subject} differs from the previous one: {difference}")
         return
 
-    if payout.plan != plan:
+    if payout.plan not in (plan, expected_plan(period, plan)):
         text = f"{subject} overrides the period's plan: {plan_difference(plan, payout.plan, period.kind)}"
         yield Concern(ConcernCode.OVERRIDDEN_PLAN, text)
     if before and before != plan:

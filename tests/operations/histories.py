@@ -202,9 +202,9 @@ class History(LocalCluster):
         return self.machine.ledger.periods.closing(self.now_ms) is not None
 
     def payout(self, period: str, *, dry_run: bool = False) -> PeriodPayout:
-        """A partial period gets the whole pool, so that a change of the calendar moves money."""
+        """A partial period gets the pro-rata pool, as in the previews."""
         unnamed = pay_period(self, DAILY, "preview", period, dry_run=True).unnamed_pool
-        pool = unnamed.whole if unnamed else None
+        pool = unnamed.pro_rata if unnamed else None
         return pay_period(self, DAILY, self.new_id(), period, pool=pool, dry_run=dry_run)
 
     def pay_all(self) -> list[PeriodPayout]:

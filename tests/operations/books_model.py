@@ -140,20 +140,28 @@ class Model:
         self.credit((owner, -amount) for owner, amount in payout.credits.items())
 
     def exportable(self, payout: Payout, form: str) -> list[Payment]:
-        """Return the payments of a first file. A payout may be marked as paid before its export."""
+        """Return the payments of a file that is no copy."""
         return [
             each
             for each in payout.payments
             if form_of(self.account_of(each)) == form
-            and (payout.is_old or (not each.form and self._is_awaited(each)))
+            and (each.state in OPEN if payout.is_old else each.state == "due")
         ]
 
-    def _is_awaited(self, payment: Payment) -> bool:
-        is_marked = payment.by == "mark" and payment.account == self.accounts[payment.owner]
-        return payment.state == "due" or is_marked
+    def may_export(self, payout: Payout, forms: Iterable[str]) -> bool:
+        """The files must have a payment, and none that is settled, overdrawn or for a replaced account."""
+        payments = []
+        for form in forms:
+            copied = [each for each in payout.payments if each.form == form and not payout.is_old]
+            payments += copied or self.exportable(payout, form)
+        return self.has_books and bool(payments) and all(map(self._may_send, payments))
+
+    def _may_send(self, payment: Payment) -> bool:
+        has_account = self.account_of(payment) == self.accounts[payment.owner]
+        return payment.state in OPEN and has_account and self.owed(payment.owner) >= 0
 
     def export(self, payout: Payout, form: str) -> None:
-        for each in self.exportable(payout, form) if self.has_books else ():
+        for each in self.exportable(payout, form):
             payout.has_export, each.form = True, form
             if each.state == "due":
                 self._set(each, "exported", "")

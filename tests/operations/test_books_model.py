@@ -58,7 +58,7 @@ COMMON_CASES = (
     "payouts with back pay", "payouts of what is owed", "abandoned payouts", "undone", "repeated exports",
     "confirmations", "returns", "adjustments", "moves", "transfers", "migrated balances", "fault: restart",
     "faults while booking", "fault: restore", "fault: restore cut short",
-    "payments that the bank has returned",
+    "payments that the bank has returned", "refused exports",
 )  # fmt: skip
 BUGS: dict[str, tuple[Any, str, Any]] = {
     "a retry adjusts twice": (book_commands, "_is_repeated", lambda *_: False),
@@ -437,14 +437,21 @@ class Office(FaultyOffice):
 
     def _export(self, payout: Payout) -> None:
         model, forms = self.model, self.rng.choice((["sepa"], ["sepa"], ["paypal"], ["sepa", "paypal"]))
-        new = {form: model.exportable(payout, form) for form in forms if form not in payout.files}
+        new = {
+            form: model.exportable(payout, form)
+            for form in forms
+            if payout.is_old or form not in payout.files
+        }
 
         def write() -> dict[str, dict[str, bytes]]:
             request = FileRequest({form: f"{form}.file" for form in forms})
             draft = exports.draft_files(self.cluster, SETTINGS, self._payout(payout), request)
             return exports.record_files(self.cluster, SETTINGS, draft).contents
 
-        if any(new.values()) and self._lacks_approval(payout):
+        if not model.may_export(payout, forms):
+            self._run(write, is_allowed=False)
+            self.cases["refused exports"] += 1
+        elif any(new.values()) and self._lacks_approval(payout):
             self._run(write, is_allowed=False)
             self.cases["exports that lack an approval"] += 1
         elif (
@@ -481,7 +488,7 @@ class Office(FaultyOffice):
                 self.model.account_of(it) != it.account for it in new
             )
             payout.files |= {form: files} if new else {}
-        if new or payout.is_old:  # the books do not know the exports of rules 9
+        if new:
             self.model.export(payout, form)
 
     # --- Single payments and balances

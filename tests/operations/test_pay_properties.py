@@ -169,7 +169,13 @@ def test_the_preview_of_an_undo_equals_the_change_in_the_real_payouts(seed: int,
         with suppress(PlanError):
             before = real_amounts(history)
             was_exact = has_exact_forecast(history)
-            previews = plan.preview(history, read_roster(history)).previews
+            try:
+                previews = plan.preview(history, read_roster(history)).previews
+            except ClusterError as error:  # a group's excuse depends on the service's group
+                assert "the excuse" in str(error)
+                with pytest.raises(ClusterError, match="the excuse"):
+                    plan.apply(history, history.new_id(), "wrong")
+                continue
             plan.apply(history, history.new_id(), "wrong")
 
             skipped = {"if_enrolled", "unowned", "next"} | inexact_tables(history)
@@ -239,8 +245,9 @@ def test_the_review_has_a_row_for_whatever_moves_money(seed: int, tmp_path: Path
         steps = defaultdict(list)
         for step in any_steps(history, acts.CHANGES, history.random.choice([1, 2, 3])):
             steps[history.random.randrange(2 * TURNS + 1)].append(step)
-        has_pool = history.plan["pool"] or any(act in acts.OF_PLANS for act, _ in chain(*steps.values()))
-        assert_reviewed(two_payouts(history, outages, steps), ordinary, has_pool=bool(has_pool))
+        has_pool = any(payout["plan"]["pool"] for payout in ordinary)
+        has_pool |= any(act in acts.OF_PLANS for act, _ in chain(*steps.values()))
+        assert_reviewed(two_payouts(history, outages, steps), ordinary, has_pool=has_pool)
 
     history.close_period()
     usual = history.fork().cli("payout", "usual", "--period", history.payable()[0])

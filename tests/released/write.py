@@ -26,7 +26,7 @@ import hiredis
 from super_node.machine.script_table import KNOWN
 from super_node.runtime.program import VERSION
 from tests.machine.machine_support import SCRIPT_ARGUMENTS
-from tests.released import since_0_11, since_0_12, since_0_13
+from tests.released import since_0_11, since_0_12, since_0_13, since_0_14
 from tests.released.kept import CLUSTER, archive_of
 from tests.support.asking import Arguments, connect, pack, read_replies
 from tests.support.ports import free_ports
@@ -115,6 +115,8 @@ def pay_period(ask: Any, url: str, checkout: Path, directory: Path) -> list[Argu
         questions += since_0_12.after_payout(ask, period)
     if has_payment_dates(checkout):
         questions += since_0_13.after_payout(ask, period)
+    if has_secret_urls(checkout):
+        questions += since_0_14.after_payout(ask, url)
     return [
         *questions,
         *(["OWNER", "LIST"], ["FLEET", "AUDIT"], ["FLEET", "WINDOWS"], ["REWARD", "UNPAID"]),
@@ -189,6 +191,11 @@ AFTER: list[Arguments] = [
     ["ACL", "SETUSER", "always", "+@rewards", "-reward|top"],
     ["ACL", "SETUSER", "gone", "on", f">{SECRET}"],
     ["ACL", "DELUSER", "gone"],
+]
+# These fail if AFTER was refused.
+PAID_POINTS: list[Arguments] = [
+    ["REWARD", "CLAIM", "always", 10, "bill-1"],
+    ["REWARD", "PAYOUT", "bill-1", 0],
 ]
 QUESTIONS: list[Arguments] = [
     ["DBSIZE"],
@@ -288,8 +295,13 @@ def has_payment_dates(checkout: Path) -> bool:
     return (checkout / "raft" / "state_machine.py").exists()
 
 
+def has_secret_urls(checkout: Path) -> bool:
+    """From 0.14.0 on."""
+    return (checkout / "super_node" / "clients" / "paying.py").exists()
+
+
 @contextmanager
-def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
+def running(checkout: Path, directory: Path, interval_ms: int, plan: dict[str, Any]) -> Iterator[Any]:
     """One node of the checkout. Gives ask(commands) -> replies, and the URL of a page of the node."""
     ports = free_ports(4)
     member = dict(zip(("raft_port", "client_port", "http_port"), ports, strict=False))
@@ -304,7 +316,9 @@ def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
     if has_checks(checkout):
         settings["checks"] = {"networks": ["127.0.0.1"]}
     if has_periods(checkout):
-        settings["payouts"] = PLAN
+        settings["payouts"] = plan
+    if has_secret_urls(checkout):
+        settings["backup"] = {"keep": 0}  # a backup would add a snapshot
     config = directory / "config.yaml"
     config.write_text(json.dumps(settings))
     command = [sys.executable, "super_node.py", "--id", "1", "--config", str(config)]
@@ -356,7 +370,9 @@ def write(checkout: Path, name: str) -> Path:
     with tempfile.TemporaryDirectory() as work:
         directory = Path(work)
         os.environ |= zone_with_midnight(directory, int(time.time()) + MIDNIGHT_S)
-        with running(checkout, directory, 150) as (ask, url):
+        # From 0.14.0 on, points are claimed and paid only while the plan pays nothing.
+        first_plan = PLAN | {"pool": 0} if has_secret_urls(checkout) else PLAN
+        with running(checkout, directory, 150, first_plan) as (ask, url):
             ask(BEFORE)
             if has_checks(checkout):
                 set_terms(ask, url)
@@ -365,8 +381,11 @@ def write(checkout: Path, name: str) -> Path:
             let_them_work(ask)
             eventually(lambda: not has_periods(checkout) or closed_period(ask), "a closed period", 20)
         # No turn is judged while the node is asked.
-        with keeping_log(directory), running(checkout, directory, HOUR_MS) as (ask, url):
+        with running(checkout, directory, HOUR_MS, first_plan) as (ask, url):
             ask(AFTER)
+            if has_periods(checkout):
+                since_0_11.store(ask, *PAID_POINTS)
+        with keeping_log(directory), running(checkout, directory, HOUR_MS, PLAN) as (ask, url):
             questions = pay_period(ask, url, checkout, directory) if has_periods(checkout) else []
             questions += QUESTIONS
             ask([["RAFT", "SNAPSHOT"]])

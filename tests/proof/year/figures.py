@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import shutil
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -74,8 +75,13 @@ class Month:
         return sum(self.parts[each] for each in parts)
 
 
-def measure(name: str, node: Node, backup: Path, database: Database[Any] | None) -> Month:
-    """The restart is that of a copy of the data directory, because a real restart would hide a leak."""
+def measure(
+    name: str, node: Node, backup: Path, database: Database[Any] | None, *, reads_days: bool = False
+) -> Callable[[], Month]:
+    """Measure the node now. Return a function that adds the restart; call it once the node has stopped.
+
+    The restart is that of a copy of the data directory, because a real restart would hide a leak. A copy
+    refuses to start while its original runs."""
     node.log_in()
     pages_s, reference_s = {}, 0.0
     for page, path in PAGES.items():
@@ -85,33 +91,40 @@ def measure(name: str, node: Node, backup: Path, database: Database[Any] | None)
         pages_s[page] = node.cpu_s - before_s
     sizes, usage = node.order(sizes=True, mongodb=database is not None), usage_of(node.pid)
     no_server = f"mongodb://127.0.0.1:{free_port()}" if node.uses_mongodb else None
-    copy = Node(node.data.parent / "copy", no_server, node.hour)
+    copy = Node(node.data.parent / f"copy-{name}", no_server, node.hour)
     shutil.copytree(node.data, copy.data)
-    try:
-        copy.start()
-        restart_s, fresh_objects, fresh_memory = copy.cpu_s, copy.order(sizes=True)["objects"], copy.memory
-    finally:
-        copy.stop()
-    shutil.rmtree(copy.data.parent)
-    return Month(
+    memory = node.memory
+    month = partial(
+        Month,
         name=name,
         run=node.pid,
         followers=sizes["followers"],
-        memory=node.memory,
+        memory=memory,
         log_cache=sizes["log_cache"],
-        surplus_memory=node.memory - fresh_memory,
-        surplus_objects=sizes["objects"] - fresh_objects,
         descriptors=usage.descriptors,
         threads=usage.threads,
         disk=node.disk,
         backup=backup.stat().st_size,
-        restart_s=restart_s,
         pages_s=pages_s,
         reference_s=reference_s,
         parts=sizes["parts"],
         collections={} if database is None else _collections(database),
         is_queuing=node.uses_mongodb and database is None,
+        reads_days=reads_days,
     )
+
+    def with_restart() -> Month:
+        try:
+            copy.start()
+            restart_s = copy.cpu_s
+            surplus_objects = sizes["objects"] - copy.order(sizes=True)["objects"]
+            surplus_memory = memory - copy.memory
+        finally:
+            copy.stop()
+        shutil.rmtree(copy.data.parent)
+        return month(restart_s=restart_s, surplus_objects=surplus_objects, surplus_memory=surplus_memory)
+
+    return with_restart
 
 
 def _time_reference() -> float:

@@ -49,6 +49,7 @@ class FastForward:
 
     def install(self) -> None:
         monotonic_ms, start, turn = SystemClock.monotonic_ms, RaftNode.start, RaftNode.turn
+        run_backups = AutomaticBackups.run
 
         def started(node: RaftNode) -> None:
             start(node)
@@ -62,13 +63,20 @@ class FastForward:
                 if self._step(node, self._orders[0]) or node.machine.applied_index != applied:
                     node.parts.network.poller.wake()
 
+        def started_backups(backups: AutomaticBackups, _stopping: threading.Event) -> None:
+            """Only compare the backups with the log, as payouts require. The orders make the backups."""
+            self._backups = backups
+            stopped = threading.Event()
+            stopped.set()
+            run_backups(backups, stopped)
+
         SystemClock.monotonic_ms = lambda clock: monotonic_ms(clock) + self._skipped_ms
         LogClock.stamp = lambda *_, **__: self._at_ms
         LogClock.ahead_s = lambda _clock: ()
         child.NICE = 0  # the run waits for each backup's snapshot
         ChildTester.begin = lambda tester, tests: setattr(self, "_round", (tester, tests))
         RaftNode.start, RaftNode.turn = started, turned
-        AutomaticBackups.run = lambda backups, _stopping: setattr(self, "_backups", backups)
+        AutomaticBackups.run = started_backups
         notifier.COMMAND = (sys.executable, "-m", "tests.proof.year.notifier_program")
         notifier.HANGS_S = 3600  # it stands still between two deliveries
         if not os.environ["YEAR_POST"]:

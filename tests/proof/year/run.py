@@ -91,7 +91,7 @@ class Run(ABC):
         self._incidents = self._plan_incidents() if incidents else []
         # Hours by which the node may be ahead of MongoDB. A run that measures costs waits for each interval.
         self._lead = 24 if incidents else 1
-        self._months: list[Month] = []
+        self._months: list[Callable[[], Month]] = []
         self._days_complete_hour = 0  # until then, the ledger lacks some daily totals
         self._steps, self._took_s, self._cpu_s = self._story(), 0.0, defaultdict(float)
 
@@ -129,7 +129,7 @@ class Run(ABC):
         return [
             (day(8), partial(self._restart, hours=0, kill=True)),
             (day(14), partial(self._restart, hours=9, kill=False)),
-            (day(23.3, 4), partial(self._restart, hours=1, kill=True)),
+            (day(23.3, 6), partial(self._restart, hours=1, kill=True)),
             (day(35), partial(office.set_plan, with_steps)),
             (day(39), self._restore),
             (day(64), self._begin_storm),
@@ -178,14 +178,16 @@ class Run(ABC):
         self._stack.close()
 
     def report(self) -> Report:
+        """Call this once, after close()."""
+        months = [with_restart() for with_restart in self._months]
         return Report(
             services=self._services,
             days=len(self._days),
             took_s=self._took_s,
             cpu_s={what: each / len(self._days) for what, each in self._cpu_s.items()},
             done={**self._office.done, "cents of back pay": self._model.back_pay},
-            months=self._months,
-            violations=[*self._office.differences, *growth(self._months), *self._node.errors()],
+            months=months,
+            violations=[*self._office.differences, *growth(months), *self._node.errors()],
         )
 
     def _pass_time(self, until: int, *, measured: bool = True) -> None:
@@ -236,7 +238,7 @@ class MongoRun(Run):
         return node, Office(node, self._world, self._model, self._directory)
 
     def _plan_incidents(self) -> list[tuple[date, Step]]:
-        """In a year, the week without MongoDB has a restart, the change to summer time and a payout."""
+        """In a year, the week without MongoDB has the change to summer time, a payout and then a restart."""
         return [
             (self._day(23.3), self._stop_mongodb),
             (self._day(23.3, 7), self._start_mongodb),
@@ -265,8 +267,10 @@ class MongoRun(Run):
             database = client[DatabaseSettings().name] if self._mongod.running else None
             if database is not None:
                 _expire_documents(database, self._node.hour)
-            self._months.append(measure(month, self._node, self._backups[-1], database))
-        self._months[-1].reads_days = self._node.hour < self._days_complete_hour
+            reads_days = self._node.hour < self._days_complete_hour
+            self._months.append(
+                measure(month, self._node, self._backups[-1], database, reads_days=reads_days)
+            )
 
     def _back_up(self) -> None:
         self._backups.append(self._directory / f"{local(self._node.hour):%Y-%m-%d}.backup")

@@ -42,6 +42,8 @@ def main() -> int:
             out / name, given.minutes * 60, given.seed + number, mix.nodes, kinds[name],
             lease_reads=mix.lease_reads, power=mix.power, secure=given.secure, older=given.older,
         )  # fmt: skip
+        if mix.claims:
+            options.period_s = 0
         shutil.rmtree(options.directory, ignore_errors=True)
         run = run_class(options, _progress(options.seconds))
         print(f"=== {name}: seed {options.seed}, {mix.nodes} nodes: {', '.join(options.kinds)}", flush=True)

@@ -19,6 +19,10 @@ IN_THE_FILE = ("web", "closed", FLAPPING)  # `fleet apply` changes these service
 APPLY_EVERY = 8  # changes
 
 
+class NobodyToPayError(Exception):
+    """A payout was refused because its file would be empty, as after a period without any uptime."""
+
+
 class Clerk(threading.Thread):
     """Does one task after another. It rests only when a task is acknowledged.
 
@@ -67,6 +71,8 @@ class Clerk(threading.Thread):
             done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=300)
             if done.returncode == 0:
                 return json.loads(done.stdout)
+            if "To make the payout without a file, omit" in done.stderr:
+                raise NobodyToPayError
             self.failure, self.reruns = f"{words}: {done.stderr}", self.reruns + 1
             assert done.returncode == 1 and "Traceback" not in done.stderr, f"{self.failure} {done.stdout}"
             self._stopped.wait(1.0)
@@ -158,7 +164,11 @@ class Cashier(Clerk):
     def _settle(self, name: str) -> Any:
         """Pay a period by SEPA. Then Bob's transfer comes back, or Ann gets a bonus."""
         file, accounts = self._config().with_name(f"{name}.xml"), self.accounts
-        paid = self.program("payout", name, "--period", name, "--pool", str(POOL), "--sepa", str(file))
+        try:
+            paid = self.program("payout", name, "--period", name, "--pool", str(POOL), "--sepa", str(file))
+        except NobodyToPayError:
+            paid = self.pay(name)
+            assert not cents(paid["total"]), f"payout {name} was refused a file, but pays {paid['total']}"
         transfers = transfers_in(file)
         accounts.credited.update({each["owner"]: cents(each["earned"]) for each in paid["owners"]})
         accounts.received.update({owner: amount for owner, (_, amount) in transfers.items()})

@@ -147,10 +147,15 @@ class Follower(threading.Thread):
             (reply,) = self.client.ask(words)
         except (NotSentError, LostError):
             return None
-        if code_of(reply) in (*REFUSED, "INDETERMINATE"):
+        if code_of(reply) in (*REFUSED, "INDETERMINATE") or _waits_for_mongodb(reply):
             self.client.hang_up()
             return None
         return reply
+
+
+def _waits_for_mongodb(reply: Any) -> bool:
+    """Whether a claim was refused by a node that has not reached MongoDB since it started."""
+    return code_of(reply) == "ERR" and "MongoDB has not answered since" in str(reply)
 
 
 def flat(reply: Any) -> dict[str, Any]:

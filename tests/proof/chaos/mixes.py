@@ -7,12 +7,15 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Mix:
-    """One. faults: kinds and groups of tests.proof.chaos.nemesis; lease_reads, power: see Options."""
+    """One. faults: kinds and groups of tests.proof.chaos.nemesis; lease_reads, power: see Options.
+
+    claims: the followers claim points. The run then has no pay plan, because that would refuse claims."""
 
     nodes: int
     faults: str
     lease_reads: bool = False
     power: bool = False
+    claims: bool = False
 
 
 MIXES = {
@@ -23,6 +26,7 @@ MIXES = {
     "clock-lease": Mix(3, "clock,drift,kill,pause,partition,delay,loss,transfer", lease_reads=True),
     "members": Mix(5, "members,rot,kill,blackout,halves,alone,snapshot", power=True),
     "mongo": Mix(3, "mongo,kill,blackout,pause,alone,oneway,transfer,snapshot", power=True),
+    "claims": Mix(3, "mongo,kill,blackout,pause,partition,transfer,snapshot", power=True, claims=True),
 }
 
 

@@ -90,6 +90,10 @@ class Follower(threading.Thread):
         """Banned (by misses in a row, or too many late answers): join again as soon as it goes."""
         self.book.bans += code == "BANNED"
         joined = self._try(["FOLLOWER", "JOIN", self.name, "1.0"])
+        if self.leaves and "was removed by an admin" in str(joined):
+            # While only some nodes have a users file, its LEAVE may count as an admin's, and its JOIN not.
+            self._settle(["FOLLOWER", "PARDON", self.name, "it has left by itself"])
+            joined = self._try(["FOLLOWER", "JOIN", self.name, "1.0"])
         if joined is None:
             self._unsure_until = time.monotonic() + 30
         elif not code_of(joined):

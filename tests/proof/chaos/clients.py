@@ -93,9 +93,19 @@ class Findings:
 
 
 class Client:
-    """A connection to some node, another one now and then; for one thread."""
+    """A connection to some node, another one now and then; for one thread.
 
-    def __init__(self, name: str, seed: str, targets: Callable[[], Targets], findings: Findings) -> None:
+    auth: the command with which each connection logs in, if it is not to be the harness's admin."""
+
+    def __init__(
+        self,
+        name: str,
+        seed: str,
+        targets: Callable[[], Targets],
+        findings: Findings,
+        auth: Sequence[str] = (),
+    ) -> None:
+        self._auth = auth
         self.name, self.targets, self.findings = name, targets, findings
         self.rng = random.Random(f"{seed}:{name}")
         self.node = 0
@@ -117,6 +127,8 @@ class Client:
         if self._link is None:
             self.node = self.rng.choice(sorted(addresses))
             self._link = Link(addresses[self.node])
+            if self._auth:
+                self._log_in(self._link)
         began = time.monotonic_ns()
         try:
             return self._link.ask(*commands, timeout_s=self.patience_s)
@@ -125,6 +137,19 @@ class Client:
                 self.findings.silences.append((self.node, began, time.monotonic_ns()))
             self.hang_up()
             raise
+
+    def _log_in(self, link: Link) -> None:
+        """Raise NotSentError if the node does not accept the login."""
+        try:
+            (reply,) = link.ask(self._auth, timeout_s=self.patience_s)
+        except LostError as error:
+            self.hang_up()
+            raise NotSentError(str(error)) from error
+        if code_of(reply):
+            if code_of(reply) not in REFUSED:
+                self.findings.wrong.append(f"{self.name}: AUTH answered {reply}")
+            self.hang_up()
+            raise NotSentError(str(reply))
 
     def until_answered(self, words: Sequence[str | int], stop: Callable[[], bool]) -> tuple[Any, bool]:
         """A command under ONCE, sent again through other nodes until it is answered: (reply, True); or

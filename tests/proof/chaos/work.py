@@ -14,6 +14,7 @@ from tests.proof.chaos.followers import Follower, flat
 from tests.proof.chaos.history import History, Operation
 from tests.proof.chaos.judge import ask_once, final_reads, open_interval
 from tests.proof.chaos.listeners import Ear
+from tests.proof.chaos.login import add_fleet_user
 from tests.support.cluster import Cluster
 
 
@@ -34,13 +35,14 @@ class Work:
         self.aim(0)
         names = [f"c{n}" for n in range(clients)]
         self.workers = [self.worker_class(self.client(name), self.history, self.stopped) for name in names]
-        self.followers = [kind(self.client(f"w{n}"), self.stopped) for n, kind in enumerate(followers)]
+        auth = add_fleet_user(cluster) if followers else ()
+        self.followers = [kind(self.client(f"w{n}", auth), self.stopped) for n, kind in enumerate(followers)]
         self.threads: list[Worker | Follower | Clerk] = [*self.workers, *self.followers]
         self.ear = Ear(seed, lambda: self.targets, self.findings, self.stopped)
 
-    def client(self, name: str) -> Client:
+    def client(self, name: str, auth: Sequence[str] = ()) -> Client:
         """Return a client of whichever nodes there are."""
-        return Client(name, self._seed, lambda: self.targets, self.findings)
+        return Client(name, self._seed, lambda: self.targets, self.findings, auth)
 
     def aim(self, generation: int) -> None:
         """At the nodes that there are now; another generation works on other keys."""

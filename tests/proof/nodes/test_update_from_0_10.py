@@ -308,8 +308,10 @@ def test_old_programs_read_what_new_features_have_written(untidy: Upgrade) -> No
     untidy.run(ROOT, "admin", f"money reopen {payment} --reason mistake")
     untidy.stop_notify(notify)
     for owner in ("dee", "eve"):
-        untidy.tell("OWNER", "SET", owner, "NAME", owner, "EMAIL", f"{owner}@example.org", "ACCOUNT", ANN)
-    untidy.tell("OWNER", "SET", "eve", "ACCOUNT", BOB)
+        untidy.tell(
+            "OWNER", "SET", owner, "NAME", owner, "EMAIL", f"{owner}@example.org", "ACCOUNT", ANN, "SHARED"
+        )
+    untidy.tell("OWNER", "SET", "eve", "ACCOUNT", BOB, "SHARED")
     untidy.tell("OWNER", "ERASE", "eve")
     untidy.cause_mail()
     notify = untidy.start_notify(old)

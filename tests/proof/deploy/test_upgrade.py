@@ -285,6 +285,7 @@ def upgrade(network: Network, corrected: str) -> None:
         assert {network.info(node_id)["rules"] for node_id in (1, 2, 3)} == {str(NEWEST)}
 
     before = what_must_stay(network, corrected)
+    before["settings"].pop("payouts.own_ids", None)  # a setting of 0.12.0 that is gone
     assert without_new_fields(what_must_stay(network, corrected, NEW), before) == before
 
 

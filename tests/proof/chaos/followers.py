@@ -90,6 +90,10 @@ class Follower(threading.Thread):
         """Banned (by misses in a row, or too many late answers): join again as soon as it goes."""
         self.book.bans += code == "BANNED"
         joined = self._try(["FOLLOWER", "JOIN", self.name, "1.0"])
+        if self.leaves and "was removed by an admin" in str(joined):
+            # While only some nodes have a users file, its LEAVE may count as an admin's, and its JOIN not.
+            self._settle(["FOLLOWER", "PARDON", self.name, "it has left by itself"])
+            joined = self._try(["FOLLOWER", "JOIN", self.name, "1.0"])
         if joined is None:
             self._unsure_until = time.monotonic() + 30
         elif not code_of(joined):
@@ -147,10 +151,15 @@ class Follower(threading.Thread):
             (reply,) = self.client.ask(words)
         except (NotSentError, LostError):
             return None
-        if code_of(reply) in (*REFUSED, "INDETERMINATE"):
+        if code_of(reply) in (*REFUSED, "INDETERMINATE") or _waits_for_mongodb(reply):
             self.client.hang_up()
             return None
         return reply
+
+
+def _waits_for_mongodb(reply: Any) -> bool:
+    """Whether a claim was refused by a node that has not reached MongoDB since it started."""
+    return code_of(reply) == "ERR" and "MongoDB has not answered since" in str(reply)
 
 
 def flat(reply: Any) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from super_node.operations.payouts.back_pay import back_pay_as_owed
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest, PlanOrigin
-from super_node.operations.payouts.period_payout import PeriodPayout, record_result, with_books
+from super_node.operations.payouts.period_payout import PeriodPayout, check_files, record_result, with_books
 from super_node.operations.payouts.runs import Run, RunState
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import Payee, PayoutResult, compute, payee_of
@@ -73,7 +73,7 @@ def pay_owed(
                 problem += f"; {concern.text}"
             raise ClusterError(problem)
         if not existing:
-            payment_files.check_payments(cluster, files, settings, result)
+            check_files(cluster, files, settings, result)
 
         payout, run = _begin(cluster, name, plan)
         if result.back_pay:  # only from now on can no other payout take it

@@ -12,14 +12,12 @@ import msgspec
 
 from super_node.clients import accounts
 from super_node.ledger.enrollment.account_syntax import OTHER
-from super_node.operations.payouts import token_accounts
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.plan_advice import plan_advice
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan
 from super_node.pay.transfers import Format, PayerError, PaymentOrder, PlanMismatch, Transfer, parts, total_of
-from super_node.runtime.asking import Asker
 from super_node.runtime.wording import owner_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
@@ -165,17 +163,9 @@ def _verify_checksum(key: str, account: str) -> None:
         raise PayerError(key, "has an invalid checksum: copy it again from its source") from None
 
 
-def check_payments(
-    cluster: Asker, request: FileRequest, settings: PayoutSettings, result: PayoutResult
-) -> None:
+def check_payments(request: FileRequest, result: PayoutResult, contracts: Container[str]) -> None:
     """Raise PaymentFileError if no requested file could have a payment of a new payout."""
-    if not request.names:
-        return
-
     payments = [Transfer(row.owner, row.name, row.account, row.amount) for row in result.payments]
-    contracts = token_accounts.contracts_among(
-        cluster, [row.account for row in payments], None, settings.token
-    )
     taken, left_out = _assign(request, result.totals.currency, payments, contracts, already_exported=())
     if not any(taken.values()):
         fix = f"To make the payout without a file, omit --{' and --'.join(request.names)}"
@@ -252,7 +242,7 @@ def _assign(
         elif not name:  # the payout was restored from a list without accounts
             reason = "the payout has no valid account for it"
         elif payment.account in contracts:
-            reason = token_accounts.REASON
+            reason = "its account is a token's own contract, from which nobody can spend"
         elif name in already_exported:
             reason = worded(
                 f"the --{name} file was written without it: see `money return`",

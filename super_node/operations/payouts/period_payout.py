@@ -28,7 +28,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts import partial_periods, payment_files, runs
+from super_node.operations.payouts import partial_periods, payment_files, runs, token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan, read_groups
 from super_node.operations.payouts.partial_periods import UnnamedPool
@@ -191,7 +191,7 @@ def pay_period(
         if problem := _misfit(cluster, settlement, chosen, pool, precomputed.result):
             raise PlanError(problem)
         runs.check_reviewed(precomputed.result, reviewed)
-        payment_files.check_payments(cluster, files, settings, precomputed.result)
+        check_files(cluster, files, settings, precomputed.result)
         payout, run = _begin(cluster, settlement, name, plan)
     else:
         warnings = [
@@ -520,6 +520,14 @@ def _plan_note(
     except ConfigError:
         is_same = pool is None
     return "" if is_same else ". The plan is that of the first run, not the one given now"
+
+
+def check_files(cluster: Asker, files: FileRequest, settings: PayoutSettings, result: PayoutResult) -> None:
+    """Raise PaymentFileError if files are requested with a new payout, and none could have a payment."""
+    if files.names:
+        accounts = [payment.account for payment in result.payments]
+        contracts = token_accounts.contracts_among(cluster, accounts, None, settings.token)
+        payment_files.check_payments(files, result, contracts)
 
 
 def record_result(

@@ -14,8 +14,6 @@ from super_node.runtime.asking import Asker
 from super_node.runtime.wording import owner_label, worded
 from super_node.settings import Settings
 
-REASON = "its account is a token's own contract, from which nobody can spend"
-
 
 def contracts_among(
     cluster: Asker, accounts: Iterable[str], books: BookedPayout | None, token: str | None = None

@@ -95,9 +95,8 @@ def test_a_tokens_contract_is_left_out_and_stays_due(office: Office, token: str,
     pay_in(office, token)
     set_accounts(office, ADDRESS, account)
     payout = office.pay("first", "--period", office.day(), "--safe", "first.csv")
-    assert payout["payment_files"]["left_out"] == [
-        {"owner": "bob", "amount": "200.00", "reason": token_accounts.REASON}
-    ]
+    reason = "its account is a token's own contract, from which nobody can spend"
+    assert payout["payment_files"]["left_out"] == [{"owner": "bob", "amount": "200.00", "reason": reason}]
     assert [concern["owners"] for concern in payout["concerns"] if concern["code"] == "token_account"] == [
         ["bob"]
     ]

@@ -241,4 +241,4 @@ def test_a_restore_names_the_services_that_it_would_not_probe(machines: Machines
     first.json("backup", "old.backup")
     first.kill()
     printed = machines["Chur"].start("setup", "--restore", "old.backup", "--networks", "10.0.0.0/8")
-    assert "will not probe 'roof'" in printed
+    assert "'roof' cannot be measured" in printed

@@ -12,10 +12,9 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.correction_replies import audited_corrections
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.service_changes import corrected_value, first_batch, old_and_new
 from super_node.operations.service_history import term_change
-from super_node.runtime.wording import moment_label, owner_label, service_label
+from super_node.runtime.wording import abridged, moment_label, owner_label, service_label
 
 _MAX_SHOWN = 10  # in a sentence
 

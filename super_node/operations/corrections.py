@@ -26,13 +26,12 @@ from super_node.operations.fleet.forecast import later_periods, with_expected
 from super_node.operations.fleet.maintenance import services_of
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.previews import CommandsByService, Previewer
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
-from super_node.runtime.wording import period_label
+from super_node.runtime.wording import abridged, period_label
 
 _AT_ONCE = 50  # commands
 

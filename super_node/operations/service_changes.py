@@ -13,10 +13,9 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.service_history import SAME_ACT_MS, histories_of, term_change
 from super_node.runtime.asking import Asker
-from super_node.runtime.wording import owner_label, service_label
+from super_node.runtime.wording import abridged, owner_label, service_label
 
 _OF_SHEETS = (
     AuditAction.WEIGHT,

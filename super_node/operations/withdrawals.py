@@ -27,7 +27,6 @@ from super_node.operations.correction_warnings import abbreviated
 from super_node.operations.corrections import Outlook, preview_commands, send
 from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected
 from super_node.operations.service_history import SAME_ACT_MS, histories_of, term_change
@@ -37,6 +36,7 @@ from super_node.runtime.formatting import short_duration
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import (
+    abridged,
     moment_label,
     owner_label,
     payout_label,

@@ -14,6 +14,8 @@ from typing import NamedTuple
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.titles import payout_phrase, period_title
 
+_MAX_NAMED = 20  # in one message
+
 
 class PageWords(NamedTuple):
     """How a page shows a moment in ms, an owner's id and a service's id.
@@ -75,3 +77,11 @@ def service_labels(followers: Sequence[str]) -> list[str]:
 def service_label(follower: str) -> str:
     """Return a service's id, or on a page its name."""
     return words.service(follower) if (words := _page.get()) else follower
+
+
+def abridged(names: Sequence[str], label: Callable[[str], str] = str) -> str:
+    """Return the first names for a message, and how many more there are."""
+    text = ", ".join(label(name) for name in names[:_MAX_NAMED])
+    if len(names) > _MAX_NAMED:
+        text += f", and {len(names) - _MAX_NAMED:,} more" + worded(" (see --json)", page="")
+    return text

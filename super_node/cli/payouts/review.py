@@ -8,10 +8,9 @@ from super_node.cli.payouts.common import warn
 from super_node.operations.payouts.changes import Review
 from super_node.operations.payouts.changes.change import Change, Row
 from super_node.operations.payouts.concern import by_code
-from super_node.operations.payouts.money_list import abridged
 from super_node.pay.currency_units import display
 from super_node.runtime.formatting import counted, printable
-from super_node.runtime.wording import service_label
+from super_node.runtime.wording import abridged, service_label
 
 _MAX_PRINTED = 50
 _MAX_PARTS = 10

@@ -8,8 +8,8 @@ from contextlib import suppress
 
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.payouts.money_list import abridged
 from super_node.runtime.asking import Asker, NoPermissionError
+from super_node.runtime.wording import abridged
 
 
 def lost_maintenance(cluster: Asker, roster: Roster, groups: Mapping[str, str | None]) -> Iterator[str]:

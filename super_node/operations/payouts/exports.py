@@ -26,7 +26,7 @@ from super_node.ledger.money.book_replies import (
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, WITH_OWN_IDS, PaymentFile
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts import approvals, money_list, payment_files, runs, token_accounts
+from super_node.operations.payouts import approvals, payment_files, runs, token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import recorded_details
 from super_node.operations.payouts.payment_files import (
@@ -41,7 +41,7 @@ from super_node.pay import safe, sepa
 from super_node.pay.transfers import PaymentOrder, Transfer
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import moment_label, owner_label, payout_label, worded
+from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, worded
 from super_node.settings import PayoutSettings
 
 # The keys of `payouts` that each format's files depend on.
@@ -228,7 +228,7 @@ def _may_send(payment: ListedPayment) -> bool:
 
 
 def _named(payments: Iterable[ListedPayment]) -> str:
-    return money_list.abridged([f"{owner_label(payment.owner)} ({payment.id})" for payment in payments])
+    return abridged([f"{owner_label(payment.owner)} ({payment.id})" for payment in payments])
 
 
 def _how_to_take_out(payments: Iterable[ListedPayment]) -> str:
@@ -327,7 +327,7 @@ def overdrawn(
     if not payments:
         return None
 
-    named = money_list.abridged(
+    named = abridged(
         [f"{owner_label(payment.owner)} {negative[payment.owner]} ({payment.id})" for payment in payments]
     )
     text = (
@@ -471,7 +471,7 @@ def _repeat_warnings(
     settled = [payment for payment in _exported_in(payout, file.format) if not _may_send(payment)]
     if settled and not is_same:
         changed = [f"{owner_label(payment.owner)} ({payment.state})" for payment in settled]
-        yield f"{file.name} leaves out the payments that have changed since: {money_list.abridged(changed)}"
+        yield f"{file.name} leaves out the payments that have changed since: {abridged(changed)}"
 
 
 def _draft_imported(

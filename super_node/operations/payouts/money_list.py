@@ -17,7 +17,6 @@ from super_node.ledger.money.payments import UNOWNED, Payment
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan, thresholds
-from super_node.runtime.wording import worded
 
 HEAD = (
     "payout",
@@ -33,7 +32,6 @@ HEAD = (
     "state",
     "debt",
 )
-_MAX_NAMED = 20  # in one warning
 
 
 def rows(
@@ -125,11 +123,3 @@ def json_fields(period: ListedPeriod, plan: Plan, result: PayoutResult) -> dict[
         ],
         "corrections": result.back_pay,
     }
-
-
-def abridged(names: Sequence[str], label: Callable[[str], str] = str) -> str:
-    """Return the first names for a warning, and how many more there are."""
-    text = ", ".join(label(name) for name in names[:_MAX_NAMED])
-    if len(names) > _MAX_NAMED:
-        text += f", and {len(names) - _MAX_NAMED:,} more" + worded(" (see --json)", page="")
-    return text

@@ -13,7 +13,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import choose_currency, owner_id
-from super_node.operations.payouts import money_list, payment_files, runs
+from super_node.operations.payouts import payment_files, runs
 from super_node.operations.payouts.back_pay import back_pay_as_owed
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan
@@ -27,7 +27,7 @@ from super_node.pay.plan import Plan
 from super_node.pay.record import sha256_of
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import owner_label, worded
+from super_node.runtime.wording import abridged, owner_label, worded
 from super_node.settings import PayoutSettings
 
 _NO_PERIOD = ListedPeriod.unknown("", None)
@@ -130,7 +130,7 @@ def _check_selection(
     if owners:
         selected = _ids(cluster, owners)
         if others := [payment.name for payment in result.payments if payment.owner not in selected]:
-            raise ClusterError(f"payout '{name}' exists and pays {money_list.abridged(others)}: {fix}")
+            raise ClusterError(f"payout '{name}' exists and pays {abridged(others)}: {fix}")
 
 
 def _ids(cluster: Asker, typed: Collection[str]) -> set[str]:
@@ -196,7 +196,7 @@ def _payments(
 
     warnings = [Concern(ConcernCode.EARLIER_PERIODS, text) for text in notes]
     if without_account:
-        named = money_list.abridged(list(without_account.values()))
+        named = abridged(list(without_account.values()))
         fix = worded(
             "give each an account, or use `money move`", page="an operator must give each an account"
         )

@@ -12,13 +12,12 @@ import msgspec
 
 from super_node.clients import accounts
 from super_node.ledger.enrollment.account_syntax import OTHER
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.plan_advice import plan_advice
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan
 from super_node.pay.transfers import Format, PayerError, PaymentOrder, PlanMismatch, Transfer, parts, total_of
-from super_node.runtime.wording import owner_label, worded
+from super_node.runtime.wording import abridged, owner_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 

@@ -13,12 +13,11 @@ from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations import corrections, service_changes, withdrawals
 from super_node.operations.corrections import CorrectionRequest, Outlook
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.service_changes import ChangeBatch
 from super_node.operations.undo_changes import UndoPlan
 from super_node.operations.withdrawals import ExcuseOrCorrection
 from super_node.runtime.titles import period_title
-from super_node.runtime.wording import moment_label, owner_label, service_label
+from super_node.runtime.wording import abridged, moment_label, owner_label, service_label
 from super_node.web.forms import (
     SUGGESTED,
     Form,

@@ -25,12 +25,11 @@ from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.corrections import corrections_in
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.lookups import frozen_plan, recorded_details, totals_of
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, in_words
 from super_node.runtime.formatting import duration
-from super_node.runtime.wording import moment_label, owner_label, payout_label, service_label
+from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, service_label
 
 _BY_HAND = (
     JournalAction.ADJUST,

@@ -11,14 +11,20 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import BackPay, Line
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.payment_files import FORMATS, mismatch_text
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.pay.compute import base_of
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.formatting import counted
-from super_node.runtime.wording import owner_label, period_label, service_label, service_labels, worded
+from super_node.runtime.wording import (
+    abridged,
+    owner_label,
+    period_label,
+    service_label,
+    service_labels,
+    worded,
+)
 
 
 def warnings(payout: PeriodPayout) -> Iterator[Concern]:

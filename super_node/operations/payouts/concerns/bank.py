@@ -17,10 +17,9 @@ from super_node.operations.listed_bookings import ListedBookings, Listing, is_co
 from super_node.operations.lost_bookings import unsettled_by_owner
 from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.operations.payouts.money_list import abridged
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, OldRulesError
-from super_node.runtime.wording import owner_label, payout_label
+from super_node.runtime.wording import abridged, owner_label, payout_label
 
 _ACTIONS = (
     JournalAction.DEBIT,

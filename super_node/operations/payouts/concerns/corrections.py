@@ -11,9 +11,8 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations.payouts.concern import Concern, ConcernCode
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.runtime.wording import moment_label, owner_label, service_label
+from super_node.runtime.wording import abridged, moment_label, owner_label, service_label
 
 _LONG_PERCENT = 10  # of a service's time; less maintenance is routine
 

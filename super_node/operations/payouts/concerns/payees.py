@@ -17,14 +17,20 @@ from super_node.operations.payouts import token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import overdrawn
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import ClusterError, NoPermissionError, OldRulesError
 from super_node.runtime.formatting import counted
-from super_node.runtime.wording import moment_label, owner_label, payout_label, service_label, worded
+from super_node.runtime.wording import (
+    abridged,
+    moment_label,
+    owner_label,
+    payout_label,
+    service_label,
+    worded,
+)
 
 _MAX_ASKED = 200  # owners whose payments are read one by one; for more, all payments are read
 

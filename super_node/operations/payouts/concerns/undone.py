@@ -9,10 +9,9 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.downloads import plan_sending
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.runs import is_unconfirmed
 from super_node.runtime.asking import Asker, NoPermissionError
-from super_node.runtime.wording import moment_label, owner_label, payout_label, worded
+from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, worded
 
 
 def double_payments(cluster: Asker, payout: PayoutDescription) -> Iterator[Concern]:

@@ -428,15 +428,18 @@ class Office(FaultyOffice):
 
     @action(7, is_old=True)
     def export(self) -> None:
-        if payout := self._complete_payout():
+        unsent = [each.payout for each in self.model.payments() if each.state == "due"]
+        if payout := self._recent(unsent) if unsent and self.rng.random() < 0.6 else self._complete_payout():
             if self.rng.random() < 0.3:
                 self.replace_account()
-            self._export(payout)
+            forms = self.rng.choice((["sepa"], ["sepa"], ["paypal"], ["sepa", "paypal"]))
+            for _ in range(self.rng.choice((1, 2, 2))):  # later steps soon rule out a copy
+                self._export(payout, forms)
             if self.rng.random() < 0.3:
                 self._mark(payout)
 
-    def _export(self, payout: Payout) -> None:
-        model, forms = self.model, self.rng.choice((["sepa"], ["sepa"], ["paypal"], ["sepa", "paypal"]))
+    def _export(self, payout: Payout, forms: list[str]) -> None:
+        model = self.model
         new = {
             form: model.exportable(payout, form)
             for form in forms

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from decimal import Decimal
 from typing import NamedTuple
 
 import msgspec
@@ -110,7 +111,8 @@ class WorkMail:
             total = None
             with suppress(NoPermissionError):
                 total = read_period_totals(self._marks, [period]).get(period)
-            self._amounts[period] = total.text if total else ""
+            # A total is 0 if all pay is below the minimum, as is likely in a short first period.
+            self._amounts[period] = total.text if total and Decimal(total.amount) else ""
         return news._replace(cause=news.cause._replace(amount=self._amounts[period]))
 
     def record(self, address: str, news: WorkNews) -> None:

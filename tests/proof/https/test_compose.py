@@ -104,7 +104,7 @@ def test_setup_join_and_restore(internet: Internet, tmp_path: Path) -> None:
             env = f"NODE_COMMAND=join {token}\nSUPER_NODE_SETUP_HOST=127.0.0.1:{port}\n"
             joined.append(Project(internet, str(port), env).start("node", *SUPER_NODE))
         eventually(lambda: "voters:1,2,3" in first.execute("cli", "RAFT", "INFO"), "three voters", 60)
-        first.execute("settings", "set", "web.url", f"https://{OTHER_NAME}")
+        first.execute("settings", "set", "web.url", f"https://{OTHER_NAME}", "--yes")
 
         def follows() -> bool:
             (first.root / "Caddyfile").touch()  # Caddy 2.6 does not watch the wrapper's import

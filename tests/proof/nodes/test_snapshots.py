@@ -69,7 +69,7 @@ def test_snapshots_by_entries_and_a_restart_of_all_from_them(tmp_path: Path) -> 
         eventually(compacted, "a shorter log on all nodes", 60)
         for node in cluster.ids:
             eventually(partial(keeps_two, node), "the newest snapshot and the one before", 20)
-            assert "the log begins at entry" in cluster.log_of(node)
+            eventually(lambda node=node: "the log begins at entry" in cluster.log_of(node), "compaction", 20)
         cluster.agree()
         earned = follower_info(cluster, leader, "node-1")["earned"]
         cluster.kill(*cluster.ids)

@@ -70,6 +70,7 @@ def test_snapshots_by_entries_and_a_restart_of_all_from_them(tmp_path: Path) -> 
         for node in cluster.ids:
             eventually(partial(keeps_two, node), "the newest snapshot and the one before", 20)
             eventually(lambda node=node: "the log begins at entry" in cluster.log_of(node), "compaction", 20)
+        eventually(lambda: int(follower_info(cluster, leader, "node-1")["earned"]) > 0, "a first reward", 20)
         cluster.agree()
         earned = follower_info(cluster, leader, "node-1")["earned"]
         cluster.kill(*cluster.ids)

@@ -92,7 +92,7 @@ def measure(
     sizes, usage = node.order(sizes=True, mongodb=database is not None), usage_of(node.pid)
     no_server = f"mongodb://127.0.0.1:{free_port()}" if node.uses_mongodb else None
     copy = Node(node.data.parent / f"copy-{name}", no_server, node.hour)
-    shutil.copytree(node.data, copy.data)
+    shutil.copytree(node.data, copy.data, ignore=shutil.ignore_patterns("*.tmp"))  # the node renames those
     memory = node.memory
     month = partial(
         Month,

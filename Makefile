@@ -122,7 +122,7 @@ reference: setup  ## regenerate docs/reference/ from the code
 
 # Builds the source package, and then the wheel from it, as pip does for a user: in an environment without our libraries.
 # The wheel is compiled if there is a C compiler.
-dist: $(BUILD_STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \
+dist: $(BUILD_STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' \) ! -path 'tests/*' ! -path 'bench/*') \
       pyproject.toml requirements.txt config.yaml super_node/web/openapi.json $(wildcard super_node/web/static/* deploy/*) \
       $(shell find super_node/templates -type f)
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && export PIP_COMPILE=0 && \

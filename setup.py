@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import os
 import shlex
-import shutil
 import subprocess
 import sys
 import sysconfig
@@ -20,10 +19,8 @@ from typing import Any
 
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
-from setuptools.command.build_py import build_py
 
 SPEEDUPS = "super_node/runtime/_speedups.c"
-OLD_NAMES = "super_node/runtime/super_node.pth"
 # All of them are compiled, or none. A module that defines a msgspec.Struct cannot be among them: mypyc drops
 # the options of such a class.
 COMPILED = (
@@ -108,15 +105,6 @@ class BuildOnAllCores(build_ext):
         super().build_extensions()
 
 
-class BuildWithOldNames(build_py):
-    """Puts super_node.pth beside the package, where Python reads it at startup."""
-
-    def run(self) -> None:
-        super().run()
-        if not self.editable_mode:
-            shutil.copy(OLD_NAMES, self.build_lib)
-
-
 if __name__ == "__main__":
     if not Path("super_node/raft").is_dir():
         sys.exit(
@@ -126,7 +114,7 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as temporary:
         setup(
             ext_modules=extensions(Path(temporary)) if "bdist_wheel" in sys.argv else [],
-            cmdclass={"build_py": BuildWithOldNames, "build_ext": BuildOnAllCores},
+            cmdclass={"build_ext": BuildOnAllCores},
             options={"build": {"build_base": temporary}}
             | ({} if "sdist" in sys.argv else {"egg_info": {"egg_base": temporary}}),
         )

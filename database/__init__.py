@@ -1,6 +1,11 @@
 """Stores the ledger's history in MongoDB, and reads reports from it. Start reading at client.py."""
 
-if __name__ == "database":  # imported by its folder's name in a checkout
-    from super_node.runtime.old_names import become_alias
+import sys
+from importlib import import_module
 
-    become_alias(__name__)
+# In a checkout, `database.client` is also a name of super_node.database.client. The empty path keeps Python
+# from loading a second copy of any other module.
+if __name__ == "database":
+    __path__ = []
+    client = import_module("super_node.database.client")
+    sys.modules["database.client"] = client

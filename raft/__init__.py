@@ -9,11 +9,10 @@ if TYPE_CHECKING:
 
 __all__ = ["RaftNode", "raft_node_worker"]
 
-# In a source checkout, this folder can also be imported as `raft`. Both names must give the same module.
+# In a checkout, `from raft import RaftNode` works too. The empty path keeps Python from loading a second copy
+# of a module, with classes of its own, under a name such as `raft.state_machine`.
 if __name__ == "raft":
-    from super_node.runtime.old_names import become_alias
-
-    become_alias(__name__)
+    __path__ = []
 
 
 def __getattr__(name: str) -> Any:

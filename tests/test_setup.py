@@ -23,12 +23,7 @@ def test_what_is_compiled_is_there_and_defines_no_struct() -> None:
 def test_the_top_level_has_only_the_documented_code() -> None:
     folders = {path.parent.name for path in ROOT.glob("*/__init__.py")}
     assert folders == {"raft", "database", "super_node", "tests", "bench", "docs"}
-    assert {path.name for path in ROOT.glob("*.py")} == {
-        "super_node.py",
-        "setup.py",
-        "settings.py",
-        "status.py",
-    }
+    assert {path.name for path in ROOT.glob("*.py")} == {"super_node.py", "setup.py"}
 
 
 def test_every_folder_with_modules_is_a_package() -> None:

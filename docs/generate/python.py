@@ -41,7 +41,7 @@ A subclass can override these methods. An override must keep the method's parame
 
 _CLIENT = """\
 Creates MongoDB clients with the node's timeouts and write concern. Import this module as
-`super_node.database.client`. The name `database.client` leads to the same module."""
+`super_node.database.client`. In a checkout, the name `database.client` leads to the same module."""
 
 _WITH_SECTIONS = ("RaftNode", "StateMachine", "NodeStatus")
 _CALLS = ("propose", "query", "add_member", "remove_member", "transfer_leadership", "replay")

@@ -11,10 +11,10 @@ import pytest
 
 from super_node.runtime.program import VERSION
 from tests.proof.release.environment import Environment, built
-from tests.released.test_imports import LOADED_ONCE, RELEASED_IMPORTS
 from tests.support.cluster import ROOT
 from tests.support.ports import DEMOS, absent_mongodb, free_ports
 from tests.support.waiting import eventually
+from tests.test_checkout_imports import CHECKOUT_IMPORTS, LOADED_ONCE
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 
@@ -101,7 +101,7 @@ def test_it_takes_one_name_and_leaves_nothing_behind(empty: Environment) -> None
     empty.install("--compile", built("*.whl"))
     empty.python(OURS)
     new = names(empty) - before
-    assert new == {"super_node", "super_node.pth", f"super_node-{VERSION}.dist-info"}
+    assert new == {"super_node", f"super_node-{VERSION}.dist-info"}
     empty.pip("uninstall", "--yes", "super-node")
     assert names(empty) == before
 
@@ -125,55 +125,27 @@ def test_in_the_folder_of_a_project(installed: Environment, tmp_path: Path) -> N
     both_work(installed)
 
 
-def test_beside_a_project_that_a_later_finder_brings(installed: Environment, tmp_path: Path) -> None:
-    """As an editable install does."""
-    (tmp_path / "settings.py").write_text("OWNER = 'the user'\n")
-    program = f"""
-import sys, importlib.machinery
-class Theirs:
-    find_spec = lambda name, *_: importlib.machinery.PathFinder.find_spec(name, [{str(tmp_path)!r}])
-sys.meta_path.append(Theirs)
-import settings
-print(settings.OWNER)
-"""
-    assert installed.python(program) == "the user\n"
-
-
-def test_a_program_that_imports_the_old_names_keeps_working(installed: Environment) -> None:
-    old = """
-from settings import ConfigError, load_settings
-from raft import RaftNode, raft_node_worker
-from status import NodeStatus
-import raft.core.core, sockets, super_node
-assert RaftNode is super_node.RaftNode and raft.core.core is super_node.raft.core.core
-"""
-    installed.python(old + A_NODE_LEADS + "assert isinstance(node.status(), NodeStatus)")
-    installed.python("from database.client import new_client")
-    installed.python("import database.client; database.client.new_client")
-    installed.python("import settings; settings.load_settings('one.yaml')")
-    installed.python("\n".join(("import os, sys, super_node", *RELEASED_IMPORTS, LOADED_ONCE)))
-
-
 def test_a_subclass_of_the_compiled_node_works_as_in_a_checkout(installed: Environment) -> None:
     assert installed.says("super-node", "--version").endswith(", compiled\n")
     installed.says("python", str(ROOT / "tests/raft/subclass_program.py"), "one.yaml")
 
 
-def test_elsewhere_an_old_name_is_missing_and_says_what_to_import(installed: Environment) -> None:
-    for old, new in (("web.server", "web"), ("settings", "settings"), ("meter", "status.meter")):
-        last_line = installed.run("python", "-c", f"import {old}").stderr.splitlines()[-1]
-        assert last_line.startswith("ModuleNotFoundError") and last_line.endswith(f" super_node.{new}")
-    assert installed.python("import importlib.util as u; print(u.find_spec('settings'))") == "None\n"
-    assert installed.python("import sys; print('super_node' in sys.modules)") == "False\n"
+def test_an_upgrade_from_0_13_0_leaves_no_import_hook_and_no_other_name(
+    empty: Environment, tmp_path: Path
+) -> None:
+    before = names(empty)
+    subprocess.run(["git", "archive", "--output", tmp_path / "0.13.0.tar", "02189d34"], cwd=ROOT, check=True)
+    subprocess.run(["tar", "-xf", "0.13.0.tar"], cwd=tmp_path, check=True)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setitem(empty.variables, "CC", "false")  # compiling takes minutes
+        empty.install(str(tmp_path))
+    assert "super_node.pth" in names(empty)
 
-
-def test_a_program_with_a_load_settings_of_its_own_does_not_get_our_settings(installed: Environment) -> None:
-    own = """
-def load_settings(): pass
-try: import settings
-except ImportError: print("missing")
-"""
-    assert installed.python(own) == "missing\n"
+    empty.install("--force-reinstall", "--no-deps", built("*.whl"))
+    assert names(empty) - before == {"super_node", f"super_node-{VERSION}.dist-info"}
+    assert not (empty.prefix / "share" / "super-node").exists()
+    for name in ("raft", "database", "settings", "status"):
+        assert f"No module named '{name}'" in empty.run("python", "-c", f"import {name}").stderr
 
 
 def test_usage_and_errors_name_the_command_as_it_was_typed(installed: Environment) -> None:
@@ -204,11 +176,10 @@ def test_without_a_c_compiler_it_is_installed_as_python(
     assert list((empty.site_packages / "super_node").rglob("*.so")) == []
     assert "no C compiler" in empty.says("super-node", "--version")
     empty.python(OURS + A_NODE_LEADS)
-    empty.python("\n".join(("import os, sys, super_node", *RELEASED_IMPORTS, LOADED_ONCE)))
 
 
 def test_an_editable_install_is_the_checkout(empty: Environment) -> None:
     empty.install("--editable", str(ROOT))
     assert "a checkout runs from its sources" in empty.says("super-node", "--version")
     empty.python(OURS + A_NODE_LEADS)
-    empty.python("\n".join(("import os, sys, super_node", *RELEASED_IMPORTS, LOADED_ONCE)))
+    empty.python("\n".join(("import sys, super_node", *CHECKOUT_IMPORTS, LOADED_ONCE)))

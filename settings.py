@@ -1,5 +1,0 @@
-"""Keeps `import settings` working in a checkout. The code is in super_node/settings/."""
-
-from super_node.runtime.old_names import become_alias
-
-become_alias(__name__)

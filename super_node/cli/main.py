@@ -73,14 +73,6 @@ example:
 _EPILOG = f"""\
 `{PROGRAM} help COMMAND` explains a command. The exit code is 0 for success,
 1 for a failure, and 2 for invalid arguments or configuration."""
-# Commands of older scripts: the exit code, and what to type instead.
-OLD_COMMANDS = {
-    "bench": (
-        2,
-        "`redis-benchmark -p PORT -t set,get` benchmarks a running cluster; in a checkout, use `make bench`",
-    ),
-    "compile": (0, "a checkout runs from its sources; `pip install .` compiles them and installs super-node"),
-}
 # These never use the config.yaml that `setup` has installed, unless --config names it.
 _OWN_CONFIG = (None, "init", "demo", "follower", "restore")
 LINKED = {"super_node.raft", "super_node.database"}  # symbolic links in a checkout
@@ -161,10 +153,6 @@ def _run(given: Sequence[str] | None) -> int:
     if arguments and arguments[0] == "help":
         arguments = [*(word for word in arguments[1:] if word != "help"), "--help"]
     importing = _without_collections if given is None else nullcontext  # not in another program
-    if arguments and arguments[0] in OLD_COMMANDS:
-        code, instead = OLD_COMMANDS[arguments[0]]
-        print(f"{PROGRAM}: the command {arguments[0]} no longer exists: {instead}", file=sys.stderr)
-        return code
     with importing():
         parser = build_parser(arguments)
     options = parser.parse_args(arguments)

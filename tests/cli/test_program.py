@@ -169,21 +169,6 @@ def test_wrong_arguments_are_exit_2(
     assert words in output
 
 
-@pytest.mark.parametrize(
-    ("arguments", "wanted", "words"),
-    [
-        (("bench", "--clients", "5", "--yes"), 2, "`redis-benchmark "),
-        (("compile",), 0, "`pip install .`"),  # 0: a script that compiles and restarts goes on
-    ],
-)
-def test_an_old_command_names_what_to_type_instead(
-    capsys: pytest.CaptureFixture[str], arguments: tuple[str, ...], wanted: int, words: str
-) -> None:
-    code, output = main(capsys, *arguments)
-    assert (code, output.count("\n")) == (wanted, 1)
-    assert words in output
-
-
 def test_a_variable_names_the_settings_file(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

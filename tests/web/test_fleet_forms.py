@@ -236,13 +236,6 @@ def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> No
     assert olga.send(page, "Cancel").code == 200 and not LedgerClient(olga.net.cluster).fleet.windows()
 
 
-def test_the_released_address_plans_maintenance_in_one_request(olga: Operator) -> None:
-    ends = f"{datetime.now(ZONE) + timedelta(days=2):%F}T12:00"
-    page = olga.send("/announcements/maintenance", "Plan maintenance", reason="power", ends=ends)
-    assert len(LedgerClient(olga.net.cluster).fleet.windows()) == 1
-    olga.send(page, "Cancel")
-
-
 def test_a_correction_is_previewed_again_after_a_colleagues_change(olga: Operator) -> None:
     olga.net.cluster.run_interval()
     page = olga.send("/corrections/new", "Preview", services="barn", weight="5", reason="typo")

@@ -91,23 +91,13 @@ def maintenance() -> Response:
 @pages.form("/excuses/new", _PLAN, slow=True)
 def new() -> Response:
     """Parameters: `service` or `group`; `from` and `until` of an outage, in ms; `planned` for maintenance."""
-    return _page(plans_at_once=False)
-
-
-@pages.form("/announcements/maintenance", _PLAN, slow=True)
-def plan_maintenance() -> Response:
-    """The form's address in 0.10.0. No page links to it. As in that release, it plans without a preview."""
-    return _page(plans_at_once=True)
-
-
-def _page(*, plans_at_once: bool) -> Response:
     roster = read_roster(visit.cluster)
     form = WindowForm(group=request.args.get("group"), service=roster.label(request.args.get("service", "")))
     form.group.choices = [
         SelectChoice(each, f"Group {each}" if each else "All services") for each in ("", *roster.groups())
     ]
     is_filled = "from" in request.args and not form.is_submitted() and _fill_with_outage(form, roster)
-    is_valid = form.validate_on_submit() if plans_at_once else is_filled or form.validate_for_preview()
+    is_valid = is_filled or form.validate_for_preview()
 
     outlook = Outlook(None, [])
     window = _window(form, roster) if is_valid else None
@@ -115,8 +105,6 @@ def _page(*, plans_at_once: bool) -> Response:
         if window.follower or window.group:
             form.depends_on(roster.followers[it] for it in services_of(roster, window.follower, window.group))
         with refusals(form):
-            if plans_at_once and window.future_s and window.begin_s >= window.now_s - _SLACK_S:
-                return _apply(form, roster, window._replace(begin_s=max(window.begin_s, window.now_s)))
             if form.is_confirmed:
                 return _apply(form, roster, window)
             outlook = _preview(form, roster, window)
@@ -133,9 +121,8 @@ def _page(*, plans_at_once: bool) -> Response:
         longest=Counter(outlook.excused_ms).most_common(_LISTED),
         own_group=roster.followers[window.follower].group if window and window.follower else "",
         name_of=service_label,
-        is_planned=not window.has_past if window else plans_at_once or "planned" in request.args,
+        is_planned=not window.has_past if window else "planned" in request.args,
         pays_points=_pays_points(),
-        plans_at_once=plans_at_once,
     )
 
 

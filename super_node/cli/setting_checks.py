@@ -13,7 +13,7 @@ from super_node.ledger.enrollment.logins import LoginRole
 from super_node.notify.server_check import SettingCheckResult, check_new_server
 from super_node.operations.people import read_people, site_needs_ca
 from super_node.operations.settings import in_force
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.threads import DaemonThreads
 from super_node.server.caddy_site import served_name
 from super_node.settings import Settings
@@ -41,7 +41,7 @@ def check_value(cluster: Asker, own: Settings, key: str, url: str) -> SettingChe
 def _operators(cluster: Asker, settings: Settings) -> list[str]:
     """Return the email addresses that get alerts, as far as this user may read them."""
     addresses: list[str] = []
-    with suppress(NoPermissionError, OldRulesError):
+    with suppress(NoPermissionError):
         active = [person for person in read_people(cluster).persons if person.state == LoginState.ACTIVE]
         addresses += [person.email for person in active if person.role == LoginRole.OPERATOR]
     addresses += settings.notify.alerts

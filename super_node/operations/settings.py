@@ -45,7 +45,7 @@ from super_node.pay.plan import in_words
 from super_node.pay.plan_keys import AMOUNT_KEYS, changed_plan, plan_values
 from super_node.pay.sepa import compact
 from super_node.pay.transfers import PayerError
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
 from super_node.settings import ConfigError, Settings
@@ -183,17 +183,17 @@ def _usable(values: Values, own: Settings) -> Values:
 
 
 def read_shared(cluster: Asker, *, secrets: bool = False) -> Shared:
-    """Return what has been set. Raises NoPermissionError and OldRulesError, among others."""
+    """Return what has been set. Raises NoPermissionError, among others."""
     commands = LedgerClient(cluster).settings
     reply = commands.secrets() if secrets else commands.show()
     return Shared(*msgspec.structs.astuple(reply))
 
 
 def read_if_possible(cluster: Asker) -> Shared:
-    """Return what has been set; nothing if the cluster is not upgraded yet, or the user may not read it."""
+    """Return what has been set; nothing if the user may not read it."""
     try:
         return read_shared(cluster)
-    except (NoPermissionError, OldRulesError):
+    except NoPermissionError:
         return Shared()
 
 

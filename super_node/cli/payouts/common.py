@@ -16,7 +16,6 @@ from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.runs import Run
 from super_node.operations.settings import Shared
 from super_node.remote.cluster import ClusterError, UnavailableError
-from super_node.runtime.asking import OldRulesError
 from super_node.runtime.formatting import printable
 from super_node.settings import Settings, read_yaml
 
@@ -84,8 +83,6 @@ def with_advice(error: ClusterError) -> str:
     """Return the error's message, and advise running the command again if that can help."""
     if isinstance(error, UnavailableError):
         return f"{error}. Run it again: it resumes where it stopped"
-    if isinstance(error, OldRulesError):
-        return f"{error}, then run this again"
     return str(error)
 
 

@@ -15,7 +15,7 @@ from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import back_pay_by_budget, payee_of
 from super_node.pay.currency_units import display, to_money
 from super_node.pay.plan import Plan
-from super_node.runtime.asking import Asker, ClusterError, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.progress import Progress
 from super_node.runtime.wording import worded
 
@@ -46,7 +46,7 @@ def waiting_back_pay(cluster: Asker, progress: Progress, owner: str = "") -> dic
                 rows = [row for row in rows if row.owner == owner]
             if rows:
                 amounts[currency] = _total(rows)
-    except (OldRulesError, NoPermissionError):
+    except NoPermissionError:
         return {}
     return amounts
 

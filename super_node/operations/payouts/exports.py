@@ -39,7 +39,7 @@ from super_node.operations.payouts.payment_files import (
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
 from super_node.pay import safe, sepa
 from super_node.pay.transfers import PaymentOrder, Transfer
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, worded
 from super_node.settings import PayoutSettings
@@ -538,8 +538,7 @@ def record_files(
     new_formats = {file.format for file in draft.unrecorded}
     for format_name in draft.files.used_formats:
         if format_name not in new_formats:
-            with suppress(OldRulesError):  # 0.11.0 repeats a file without this command
-                LedgerClient(cluster).money.repeat(payout.name, runs.new_run_id(), format_name)
+            LedgerClient(cluster).money.repeat(payout.name, runs.new_run_id(), format_name)
     return draft.files
 
 

@@ -11,7 +11,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription, PayoutSta
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.review import PayoutStep, next_step
 from super_node.operations.payouts.runs import all_claims
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -64,7 +64,7 @@ def _open_money(
     try:
         open_payments = money.all_payments(only_open=True) if with_left_due else []
         balances = money.all_balances(owed=True)
-    except (OldRulesError, NoPermissionError):
+    except NoPermissionError:
         return [], []
 
     paid = {payout.name for payout in payouts if payout.paid_at}
@@ -73,19 +73,12 @@ def _open_money(
 
 
 def _unpaid_periods(cluster: Asker) -> list[ListedPeriod]:
-    try:
-        return [period for period in LedgerClient(cluster).period.all_periods() if period.payout is None]
-    except OldRulesError:
-        return []
+    return [period for period in LedgerClient(cluster).period.all_periods() if period.payout is None]
 
 
 def _waiting_claims(cluster: Asker, progress: Progress) -> list[WaitingClaim]:
     claims: list[WaitingClaim] = []
-    try:
-        for page in LedgerClient(cluster).reward.unpaid_pages():
-            claims += page
-            progress("reading own claims", len(claims), 0)
-    except OldRulesError:  # the ledger lists own claims only once all nodes are upgraded
-        if claims:
-            raise
+    for page in LedgerClient(cluster).reward.unpaid_pages():
+        claims += page
+        progress("reading own claims", len(claims), 0)
     return claims

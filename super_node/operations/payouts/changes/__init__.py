@@ -36,7 +36,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import EarlierEarnings
 from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import display
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import period_label
 
@@ -92,7 +92,7 @@ def review(
         try:
             compared = compare(baseline)
             previous = baseline.previous_earnings
-        except (NoPermissionError, OldRulesError, PlanError):
+        except (NoPermissionError, PlanError):
             is_complete = False
         else:
             changes += compared.rows
@@ -105,7 +105,7 @@ def review(
         if with_actions:
             concerns += _missing_concerns(concerns, changes)
         if not is_complete and not any(concern.code == ConcernCode.UNKNOWN for concern in concerns):
-            text = "some changes are not compared: that requires +period|page, and 0.12.0 on this node"
+            text = "some changes are not compared: that requires +period|page"
             concerns.append(Concern(ConcernCode.UNKNOWN, text))
     scope.close()
     return Review(concerns, changes, cancelled, previous, is_complete and has_inputs, rows)
@@ -114,9 +114,9 @@ def review(
 def _rows(baseline: Baseline, changes: Sequence[Change]) -> list[Row]:
     try:
         rows = rows_by_act(baseline, changes)
-    except (NoPermissionError, OldRulesError):
+    except NoPermissionError:
         rows = [Row(change) for change in changes]
-    with suppress(NoPermissionError, OldRulesError):
+    with suppress(NoPermissionError):
         rows += of_outages(baseline)
     return sorted(rows, key=lambda row: row.change.size, reverse=True)
 

@@ -18,7 +18,7 @@ from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.review import EarlierEarnings
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PayoutResult
-from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.asking import NoPermissionError
 
 
 class Baseline:
@@ -105,6 +105,6 @@ class Baseline:
         """The audit trail since the previous period began. It is empty if the user may not read it."""
         since = self.previous_period.begins_at if self.previous_period else 0
         entries: Sequence[ListedAuditEntry] = ()
-        with suppress(NoPermissionError, OldRulesError):
+        with suppress(NoPermissionError):
             entries, _ = self.scope.audit(since)
         return Trail(entries, since, self.scope.made_at)

@@ -26,7 +26,7 @@ from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.runs import RunState
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
 from super_node.runtime.zones import zone_named
@@ -76,7 +76,7 @@ def concerns_in(scope: Scope, progress: Progress, *, with_actions: bool) -> list
         all_concerns += payees.token_contracts(scope)
         all_concerns += _look_up(scope, progress)
         if with_actions:
-            with suppress(NoPermissionError, OldRulesError):  # the lookup of a gap has reported that
+            with suppress(NoPermissionError):  # the lookup of a gap has reported that
                 all_concerns += actions.in_audit_trail(scope)
         is_new = payout.run.state != RunState.COMPLETE
         about_undone = before_paying(scope.cluster, payout.period.name, payout.name)
@@ -94,8 +94,6 @@ def _look_up(scope: Scope, progress: Progress) -> Iterator[Concern]:
             yield from lookup(scope)
         except NoPermissionError:
             yield _forbidden(subject, permission)
-        except OldRulesError:
-            yield Concern(ConcernCode.UNKNOWN, f"{subject} are not checked until all nodes are upgraded")
 
 
 def _forbidden(subject: str, permission: str) -> Concern:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
 from itertools import chain
 
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
@@ -18,7 +17,7 @@ from super_node.operations.lost_bookings import unsettled_by_owner
 from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.pay.currency_units import display
-from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.asking import Asker
 from super_node.runtime.wording import abridged, owner_label, payout_label
 
 _ACTIONS = (
@@ -74,10 +73,9 @@ def _unmatched(text: str, owner: str, amount: str) -> Concern:
 def _late_rejections(scope: Scope) -> Iterator[Concern]:
     """Yield a concern for each payout, however old, with rejected payments that have yet to come back."""
     by_payout: dict[str, list[ListedPayment]] = defaultdict(list)
-    with suppress(OldRulesError):
-        for payment in scope.client.money.all_rejections():
-            if payment.currency == scope.payout.plan.currency:
-                by_payout[payment.payout].append(payment)
+    for payment in scope.client.money.all_rejections():
+        if payment.currency == scope.payout.plan.currency:
+            by_payout[payment.payout].append(payment)
 
     for payments in by_payout.values():
         named = [

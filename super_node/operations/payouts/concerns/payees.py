@@ -21,7 +21,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
-from super_node.runtime.asking import ClusterError, NoPermissionError, OldRulesError
+from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import (
     abridged,
@@ -212,7 +212,7 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
 def _refused_lately(scope: Scope, latest: Mapping[str, ListedPayment]) -> set[str]:
     """Return the owners with a late rejection, or a return after its latest payment was made."""
     refused = set()
-    with suppress(OldRulesError, NoPermissionError):  # the lookup of the bank's bookings reports that
+    with suppress(NoPermissionError):  # the lookup of the bank's bookings reports that
         for payment in scope.client.money.all_rejections():
             refused.add((payment.owner, payment.account))
 

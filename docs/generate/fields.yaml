@@ -1663,8 +1663,7 @@ commands:
         (string) JSON with the next `cursor` (0 at the end), the time `at`, `turn_ms`, the numbers of `services` and of those
         that are `up`, the sizes of the `groups` without services in maintenance, and `down` as
         `[id, name, owner, group, since, until]`. `many_fail` is true from a notice `excused` until the notice `counted`.
-        `keeps_titles_of_0_11` is true if webhooks get the titles of that release; it needs rules version 13. The
-        JSON is `null` during an upgrade and in a superseded cluster
+        The JSON is `null` during an upgrade and in a superseded cluster
     errors: *invalid
   NOTICE DETAILS:
     sent by: program

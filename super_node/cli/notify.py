@@ -13,14 +13,13 @@ from pathlib import Path
 from super_node.cli.options import Between, add_config
 from super_node.cli.output import failed
 from super_node.ledger_client import LedgerClient
-from super_node.notify import titles_of_0_11, webhook_fields
+from super_node.notify import webhook_fields
 from super_node.notify.addresses import OPERATOR, Addresses, check_mail_server
 from super_node.notify.daemon import RETRY_S, AddressFile, FollowedSettings, serve
-from super_node.notify.delivery import AddressError, is_webhook, send
+from super_node.notify.delivery import AddressError, send
 from super_node.notify.letters import Letter
 from super_node.notify.mail import Connections
 from super_node.notify.marks import LEASE_S, LeaseLost, Marks
-from super_node.notify.network import NetworkFacts
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED
 from super_node.operations.settings import read_shared
@@ -142,8 +141,6 @@ def _test(settings: Settings, setup: NotifierSetup, addresses: Addresses, who: s
     text = f"This address receives notifications for {whose}. You need not do anything."
     message = Letter("This is a test message", [text]).message(setup.title, setup.site, setup.contact)
     message = message._replace(fields=webhook_fields.of_kind("test"))
-    if any(map(is_webhook, found)) and _keeps_titles_of_0_11(settings):
-        message = message._replace(webhook_title=f"{setup.title}: {titles_of_0_11.TEST}")
     exit_code = 0
     for address, source in found.items():
         try:
@@ -153,13 +150,6 @@ def _test(settings: Settings, setup: NotifierSetup, addresses: Addresses, who: s
         except AddressError as error:
             exit_code = failed("notify", f"{source}: {error}")
     return exit_code
-
-
-def _keeps_titles_of_0_11(settings: Settings) -> bool:
-    network = NetworkFacts()
-    with suppress(ConfigError, ClusterError), connect(settings, RETRY_S, wait_for_nodes=False) as cluster:
-        network.read_titles(LedgerClient(cluster).notice)
-    return network.keeps_titles_of_0_11
 
 
 def _address_in_cluster(settings: Settings, follower: str) -> str | None:

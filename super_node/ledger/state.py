@@ -148,7 +148,7 @@ class Ledger:
         self.node_invitations: dict[str, NodeInvitation] = {}  # by the hash of the secret
         self.upgraded_at = 0  # to rules 11; 0 in a cluster that began with them
         self.followers_of_0_9 = 0  # how many had joined when an upgrade from 0.9.0 skipped 0.10.0
-        self.keeps_titles_of_0_11 = False  # in webhooks, because an upgrade has skipped 0.12.0
+        self.keeps_titles_of_0_11 = False  # nothing reads it, but it is stored and in the digest
 
         # Output: for people, MongoDB and subscribers
         self.notices = Notices()

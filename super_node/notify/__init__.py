@@ -9,7 +9,7 @@ It notifies owners of outages, certificates and payouts, and alerts the operator
     events.py                a notice as one recipient gets it
     event_texts.py           the letter for each kind, with pay_texts.py and staff.py
     messages.py, logins.py   one letter for several events or alerts; letters.py: the form of all letters
-    webhook_fields.py        the fields of a webhook's JSON; titles_of_0_11.py: its titles after an upgrade
+    webhook_fields.py        the fields of a webhook's JSON
     outage_mail.py           the operator's mails about services that are down together
     payments.py              who is notified of a payout
     work.py                  the staff's pending work, and its reminders

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from super_node.status.problems import Code, Problem
 
 _UNMEASURED = "Services cannot be measured"
-MANY_FAIL = "Too many followers miss their turns"
+MANY_FAIL = "Too many followers miss their turns"  # only in the stored marks of earlier releases
 MAIL_FAILING = "Messages wait for the mail server"
 SUPERSEDED = "This cluster is superseded"
 # Alert.name for each code, with {} for the subject. Any other problem is named by its headline.
@@ -29,7 +29,6 @@ _NAMES: dict[str, str] = {
     Code.DATABASE_BLOCKED: "MongoDB gets nothing",
     Code.DATABASE_BEHIND: "MongoDB is behind",
     Code.UNMEASURED: _UNMEASURED + " ({})",
-    Code.INTERVALS_EXCUSED: MANY_FAIL,
     Code.MAIL_FAILING: MAIL_FAILING,
     Code.SITE_DOWN: "web.url does not answer",
     Code.SITE_CERTIFICATE: "The certificate of web.url expires soon",
@@ -44,7 +43,7 @@ _HIDES: dict[str, tuple[Code, ...]] = {
         Code.SUPERSEDED,  # so a separate notifier stays silent once the nodes have been stopped
         *(Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.DATABASE_BEHIND),
         *(Code.SITE_DOWN, Code.SITE_CERTIFICATE, Code.CLOCKS_DIFFER, Code.USERS_DIFFER),
-        *(Code.UNMEASURED, Code.INTERVALS_EXCUSED, Code.HEARTBEAT_FAILING),
+        *(Code.UNMEASURED, Code.HEARTBEAT_FAILING),
     ),
     Code.NODE_UNREACHABLE: (
         Code.DISK_LOW,
@@ -61,6 +60,7 @@ _HIDES: dict[str, tuple[Code, ...]] = {
 _NOT_ALERTED = (
     *(Code.UPGRADE_PENDING, Code.NODE_REMOVED),  # steps of the operator's own work
     Code.MESSAGES_FAILING,  # the notifier's own alerts name the recipients
+    Code.INTERVALS_EXCUSED,  # outage_mail.py names the services, and has reminders of its own
 )
 
 

@@ -1,7 +1,7 @@
 """Keeps the URLs of health checks out of messages, because a URL can hold an API key.
 
-The ledger's descriptions are replicated, and older nodes send them too, so the URLs are removed when a
-message is written.
+The ledger's descriptions are replicated state and have the URLs, so the URLs are removed when a message is
+written.
 """
 
 from __future__ import annotations

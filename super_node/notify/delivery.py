@@ -19,9 +19,7 @@ from urllib.parse import quote, unquote
 from apprise import Apprise, AppriseAsset, NotifyBase, NotifyFormat, NotifyType
 from apprise.conversion import convert_between
 from apprise.plugins import url_to_dict
-from apprise.plugins.custom_form import NotifyForm
 from apprise.plugins.custom_json import NotifyJSON
-from apprise.plugins.custom_xml import NotifyXML
 from apprise.plugins.email import NotifyEmail
 
 from super_node.ledger.enrollment.account_syntax import MAIL
@@ -32,7 +30,7 @@ from super_node.runtime.threads import DaemonThreads
 ANSWER_S = 60.0  # for the response to an HTTP request
 SEND_S = 120.0  # for one message in all; an email has mail.ACCEPT_S more
 SHORTEST = 200  # characters: a shorter message is not rejected for its length
-_WEBHOOKS = (NotifyJSON, NotifyForm, NotifyXML)  # their receivers are programs
+
 _TOO_LONG = (400, 413, 414, 422)  # the statuses with which services reject a long message
 # Services that act on the machine that notify runs on, and parameters that name its files.
 _LOCAL = {"blink1", "dbus", "gio", "glib", "gnome", "kde", "macosx", "qt", "syslog", "windows"}
@@ -93,7 +91,6 @@ class Message(NamedTuple):
     alarming: bool = False
     private: bool = False  # the mail server's cc= and bcc= get no copy
     fields: dict[str, Any] | None = None  # for the JSON of a webhook: see webhook_fields.py
-    webhook_title: str = ""  # if it is not `title`
 
 
 class _Webhook(NotifyJSON):
@@ -187,13 +184,6 @@ def _instantiated(parts: dict[str, Any]) -> NotifyBase | None:
     return service
 
 
-def is_webhook(address: str) -> bool:
-    """Whether a program receives the messages to an address, and not a mailbox or a chat."""
-    with suppress(AddressError):
-        return isinstance(service_for(address, None), _WEBHOOKS)
-    return False
-
-
 def mail_account(address: str, mail_server: str | None) -> mail.Account | None:
     """Return the account through which an address gets email, or None for any other address."""
     with suppress(AddressError):
@@ -264,8 +254,6 @@ def send(
     service = _service_to_send(address, mail_server)
     if message.private and isinstance(service, NotifyEmail):
         service.cc, service.bcc = set(), set()
-    if message.webhook_title and isinstance(service, _WEBHOOKS):
-        message = message._replace(title=message.webhook_title)
     if address in _overdue:
         raise AddressError(_LATE)
     attempt = DaemonThreads().submit(_send_with_fields, service, message, connections)

@@ -61,10 +61,8 @@ from super_node.notify.letters import (
 )
 from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
-from super_node.notify.outage_mail import IF_NOT_THEIR_FAULT
 from super_node.operations.pushes import CA_FILE
 from super_node.operations.unmeasured import UnmeasuredServices, explain_unmeasured
-from super_node.operations.wide_outages import EXCUSE_LINK
 from super_node.runtime.formatting import capitalized, counted, short_duration
 from super_node.runtime.titles import period_title
 
@@ -148,8 +146,6 @@ def describe_event(event: Event, network: NetworkFacts) -> Letter:  # noqa: C901
         case StaffNotice():
             return staff.describe(notice, network.minute(event.at))
 
-        case ExcusedNotice() | CountedNotice():
-            return _many_fail(event, network)
         case UnmeasuredNotice():
             return _unmeasured(notice, network)
         case MeasuredNotice():
@@ -159,8 +155,9 @@ def describe_event(event: Event, network: NetworkFacts) -> Letter:  # noqa: C901
         case OutboxNotice() | DroppedNotices():
             return _loss(notice)
 
-        # Only None gets here: payments.py replaces payouts, logins.py mails links, and erasures are not sent.
-        case None | PayoutNotice() | LoginNotice() | ErasedNotice():
+        # Only None gets here: payments.py replaces payouts, logins.py mails links, outage_mail.py reports
+        # mass failures, and erasures are not sent.
+        case None | PayoutNotice() | LoginNotice() | ExcusedNotice() | CountedNotice() | ErasedNotice():
             subject = f"There is a notice of the unknown kind {str(event.kind)!r}"
             return Letter(
                 subject, [f"{subject}.", "Upgrade notify: it is older than the nodes."], CLUSTER_PAGE
@@ -441,19 +438,6 @@ def _request(event: Event, notice: RequestNotice, network: NetworkFacts) -> Lett
 
 
 # --- For the operator
-
-
-def _many_fail(event: Event, network: NetworkFacts) -> Letter:
-    """Return the letter for a cluster that cannot name the services: see outage_mail.py."""
-    moment = network.minute(event.at)
-    if event.kind == NoticeKind.EXCUSED:
-        subject = "Many services are down at once"
-        opening = f"Many services were down on {moment}. Check their power and their network."
-    else:
-        subject = "The outage of many services is over, or has become lasting"
-        opening = f"Since {moment}, the services are up again, or get penalty points as in any other outage."
-    effect = "A confirmed failure counts as downtime, and reduces their pay."
-    return Letter(subject, [f"{opening} {effect}", IF_NOT_THEIR_FAULT], PageLink(EXCUSE_LINK, "/excuses/new"))
 
 
 def _expiry(notice: ExpiringNotice | ExpiredNotice) -> Letter:

@@ -14,7 +14,7 @@ from super_node.notify.letters import Letter
 from super_node.notify.marks import Marks
 from super_node.notify.network import NetworkFacts
 from super_node.operations.people import link_validity, new_link
-from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.asking import NoPermissionError
 
 _FOR_OWNERS = " There you see your uptime and your pay, plan maintenance, and can dispute an outage."
 
@@ -27,7 +27,7 @@ def of_one_message(events: Sequence[Event]) -> list[Event]:
 def _register(marks: Marks, user: str, email: str, link_hash: str, *, is_invitation: bool) -> int:
     """Return for how many seconds the link is valid; 0 if the user may not have one."""
     if is_invitation:
-        with suppress(OldRulesError, NoPermissionError):
+        with suppress(NoPermissionError):
             return INVITATION_S if marks.with_lease.invite(user, link_hash, email) else 0
     return LINK_S if marks.with_lease.link(user, link_hash, email) else 0
 

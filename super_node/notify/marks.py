@@ -26,7 +26,7 @@ from typing import Any
 
 from super_node.ledger_client import LedgerClient
 from super_node.operations.sender import SENDER_MARK
-from super_node.runtime.asking import Asker, ClusterError, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 
 LEASE_S = 15
 NO_NOTICE = 2**62  # NOTICE LIST has none after it
@@ -97,7 +97,7 @@ class Marks:
 
     def _request_lease(self) -> int:
         length_ms = LEASE_S * 1000
-        with suppress(OldRulesError, NoPermissionError):
+        with suppress(NoPermissionError):
             return self.without_lease.offer(self._run, length_ms, self.rank)
         return self.without_lease.lease(self._run, length_ms)
 

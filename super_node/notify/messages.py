@@ -33,7 +33,7 @@ from super_node.notify.marks import Marks
 from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
 from super_node.notify.sent_alerts import AlertNews
-from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.formatting import counted
 
 LISTED = 200  # events in one message
@@ -55,7 +55,6 @@ _ALARMING = (
     *_FOR_TITLE,
     NoticeKind.CERTIFICATE,
     NoticeKind.WARNING,
-    NoticeKind.EXCUSED,
     NoticeKind.UNMEASURED,
     NoticeKind.OUTBOX,
     NoticeKind.EXPIRING,
@@ -75,7 +74,7 @@ def with_details(marks: Marks, events: Sequence[Event], *, with_owners: bool = F
 
     with_owners: a webhook also names the owner of each service."""
     detailed = _in_listed_order(events)
-    with suppress(OldRulesError, NoPermissionError):  # the letter then lacks the account or the reason
+    with suppress(NoPermissionError):  # the letter then lacks the account or the reason
         for position, event in enumerate(detailed[:LISTED]):
             payee = None
             if isinstance(event.content, MoneyInPayout) and event.content.is_for_payee:

@@ -38,7 +38,7 @@ from super_node.ledger.notification.notice_kinds import (
 from super_node.ledger.notification.notice_replies import NotifiedFollower, TurnSums
 from super_node.ledger.notification.notices import DOWN_AFTER_MARK, MAX_NOTICES, MOVES_MARK, PLACE_MARK
 from super_node.ledger.notification.watch import DOWN_AFTER
-from super_node.notify import logins, messages, payments, shared_outages, titles_of_0_11, webhook_fields
+from super_node.notify import logins, messages, payments, shared_outages, webhook_fields
 from super_node.notify.addresses import Addresses, AddressRow
 from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
 from super_node.notify.delivery import (
@@ -46,7 +46,6 @@ from super_node.notify.delivery import (
     MailRefused,
     MailServerDown,
     Message,
-    is_webhook,
     mail_account,
 )
 from super_node.notify.delivery_health import Health
@@ -298,7 +297,6 @@ class Notifier:
         reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
         if self._wait_for_shared_outages(now) or reread or now >= self._read_at + READ_S:
             self._read_at = now
-            self.network.read_titles(marks.with_lease, again=reread)
             self._read_notices(reread=reread)
             if reread:
                 self._reread, self._reread_at = False, now
@@ -429,11 +427,8 @@ class Notifier:
             yield from self._both_sides(event)
         elif event.kind in (*OF_OWNER, *OF_LOGIN, *OF_ENROLLMENT, NoticeKind.STAFF):
             yield event.address, event
-        elif event.kind in (NoticeKind.EXCUSED, NoticeKind.COUNTED) and self.outages.is_available:
+        elif event.kind in (NoticeKind.EXCUSED, NoticeKind.COUNTED):
             self.outages.read_soon()
-            if self.network.keeps_titles_of_0_11:  # a receiver may wait for these two titles
-                for address in filter(is_webhook, self.addresses.operators):
-                    yield address, event
         else:
             for address in self.addresses.operators:
                 yield address, event
@@ -552,24 +547,18 @@ class Notifier:
             if news := self._sent_alerts.news(address, self._now_ms(), stale, only_endings=only_endings):
                 done = partial(self._sent_alerts.record, address, news.after)
                 letter = messages.of_alerts(news)
-                message = self._message(
-                    letter, webhook_fields.of_alerts(news), titles_of_0_11.of_alerts(news)
-                )
+                message = self._message(letter, webhook_fields.of_alerts(news))
                 self._begin(address, "the operator", message, done)
 
-    def _message(self, letter: Letter, fields: webhook_fields.Fields, title_of_0_11: str = "") -> Message:
-        message = letter.message(self.title, self.site, self.network.contact)._replace(fields=fields)
-        if title_of_0_11 and self.network.keeps_titles_of_0_11:
-            return message._replace(webhook_title=f"{self.title}: {title_of_0_11}")
-        return message
+    def _message(self, letter: Letter, fields: webhook_fields.Fields) -> Message:
+        return letter.message(self.title, self.site, self.network.contact)._replace(fields=fields)
 
     def _message_of_events(self, address: str, events: Sequence[Event]) -> Message:
         detailed = messages.with_details(self._marks, events, with_owners=not _is_mail(address))
         letter = messages.of_events(detailed, self.network)
         if _is_mail(address):
             return self._message(letter, {})
-        title = titles_of_0_11.of_events(detailed, self.network)
-        return self._message(letter, webhook_fields.of_events(detailed), title)
+        return self._message(letter, webhook_fields.of_events(detailed))
 
     def _send_outages(self) -> None:
         for address, news in self.outages.due.items():
@@ -600,8 +589,7 @@ class Notifier:
             elif queue.day:
                 last = self._last_summary(address)
                 letter = messages.of_day(queue.day, last.sums, last.at, self.network)
-                title = titles_of_0_11.of_day(queue.day, self.network)
-                message = self._message(letter, webhook_fields.of_day(queue.day), title)
+                message = self._message(letter, webhook_fields.of_day(queue.day))
                 done = partial(self._day_sent, address, _Summary.of(self._day_at, queue.day))
             else:
                 continue
@@ -618,9 +606,7 @@ class Notifier:
         self._work.read(now, self.addresses.operators, len(self._alerts.active.keys() - {MAIL_FAILING}))
         for address, news in self._work.due.items():
             if self._can_send_to(address):
-                message = self._message(
-                    news.letter(), webhook_fields.of_work(news), titles_of_0_11.of_work(news)
-                )
+                message = self._message(news.letter(), webhook_fields.of_work(news))
                 self._begin(address, "a staff user", message, partial(self._work.record, address, news))
 
     def _with_links(self, events: list[Event]) -> Message | None:

@@ -19,7 +19,7 @@ from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
 from super_node.notify.shared_outages import LONGEST_WAIT_MS
 from super_node.operations.wide_outages import EXCUSE_LINK, WideOutage, excuse_path, priced, wide_outages
-from super_node.runtime.asking import ClusterError, NoPermissionError, OldRulesError
+from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import PageWords, on_page
 
@@ -27,7 +27,7 @@ READ_S = 10.0
 SERVICES_A_SECOND = 400  # a large fleet is read less often
 _HOUR_MS = 3_600_000
 _FLEET = ""  # the group of an outage that spans groups
-IF_NOT_THEIR_FAULT = (
+_IF_NOT_THEIR_FAULT = (
     "If the owners are not at fault, as in a power cut, you can excuse the outage. It then no longer counts "
     "as downtime. The form shows who gains and who loses before you save."
 )
@@ -50,9 +50,7 @@ class OutageNews(NamedTuple):
 
 
 class OutageMail:
-    """Compares the wide outages with what each operator has received. `due` has the result, by address.
-
-    is_available: false if the cluster cannot list them. The ledger's terse notices are then sent instead."""
+    """Compares the wide outages with what each operator has received. `due` has the result, by address."""
 
     def __init__(self, marks: Marks, network: NetworkFacts) -> None:
         self._marks = marks
@@ -65,7 +63,6 @@ class OutageMail:
         self._cleared_at: dict[str, int] = {}
         self._flapping: set[str] = set()  # the groups that went down again soon after an all-clear
         self._priced: dict[str, WideOutage] = {}  # by path
-        self.is_available = False
         self.due: dict[str, OutageNews] = {}
 
     def read_soon(self) -> None:
@@ -78,10 +75,9 @@ class OutageMail:
             return
         self.due = {}
         health = None
-        with suppress(OldRulesError, NoPermissionError):
+        with suppress(NoPermissionError):
             health = self._marks.with_lease.fleet_health()
         self._read_at = now + READ_S
-        self.is_available = health is not None
         if health is None:
             return
 
@@ -133,7 +129,7 @@ class OutageMail:
         if MANY_FAIL not in self._marks.values.get(f"troubles {key}", ""):
             return {}
 
-        # The outage was announced before the upgrade.
+        # A mark that 0.11.0 or earlier has stored: it announced the outage as an alert.
         received = {group: self._announced(outage) for group, outage in self._current.items()}
         if received:
             self.record(address, received)
@@ -196,7 +192,7 @@ class OutageMail:
             opening = shown.sentence
         advice = "Check their power and their network. We will write again when the outage is over."
         link = PageLink(EXCUSE_LINK, outage.path)
-        return Letter(subject, [opening, advice, IF_NOT_THEIR_FAULT], link, alarming=True)
+        return Letter(subject, [opening, advice, _IF_NOT_THEIR_FAULT], link, alarming=True)
 
     def _all_clear(self, group: str, announced: _Announced) -> Letter:
         self._network.read(self._marks)
@@ -221,7 +217,7 @@ class OutageMail:
             effect,
         )
         path = excuse_path(group, announced.since, 0 if remaining else self._health.at)
-        return Letter(subject, [opening, IF_NOT_THEIR_FAULT], PageLink(EXCUSE_LINK, path))
+        return Letter(subject, [opening, _IF_NOT_THEIR_FAULT], PageLink(EXCUSE_LINK, path))
 
 
 def _escaped(outage: WideOutage) -> WideOutage:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from super_node.ledger.notification.pay_warning_replies import DowntimePage, PayWarning
 from super_node.notify.marks import Marks
 from super_node.pay.allowance import allowance_of
-from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.asking import NoPermissionError
 
 EVERY_S = 60
 
@@ -26,7 +26,7 @@ class PayWarnings:
             return
         self._due_at = now + EVERY_S
 
-        with suppress(OldRulesError, NoPermissionError):
+        with suppress(NoPermissionError):
             for page in self._marks.with_lease.downtime_pages():
                 if warnings := list(_warnings(page)):
                     self._marks.with_lease.warn(page.period, warnings)

@@ -47,8 +47,6 @@ class NotifierService:
 
     def observe(self, problems: Sequence[Problem], own: Iterable[Alert] = ()) -> None:
         """Record the cluster's current problems and the caller's `own`. Call it every few seconds."""
-        if self.notifier.outages.is_available:  # it has reminders of its own
-            problems = [problem for problem in problems if problem.code != Code.INTERVALS_EXCUSED]
         of_cluster = alerts_of(problems, self._alerts.active.values())
         self._alerts.observe([*self.notifier.failing(), *of_cluster, *self._invalid, *own], time.monotonic())
         if self._mail.has_idle:

@@ -20,7 +20,7 @@ from super_node.notify.letters import (
 from super_node.notify.marks import Marks, key_of
 from super_node.notify.markup import as_text
 from super_node.operations.work import Mail, Task, TaskKind, pending_work, recipients
-from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.asking import NoPermissionError
 
 READ_S = 5.0
 ROWS_A_SECOND = 1000  # a large ledger is read less often
@@ -124,7 +124,7 @@ class WorkMail:
     def _facts(self) -> WorkFacts | None:
         try:
             return self._marks.with_lease.work()
-        except (OldRulesError, NoPermissionError):
+        except NoPermissionError:
             return None
 
     def _still_open(self, address: str, tasks: Sequence[Task]) -> _Sent:

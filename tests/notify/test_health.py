@@ -23,7 +23,6 @@ from super_node.settings import NotifySettings
 from super_node.status.problems import Code, Problem
 from tests.notify.test_logins import ANN, Office
 from tests.notify.test_notifier import DAY_S, World
-from tests.support.examples import sample
 from tests.support.inboxes import MailServer, Webhook, inbox
 from tests.support.policy import members_json, policy_json
 
@@ -307,9 +306,8 @@ def test_an_open_problem_is_repeated_daily_with_its_current_cause() -> None:
     assert world.take() == {"ops": ["Resolved: Disk"]}
 
 
-@pytest.mark.parametrize("code", sample([Code.UNMEASURED, Code.INTERVALS_EXCUSED]))
-def test_a_problem_that_notices_announce_is_only_repeated(code: Code) -> None:
-    (alert,) = alerts_of([Problem(code=code, text="text", fix="fix")])
+def test_a_problem_that_notices_announce_is_only_repeated() -> None:
+    (alert,) = alerts_of([Problem(code=Code.UNMEASURED, text="text", fix="fix")])
     world = World()
     world.start()
     for world.troubles in ([f"{alert.name}: fix"], []):

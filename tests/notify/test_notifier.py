@@ -17,13 +17,11 @@ from super_node.notify.delivery import AddressError, Message
 from super_node.notify.mail_servers import CONNECTIONS
 from super_node.notify.marks import LEASE_S, Marks
 from super_node.notify.notifier import Notifier
-from super_node.remote.cluster import ClusterClient, ClusterError
-from super_node.remote.link import OPEN
+from super_node.remote.cluster import ClusterError
 from super_node.security.rights import hash_of
 from super_node.settings import NotifySettings
 from tests.ledger.findings_support import judge
 from tests.ledger.ledger_driver import Driver
-from tests.support.fake_nodes import FakeError, fake_cluster
 
 DAY_S = 86_400
 
@@ -320,14 +318,6 @@ def test_the_end_of_a_trouble_names_those_that_go_on(world: World) -> None:
         world.wait(70)
     world.take()
     assert "resolved: One.\n\nStill active: Two.\n" in world.bodies["ops"]
-
-
-def test_it_asks_nobody_to_run_it_again(world: World) -> None:
-    with fake_cluster(1) as fakes, ClusterClient([fakes.nodes[0].address], OPEN) as cluster:
-        fakes.script = lambda _node, words: FakeError("ERR unknown command") if words[0] == "NOTICE" else ...
-        world.ask = cluster.ask  # type: ignore[method-assign]
-        problem = world.start().problem
-    assert "older release" in problem and "again" not in problem
 
 
 def test_addresses_that_fail_leave_room_for_the_others(world: World) -> None:

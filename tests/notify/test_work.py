@@ -16,7 +16,7 @@ from super_node.operations import people
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import set_plan
-from super_node.runtime.rules import NEWEST, Rules
+from super_node.runtime.rules import NEWEST
 from super_node.security.permissions import User
 from super_node.settings import NotifySettings, PayoutSettings
 from tests.notify.test_notifier import World
@@ -218,12 +218,6 @@ def test_a_forgotten_invitation_and_a_new_machine_are_reported() -> None:
     for _ in range(2):
         club.cluster.do("~NODEJOIN", "a" * 64, "b" * 64, "Chur", "3")
     assert club.mails() == to_both("Chur is joining the cluster as node 4")
-
-
-def test_under_rules_10_a_payout_is_announced_at_once() -> None:
-    club = Club(rules=Rules.BOOKS)
-    club.pay()
-    assert [*club.mails()] == ["ann"]
 
 
 def test_the_notifiers_permissions_of_0_10_suffice() -> None:

@@ -50,8 +50,6 @@ def show_health(ledger: Ledger, context: Context, cursor: Cursor) -> FleetHealth
         turn_ms=ledger.policy.interval_ms * ledger.policy.turn_every if ledger.policy else 0,
         many_fail=ledger.notices.excused >= EXCUSED_IN_ROW,
     )
-    if context.rules >= Rules.WEBHOOK_TITLES:
-        health.keeps_titles_of_0_11 = ledger.keeps_titles_of_0_11
 
     for follower in followers[cursor:end]:
         timesheet = ledger.timesheet_of(follower)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from msgspec import UNSET, Struct, UnsetType
+from msgspec import Struct
 
 
 class DownService(Struct, frozen=True, array_like=True, gc=False):
@@ -27,7 +27,6 @@ class FleetHealth(Struct, kw_only=True):
     up: int = 0
     groups: dict[str, int] = {}  # the number of services that are not in maintenance
     down: list[DownService] = []
-    keeps_titles_of_0_11: bool | UnsetType = UNSET  # from Rules.WEBHOOK_TITLES on
 
     def add(self, page: FleetHealth) -> None:
         """Add the next page."""

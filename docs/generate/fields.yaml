@@ -258,7 +258,7 @@ outputs:
       | You have deducted a second debit by hand | The debit is listed until you reverse the deduction |
       | An overpayment comes back without its id | `money return` returns one overpayment for each new reason, and only then the payment |
       | Release 0.10.0 has reconciled the payment | The same booking is known, and the payment keeps its year. A later debit is listed until you read the earlier statement again |
-      | A UTF-8 file has bytes of another encoding, or begins with a blank line | It is read. Such bytes count as ISO 8859-15, or else as Windows-1252 |
+      | A UTF-8 file has bytes of another encoding, or begins with a blank line | It is read. Such a byte is shown as the replacement character, U+FFFD |
       | A booking has no status, or a proprietary status | It is listed with the `outcome` `unknown`, and is not stored |
       | A booking has a time | It counts on the day that the bank has written. A time in UTC counts on its day in `payouts.timezone`. A booking that an earlier release has recorded keeps its date |
       | A zip archive has an unreadable file | Nothing is recorded. PDF files are skipped |

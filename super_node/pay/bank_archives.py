@@ -45,15 +45,22 @@ def read_replies(content: bytes, most_bytes: int = MAX_BYTES) -> list[BankReply]
 
 def _check_counts(content: bytes, most_bytes: int) -> None:
     """Refuse an archive with too many transfers before any of its files is parsed."""
-    estimates = (estimate_records(repair(file).content) for _, file in _files(content, most_bytes))
+    estimates = (estimate_records(xml) for _, xml in _repaired_files(content, most_bytes))
     if all(total <= MAX_REPORTS for total in accumulate(estimates)):
         return
 
     report_count = 0
+    for name, xml in _repaired_files(content, most_bytes):
+        with _naming(name):
+            report_count += bank_replies.count_reports(xml, MAX_REPORTS - report_count)
+        _check_reports(report_count)
+
+
+def _repaired_files(content: bytes, most_bytes: int) -> Iterator[tuple[str, bytes]]:
     for name, file in _files(content, most_bytes):
         with _naming(name):
-            report_count += bank_replies.count_reports(repair(file).content, MAX_REPORTS - report_count)
-        _check_reports(report_count)
+            xml = repair(file)
+        yield name, xml
 
 
 def _check_reports(count: int) -> None:

@@ -55,13 +55,13 @@ def parse(content: bytes) -> BankReply:
         raise BankReplyError(f"is empty: {_DOWNLOAD}")
 
     xml = repair(content)
-    if not xml.content.startswith(b"<"):
-        file_format = "MT940 or MT942" if re.search(rb"(?m)^:20:", xml.content[:1000]) else "not XML"
+    if not xml.startswith(b"<"):
+        file_format = "MT940 or MT942" if re.search(rb"(?m)^:20:", xml[:1000]) else "not XML"
         raise BankReplyError(f"is {file_format}: {_DOWNLOAD}")
 
-    if estimate_records(xml.content) > MAX_RECORDS // 2:
-        count_reports(xml.content, MAX_RECORDS)
-    return _Reader().read(xml.content, xml.encoding)
+    if estimate_records(xml) > MAX_RECORDS // 2:
+        count_reports(xml, MAX_RECORDS)
+    return _Reader().read(xml)
 
 
 def count_reports(repaired: bytes, limit: int) -> int:
@@ -117,8 +117,8 @@ class _Reader:
         self._outside_count = 0
         self._ended: Counter[str] = Counter()  # the number of completed records, by tag
 
-    def read(self, content: bytes, encoding: str | None) -> BankReply:
-        parser = expat.ParserCreate(encoding, intern=None)
+    def read(self, content: bytes) -> BankReply:
+        parser = expat.ParserCreate("UTF-8", intern=None)
         parser.buffer_text = True
         parser.StartDoctypeDeclHandler = _refuse_dtd  # entities can be declared only in a DTD
         parser.StartElementHandler = self._start
@@ -133,8 +133,6 @@ class _Reader:
             parser.Parse(b"", True)
         except expat.ExpatError as error:
             raise BankReplyError(f"is damaged or incomplete XML ({error}): download it again") from None
-        except (LookupError, ValueError):
-            raise BankReplyError("declares an encoding that is not supported: download it as UTF-8") from None
 
         if not self._kind:
             raise BankReplyError(_NOT_A_REPLY)

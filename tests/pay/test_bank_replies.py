@@ -300,7 +300,9 @@ REFUSED = {
     "not a bank's reply": [b"<html><body/></html>", b"<a>" + b"<b/>" * 20_000],
     "nested": [b"<a>" * 100, statement("<a>" * 100)],
     "damaged": [DEBIT[:-5], DEBIT + DEBIT, DEBIT.replace(b">a<", b">&e;<")],
-    "encoding": [b"<?xml version='1.0' encoding='%b'?><a/>" % each for each in (b"none", b"shift_jis")],
+    "encoding": [
+        b"<?xml version='1.0' encoding='%b'?><a/>" % each for each in (b"none", b"zlib", b"punycode")
+    ],
     "invalid amount": [statement(entry("DBIT", amount=each)) for each in ("1,50", "-1", "1e9", "NaN")],
     "more than 1 MB": [b"<a b='" + b"c" * 4_000_000],
     "original file": [document("pain.002.001.03", "<CstmrPmtStsRpt/>")],
@@ -347,10 +349,17 @@ def declared(encoding: str) -> str:
 
 
 @pytest.mark.parametrize("declaration", ["UTF-8", "utf8", "US-ASCII", "UTF-16"])
-@pytest.mark.parametrize("encoding", ["iso-8859-15", "cp1252", "utf-8"])
-def test_a_text_may_have_another_encoding_than_its_file(declaration: str, encoding: str) -> None:
+@pytest.mark.parametrize(
+    ("encoding", "name"), [("iso-8859-15", "3 \ufffd f\ufffdr Zoë"), ("utf-8", "3 € für Zoë")]
+)
+def test_a_text_may_have_another_encoding_than_its_file(declaration: str, encoding: str, name: str) -> None:
     content = declared(declaration).encode().replace(b"Zo", "3 € für Zo".encode(encoding))
-    assert only(content) == replace(DEBITED, name="3 € für Zoë")
+    assert only(content) == replace(DEBITED, name=name)
+
+
+def test_a_byte_that_the_declared_code_page_lacks_blocks_no_statement() -> None:
+    content = declared("windows-1252").encode("cp1252").replace(b"Zo", b"\x81Zo")
+    assert only(content) == replace(DEBITED, name="\ufffdZoë")
 
 
 def test_a_repair_keeps_a_character_that_spans_two_chunks() -> None:
@@ -379,6 +388,7 @@ def test_an_archive_is_read_without_its_extras() -> None:
 
 REFUSED_ARCHIVES = {
     "'2.xml', which is damaged": zipped({"1.xml": DEBIT, "2.xml": DEBIT[:-5]}),
+    "'2.xml', which declares": zipped({"1.xml": DEBIT, "2.xml": declared("none").encode()}),
     "outer archive": zipped({"inner.zip": zipped({"1.xml": DEBIT})}),
     "without XML": zipped({}),
     "damaged zip": zipped({"1.xml": DEBIT}, zipfile.ZIP_STORED).replace(b"30.00", b"31.00"),

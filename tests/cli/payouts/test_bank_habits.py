@@ -100,6 +100,24 @@ def test_a_booking_that_was_dated_by_its_written_day_is_known(
     assert len(office.ledger.books.journal) == transactions
 
 
+@pytest.mark.parametrize("amount", [b"200.00", b"7.00"])
+def test_a_booking_whose_name_has_a_stray_byte_is_known(office: Office, amount: bytes) -> None:
+    booking = debit_of_bob(office).replace("</TxDtls>", at("RltdPties/Cdtr/Nm", "Böb") + "</TxDtls>")
+    content = statement(booking).replace(b"200.00", amount)
+    read(office, content)  # as release 0.13.0 has read the stray byte
+    transactions = len(office.ledger.books.journal)
+    assert read(office, content.decode().encode("iso-8859-15"))["changes"] == []
+    assert len(office.ledger.books.journal) == transactions
+
+
+def test_a_booking_whose_reference_has_a_stray_byte_counts_once(office: Office) -> None:
+    content = statement(debit_of_bob(office).replace("<NtryDtls>", at("AcctSvcrRef", "Bü1") + "<NtryDtls>"))
+    read(office, content)  # as release 0.13.0 has read the stray byte
+    balances = shown(office, "money", "balances")
+    assert read(office, content.decode().encode("iso-8859-15"))["changes"] == []
+    assert shown(office, "money", "balances") == balances
+
+
 def test_the_bookings_whose_offsets_were_converted_are_known(office: Office) -> None:
     nights = [at("DtTm", f"2030-12-{day}T20:00:00-05:00") for day in (30, 31)]
     with mock.patch.object(booking_days, "_has_offset", return_value=False):  # as release 0.12.0 has read it

@@ -54,7 +54,7 @@ def bank_reply(data: bytes) -> None:
     """A bank's file is refused, or gives short printable texts and plain amounts."""
     reports = [report for reply in bank_archives.read_replies(data) for report in reply.reports]
     if not data.startswith(b"PK"):
-        counted = bank_replies.count_reports(bank_encodings.repair(data).content, len(data))
+        counted = bank_replies.count_reports(bank_encodings.repair(data), len(data))
         check(counted <= len(reports), f"{counted} reports were counted, but {len(reports)} were read")
     for report in reports:
         texts = [each for each in msgspec.structs.astuple(report) if isinstance(each, str)]

@@ -10,7 +10,7 @@ import time
 from contextlib import closing, suppress
 from pathlib import Path
 
-from super_node.cli.options import Between, add_config
+from super_node.cli.options import Between, add_config, add_encoding
 from super_node.cli.output import failed
 from super_node.ledger_client import LedgerClient
 from super_node.notify import webhook_fields
@@ -46,6 +46,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         help="CSV or xlsx file with the columns follower, address and (optionally) daily; without it, only "
         "the owners' email addresses and those set with FOLLOWER NOTIFY are used",
     )
+    add_encoding(parser, "a CSV file")
     instead = parser.add_mutually_exclusive_group()
     instead.add_argument(
         "--retire",
@@ -86,7 +87,7 @@ def run(options: argparse.Namespace) -> int:
         followed.read(cluster)
     setup = followed.setup()
     try:
-        file = AddressFile(options.file, setup.notify.mail_server)
+        file = AddressFile(options.file, setup.notify.mail_server, options.encoding)
     except AddressError as error:
         failed("notify", error)
         return 2

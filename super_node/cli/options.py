@@ -9,6 +9,7 @@ from pathlib import Path
 
 from super_node.runtime.numbers import UNITS, parse_whole
 from super_node.runtime.program import PROGRAM
+from super_node.tables.encodings import parse_encoding
 
 OptionGroup = argparse._ActionsContainer  # a parser, or a group of its options
 
@@ -51,6 +52,19 @@ def add_xlsx(parser: OptionGroup) -> None:
     """Adds --xlsx FILE: options.xlsx is a Path or None."""
     text = "also write a spreadsheet; a file that another program has saved is never overwritten"
     parser.add_argument("--xlsx", type=Path, metavar="FILE", help=text)
+
+
+def add_encoding(parser: OptionGroup, file: str) -> None:
+    """Add --encoding. file: what the help calls the table."""
+    text = f"the encoding of {file}, such as windows-1250 or utf-16 (default: UTF-8)"
+    parser.add_argument("--encoding", type=_encoding, metavar="NAME", help=text)
+
+
+def _encoding(name: str) -> str:
+    try:
+        return parse_encoding(name)
+    except ValueError as problem:
+        raise argparse.ArgumentTypeError(str(problem)) from None
 
 
 def add_no_members(parser: OptionGroup) -> None:

@@ -114,10 +114,12 @@ class Addresses:
         return found
 
 
-def read_addresses(path: Path, mail_server: str | None = None) -> Addresses:
+def read_addresses(path: Path, mail_server: str | None = None, encoding: str | None = None) -> Addresses:
     """Raises AddressError, which names the file and the line. mail_server: that of the settings."""
     try:
-        table = read_table(path, _COLUMNS, ("follower", "address"), comments=True, limits=WHOLE_LEDGER)
+        table = read_table(
+            path, _COLUMNS, ("follower", "address"), comments=True, limits=WHOLE_LEDGER, encoding=encoding
+        )
         warnings = [*table.warnings, *_unknown_columns(table)]
         rows = list(_rows(table, warnings))
         found = Addresses(rows, mail_server)
@@ -176,7 +178,7 @@ def _rows(table: Table, warnings: list[str]) -> Iterator[AddressRow]:
             )
         if problem and table.columns["daily"].lower() == "daily":
             raise AddressError(problem)
-        warnings += [problem] if problem else []  # release 0.8.0 accepts anything below another header
+        warnings += [problem] if problem else []  # a column with another header may hold other data
         for address in _split(row.cells["address"]):
             yield AddressRow(row.line, followers, address, bool(daily) and not problem)
 

@@ -129,14 +129,17 @@ class AddressFile:
     `addresses` is its last valid content, and `problem` its current error.
     """
 
-    def __init__(self, path: Path | None, mail_server: str | None = None) -> None:
+    def __init__(
+        self, path: Path | None, mail_server: str | None = None, encoding: str | None = None
+    ) -> None:
         self._path, self.mail_server = path, mail_server
+        self._encoding = encoding
         self._read = self._seen = self._stamp()
         self.addresses = Addresses((), mail_server) if path is None else self._load(path)
         self.problem: str | None = None
 
     def _load(self, path: Path) -> Addresses:
-        found = read_addresses(path, self.mail_server)
+        found = read_addresses(path, self.mail_server, self._encoding)
         for warning in found.warnings:
             _say(f"{path}: {warning}")
         return found

@@ -60,6 +60,7 @@ def restore(
     advance: Advance,
     paid: Sequence[str] | None = None,
     *,
+    encoding: str | None = None,
     is_drill: bool = False,
     overrule: bool = False,
     has_new_ca: bool = False,
@@ -67,13 +68,14 @@ def restore(
     """Create the directories of all of the settings' nodes. Raises RestoreError; then nothing has changed.
 
     paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows.
+    encoding: that of the lists in CSV, unless it is UTF-8.
     is_drill: the new cluster must notify nobody. overrule: accept a state although newer books exist.
     has_new_ca: the self-reporting services cannot connect until they get new files."""
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{directories.TEMPORARY}*")))
     loaded, log, backup_at, later, reviewed, former_lineage, left_out = _recover(
-        file, settings, paid, stage, advance, is_drill=is_drill, overrule=overrule
+        file, settings, paid, stage, advance, encoding=encoding, is_drill=is_drill, overrule=overrule
     )
 
     header = loaded.header
@@ -171,6 +173,7 @@ def _recover(
     stage: Stage,
     advance: Advance,
     *,
+    encoding: str | None,
     is_drill: bool,
     overrule: bool,
 ) -> _Recovered:
@@ -182,7 +185,9 @@ def _recover(
     needs_database = loaded.machine.ledger.lineage.is_behind and paid is not None and not overrule
     if not needs_database:
         with suppress(OtherContinuationError):
-            return _continue(loaded, log, settings, paid, stage, advance, is_drill=is_drill)
+            return _continue(
+                loaded, log, settings, paid, stage, advance, encoding=encoding, is_drill=is_drill
+            )
 
     unprojected = Unprojected.of(loaded.machine.ledger)
     earlier_ends = _earlier_ends(loaded, log, is_behind=needs_database)
@@ -191,7 +196,15 @@ def _recover(
         with suppress(OtherContinuationError):
             loaded, log = _load_up_to(file, upto, stage, advance)
             recovered = _continue(
-                loaded, log, settings, paid, stage, advance, is_drill=is_drill, left_out=unprojected.records
+                loaded,
+                log,
+                settings,
+                paid,
+                stage,
+                advance,
+                encoding=encoding,
+                is_drill=is_drill,
+                left_out=unprojected.records,
             )
             if needs_database:
                 _require_later_history(file, recovered.later)
@@ -259,6 +272,7 @@ def _continue(
     stage: Stage,
     advance: Advance,
     *,
+    encoding: str | None,
     is_drill: bool,
     left_out: Collection[str] = (),
 ) -> _Recovered:
@@ -270,7 +284,9 @@ def _continue(
     lineage = loaded.machine.ledger.lineage
     _take_over(loaded.machine.ledger, _now_ms(loaded.machine))
     try:
-        later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance, left_out)
+        later = None
+        if paid is not None:
+            later = roll_forward(loaded, settings, paid, stage, advance, left_out, encoding)
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     after_restore(loaded.machine.directory(), audited)

@@ -113,8 +113,9 @@ def roll_forward(
     stage: Stage,
     advance: Advance,
     left_out: Collection[str] = (),
+    encoding: str | None = None,
 ) -> RecoveredChanges:
-    """Update the loaded state. `paid` has payout lists, as FILE or NAME=FILE.
+    """Update the loaded state. `paid` has payout lists, as FILE or NAME=FILE, in `encoding`.
 
     `left_out` names the payouts that restore/left_out.py accounts for, so their lists are refused.
 
@@ -131,7 +132,7 @@ def roll_forward(
     now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
     rules = _rules_for_replay(machine.rules, later)
     context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))
-    context, listed = _apply(ledger, context, later, settings, paid, left_out)
+    context, listed = _apply(ledger, context, later, settings, paid, left_out, encoding)
     if why_incomplete is not None:
         _doubt_due_payments(ledger, context)
 
@@ -225,6 +226,7 @@ def _apply(
     settings: Settings,
     paid: Sequence[str],
     left_out: Collection[str],
+    encoding: str | None,
 ) -> tuple[Context, ListChanges]:
     """Apply MongoDB's changes and then the lists.
 
@@ -232,7 +234,7 @@ def _apply(
     try:
         if later is not None:
             apply_history(ledger, later, context)
-        context, listed = _add_lists(ledger, context, settings, paid, left_out)
+        context, listed = _add_lists(ledger, context, settings, paid, left_out, encoding)
         check_ledger(ledger)
     except PaidListError as problem:
         raise RollForwardError(str(problem)) from problem
@@ -261,7 +263,12 @@ def _open_payouts(ledger: Ledger) -> tuple[str, ...]:
 
 
 def _add_lists(
-    ledger: Ledger, context: Context, settings: Settings, paid: Sequence[str], left_out: Collection[str] = ()
+    ledger: Ledger,
+    context: Context,
+    settings: Settings,
+    paid: Sequence[str],
+    left_out: Collection[str] = (),
+    encoding: str | None = None,
 ) -> tuple[Context, ListChanges]:
     """Add the listed payouts. Return the context with the rules that they need, and what has changed."""
     reference = ListReference(
@@ -270,7 +277,7 @@ def _add_lists(
     changes = ListChanges([], [], [])
     money_lists = []
     for argument in paid:
-        listed = read_paid_list(argument, ledger.followers.by_id, reference)
+        listed = read_paid_list(argument, ledger.followers.by_id, reference, encoding)
         if listed.payout in left_out:
             raise PaidListError(
                 f"{argument}: the source has the payout '{listed.payout}', and the restore accounts for its "

@@ -1,1 +1,1 @@
-"""Reads tables as people save them: CSV with any separator and encoding, and xlsx. Start with reader.py."""
+"""Reads tables as people save them: CSV with any separator, and xlsx. Start with reader.py."""

@@ -9,14 +9,13 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from operator import countOf
 
-from super_node.settings import is_misread
 from super_node.tables.cells import MB, Cell, Line, TableError, TableLimits, Unreadable, too_large
-from super_node.tables.encodings import SAVE_AS_UTF_8
 
 SEPARATORS = ",;\t|: "  # LibreOffice also offers the last two
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*[\r\n]', re.IGNORECASE)  # Excel's first line
 _INVISIBLE = "\ufeff\u200b\u2060"
-_MISREAD = Unreadable(f"has characters in an unknown encoding: {SAVE_AS_UTF_8}")
+_REPLACEMENT = "\ufffd"  # what another program has saved for a character that it could not decode
+_MISREAD = Unreadable("has lost a character in an earlier conversion: type the cell again")
 _OPEN_QUOTE = (
     'a quote is not closed, and hides the rows after it: remove it, or type it twice (""). '
     "If the cell is meant to have several lines, save the file as xlsx"
@@ -44,7 +43,7 @@ class Delimited:
     def lines(self, telling: Collection[int] = ()) -> Iterator[Line]:
         """Yields the rows. telling: the columns by which a row that is hidden inside a cell is recognized."""
         reader = csv.reader(self._source(), delimiter=self.separator, skipinitialspace=self.separator != " ")
-        misread = is_misread(self._text)
+        misread = _REPLACEMENT in self._text
         last = 0
         above: list[str] = []
         try:
@@ -56,7 +55,7 @@ class Delimited:
                     raise TableError(f"line {line}: {_OPEN_QUOTE}")
                 cells: dict[int, Cell] = {at: text for at, cell in enumerate(row) if (text := trimmed(cell))}
                 if misread:
-                    cells |= {at: _misread(row[at]) for at in cells if is_misread(row[at])}
+                    cells |= {at: _misread(row[at]) for at in cells if _REPLACEMENT in row[at]}
                 if cells:
                     self.width, above = len(row), row
                     yield line, cells

@@ -31,7 +31,7 @@ from super_node.tables.cells import (
     too_large,
 )
 from super_node.tables.delimited import Delimited, separators_of
-from super_node.tables.encodings import SAVE_AS_UTF_8, decode, is_doubtful
+from super_node.tables.encodings import decode
 from super_node.tables.xlsx import SAVE_AS_XLSX, Sheet, Workbook
 
 __all__ = [
@@ -93,7 +93,6 @@ class Table(NamedTuple):
     sheet: str = ""  # the name of the sheet that was read
     # The known columns of each other sheet that could be the table, unless the caller has chosen the sheet.
     rivals: Mapping[str, Collection[str]] = MappingProxyType({})
-    is_doubtful: bool = False  # the encoding is a guess, and the words suggest another encoding
 
 
 def read_table(
@@ -103,9 +102,11 @@ def read_table(
     *,
     comments: bool = False,
     limits: TableLimits = LIMITS,
+    encoding: str | None = None,
 ) -> Table:
     """Reads the table in a file. Raises TableError if the file is invalid or cannot be read."""
-    return parse_table(read_file(path, limits), columns, required, comments=comments, limits=limits)
+    content = read_file(path, limits)
+    return parse_table(content, columns, required, comments=comments, limits=limits, encoding=encoding)
 
 
 def read_file(path: Path, limits: TableLimits = LIMITS) -> bytes:
@@ -143,7 +144,7 @@ def parse_table(
     lenient: a repeated column, and text beyond the last column, count as unknown columns and not as errors.
     split: the columns of which a file may have several synonyms, if each row fills only one of them.
     tolerated: columns that cause no error. If repeated they are unknown, and a cell like #N/A is UNREADABLE.
-    sheet: the sheet of an xlsx file to read. encoding: that of a text file which is not Unicode.
+    sheet: the sheet of an xlsx file to read. encoding: that of a text file which is not UTF-8.
     """
     for magic, problem in _OTHER_FORMATS.items():
         if content.startswith(magic):
@@ -204,7 +205,7 @@ class _Reader:
         self._names = _names(columns)
 
     def from_text(self, content: bytes, encoding: str | None) -> Table:
-        text, guess = decode(content, encoding)
+        text = decode(content, encoding)
         if max(text.count("\n"), text.count("\r")) > _MAX_LINES:
             raise too_large(_MAX_LINES, "lines")
         found: list[tuple[_Header, str]] = []
@@ -226,13 +227,7 @@ class _Reader:
         source = Delimited(text, separator)
         rows = source.lines([header.places[name][0] for name in self._required])
         next((line for line, _ in rows if line == header.line), None)
-        table = self._table(header, rows, source.width, separator)
-        if guess and not all(cell.isascii() for row in table.rows for cell in row.cells.values()):
-            return table._replace(
-                warnings=[f"is not UTF-8 and was read as {guess}: if letters look wrong, {SAVE_AS_UTF_8}"],
-                is_doubtful=is_doubtful(text, guess),
-            )
-        return table
+        return self._table(header, rows, source.width, separator)
 
     def from_xlsx(self, content: bytes, name: str | None) -> Table:
         book = Workbook(content, self._limits)

@@ -43,11 +43,11 @@ gw-1,jsons://example.org/{SECRET},no
     [
         FILE.encode(),
         FILE.replace(",", ";").replace("\n", "\r\n").encode("utf-8-sig"),
-        FILE.replace(",", "\t").encode("utf-16"),
+        FILE.replace(",", "\t").encode(),
         (
             "Owners, 2026\n\n" + FILE.replace("follower,", "Follower ,").replace(",", ", ") + ",,\n# end"
         ).encode(),
-        ("Name," + FILE.replace("\n", "\nJörg,").removesuffix("Jörg,")).replace("yes", "X").encode("cp1252"),
+        ("Name," + FILE.replace("\n", "\nJörg,").removesuffix("Jörg,")).replace("yes", "X").encode(),
     ],
 )
 def test_the_file_reads_the_same_however_it_was_saved(tmp_path: Path, saved: bytes) -> None:
@@ -238,6 +238,17 @@ def test_a_trial_message_says_what_became_of_each(tmp_path: Path, capsys: pytest
         r"address 2 of the operator: sent\n.*address 1 of the operator: .* 404\n",
         "".join(capsys.readouterr()),
     )
+
+
+def test_the_encoding_of_the_file_can_be_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    with inbox(Webhook) as hook:
+        (tmp_path / "f").write_text(f"follower,address\n(operator),json://{hook.at}/good\n", "utf-16")
+        config = str(Cluster(tmp_path, 1).config)
+        command = ["notify", str(tmp_path / "f"), "--test", "operator", "--config", config]
+        assert super_node.main(command) == 2
+        assert "--encoding" in capsys.readouterr().err
+        assert super_node.main([*command, "--encoding", "utf-16"]) == 0
+    assert [each.to for each in hook.got] == ["/good"]
 
 
 def alerts(*said: str | None, known: Sequence[Alert] = ()) -> list[Alert]:

@@ -45,8 +45,7 @@ def saved(book: Workbook) -> bytes:
     "content",
     [
         CLEAN.replace("\n", "\r\n").encode("utf-8-sig"),
-        CLEAN.replace(",", "\t").encode("utf-16"),
-        CLEAN.encode("utf-16-be"),
+        CLEAN.replace(",", "\t"),
         CLEAN.replace("\n", "\r"),
         CLEAN + "\x1a",
         *(CLEAN.replace(",", each) for each in (";", "|", " ", ", ")),
@@ -63,35 +62,35 @@ def test_a_saved_table_reads_like_the_clean_one(content: str | bytes) -> None:
     assert ([row.cells for row in table.rows], table.unknown, [*table.warnings]) == (CELLS, [], [])
 
 
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize(
-    ("encoding", "end", "named"),
+    ("name", "encoding", "line"),
     [
-        ("cp1252", "\r\n", "1252"),
-        ("mac_roman", "\r", "Mac"),
-        ("mac_roman", "\n", "Mac"),
-        ("cp850", "\r\n", "850"),
+        ("Jörg", "cp1252", 3),
+        ("Jörg", "mac_roman", 3),
+        ("Dvořák", "cp1250", 3),
+        ("市役所", "shift_jis", 3),
+        ("Jörg", "utf-16", 1),
+        ("Ann", "utf-16-le", 1),
+        ("Ann", "utf-16-be", 1),
     ],
 )
-def test_a_guessed_encoding_is_reported(encoding: str, end: str, named: str) -> None:
-    table = read(CLEAN.replace("\n", end).encode(encoding))
-    assert [row.cells for row in table.rows] == CELLS and named in table.warnings[0]
+def test_another_encoding_is_read_only_if_it_is_named(name: str, encoding: str, line: int, end: str) -> None:
+    content = f"name,url{end}a,u{end}{name},u{end}".encode(encoding)
+    with pytest.raises(TableError, match=f"line {line} is not UTF-8.*CSV UTF-8.*--encoding"):
+        read(content)
+    table = read(content, encoding=encoding)
+    assert ([row.cells["name"] for row in table.rows], [*table.warnings]) == (["a", name], [])
 
 
-@pytest.mark.parametrize(
-    ("name", "encoding"),
-    [
-        ("Ратуша", "cp1251"),
-        ("Δημαρχείο", "cp1253"),
-        ("市役所", "shift_jis"),
-        ("市政厅", "gbk"),
-        ("Łódź", "cp1250"),
-    ],
-)
-def test_another_encoding_is_an_error_only_where_it_matters(name: str, encoding: str) -> None:
-    with pytest.raises(TableError, match=r"line 2: the column name .*UTF-8"):
-        read(f"name,url\n{name},u\n".encode(encoding))
-    table = read(f"name,url,note\n# {name}\na,u,{name}\n".encode(encoding), comments=True)
-    assert [row.cells for row in table.rows] == [{"name": "a", "url": "u"}]
+def test_a_file_that_contradicts_the_named_encoding_is_refused() -> None:
+    with pytest.raises(TableError, match="line 2 is not ascii"):
+        read(CLEAN, encoding="ascii")
+    with pytest.raises(TableError, match="line 1 is not cp1252"):
+        read(CLEAN.encode("utf-16"), encoding="cp1252")
+    with pytest.raises(TableError, match=r"marked as UTF-8.*omit --encoding"):
+        read(CLEAN.encode("utf-8-sig"), encoding="cp1252")
+    assert [row.cells for row in read(CLEAN.encode("utf-8-sig"), encoding="UTF8").rows] == CELLS
 
 
 def test_other_columns_are_named() -> None:
@@ -115,7 +114,7 @@ def test_other_columns_are_named() -> None:
             zipped({"mimetype": b"application/vnd.oasis.opendocument.spreadsheet"}),
             r"\.ods\).*save it as xlsx",
         ),
-        ("name,url\r\nJörg,u\r\n".encode("cp850"), "line 2: .*unknown encoding"),  # or Jîrg on a Mac
+        ("name,url\nJ\ufffdrg,u\n", "line 2: the column name has lost a character"),
         pytest.param("name,url\n" + "a," * 600_000, "characters in one row", id="long row"),
         pytest.param("name,url" + "\n" * 3_000_001, "3,000,000 lines", id="many lines"),
         (zipped({"a.csv": b""}), "not an xlsx file"),
@@ -233,32 +232,6 @@ def test_a_merged_heading_is_skipped_but_not_a_wide_column() -> None:
     table = read(saved(book))
     assert [row.cells["name"] for row in table.rows] == ["a", "b"]
     assert "row 2, 4" in table.warnings[0]
-
-
-@pytest.mark.parametrize(
-    ("encoding", "names"),
-    [
-        (
-            "cp1250",
-            "Dvořák Jiří Kučera Němec Kovač Vaňková Martinů Petrović Dębski Wiśniewski Kamiński Elżbieta",
-        ),
-        ("cp1250", "Łukasz Erdős Szűcs Ştefan Bălan"),
-        ("cp1254", "Yılmaz Erdoğan Ayşe İpek"),
-        ("cp1257", "Jānis Pēteris Līga Petraitė Šimkus"),
-        (
-            "cp1252",
-            "Søren Bjørn Høie Kjær Hélène Geneviève Loïc Benoît Château Niccolò Forlì Muñoz João Simões",
-        ),
-        ("cp1252", "Inês Gonçalves Zoë Guðrún Þór Åsa Weiß Novotný"),
-        ("cp1252", "Elliði Diðrik Starkaður Gýmirsson Noè Orrù Maïa Mêda"),
-        ("cp1257", "Tõnu Nõmmik Põld"),
-        ("cp1250", "Sýkora Kristýna Gergő Győr"),
-    ],
-)
-def test_western_letters_in_foreign_places_make_a_guess_doubtful(encoding: str, names: str) -> None:
-    for name in names.split():
-        table = read(f"name,url\r\n{name},u\r\n".encode(encoding))
-        assert table.is_doubtful == (table.rows[0].cells["name"] != name), name
 
 
 def test_too_many_cells_are_refused_before_they_are_parsed() -> None:

@@ -96,6 +96,16 @@ def test_options_are_corrected_without_a_new_upload(olga: Operator) -> None:
     assert olga.service("roof").weight == 5
 
 
+def test_an_encoding_is_named_without_a_new_upload(olga: Operator) -> None:
+    content = "name;owner\r\nshed;Jiří Dvořák\r\n".encode("cp1250")
+    page = olga.send("/sheet", "Show", file=("f.csv", content), prune="y")
+    assert (page.code, page.invalid) == (422, ["encoding"])
+    assert "Line 2" in page.text and "CSV UTF-8" in page.text and "--" not in page.text
+
+    olga.send(olga.send(page, "Show", encoding="windows-1250"), "Apply")
+    assert olga.service("shed").owner == olga.owner("Jiří Dvořák").id and olga.service("barn").retired
+
+
 def test_downloads_apply_without_a_change_and_have_no_secret(olga: Operator) -> None:
     links = olga.get("/sheet").links
     for label, suffix in (("Excel", "xlsx"), ("CSV", "csv"), ("YAML", "yaml")):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from super_node.cli.backup import report
 from super_node.cli.deployment import give_to_node, service_of, start_line
-from super_node.cli.options import add_config, add_json
+from super_node.cli.options import add_config, add_encoding, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
 from super_node.restore.errors import RestoreError
 from super_node.restore.new_cluster import restore
@@ -42,6 +42,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     add_json(parser)
     add_overrule(parser)
+    add_encoding(parser, "the CSV files of --paid")
     later = parser.add_mutually_exclusive_group()
     later.add_argument(
         "--paid",
@@ -78,6 +79,7 @@ def run(options: argparse.Namespace) -> int:
                 stage,
                 advance,
                 paid,
+                encoding=options.encoding,
                 is_drill=options.drill,
                 overrule=options.overrule,
             )

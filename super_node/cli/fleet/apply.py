@@ -7,14 +7,13 @@ import contextlib
 import os
 import secrets
 import sys
-from collections.abc import Callable
-from functools import partial
+from fractions import Fraction
 from pathlib import Path
 
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, start_of
 from super_node.cli.fleet.plan_text import as_json, conflict_problem, print_plan, print_problems
 from super_node.cli.gc_pause import gc_paused
-from super_node.cli.options import add_json
+from super_node.cli.options import add_encoding, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
@@ -22,7 +21,7 @@ from super_node.operations.fleet.browser_conflicts import Overwrite
 from super_node.operations.fleet.handover import OwnerAnswers
 from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_factor, read_sheet
 from super_node.operations.fleet.sheet_review import summary
 from super_node.operations.payouts.periods import find_period
 from super_node.remote.cluster import ClusterError, connect
@@ -47,7 +46,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--prune", action="store_true", help="retire services that are not in the file")
     parser.add_argument(
         "--scale-weights",
-        type=partial(_argument, parse_factor),
+        type=_factor,
         default=1,
         metavar="N",
         help="multiply the file's weights by N, such as 100 for decimals, or 1e-9 for very large stakes",
@@ -58,12 +57,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--sheet", metavar="NAME", help="the sheet of an xlsx file to read (default: the first)"
     )
-    parser.add_argument(
-        "--encoding",
-        type=partial(_argument, parse_encoding),
-        metavar="NAME",
-        help="the encoding of a CSV file that is not Unicode, such as windows-1250",
-    )
+    add_encoding(parser, "a CSV file")
     for option, meaning in (
         ("--renamed-to", "this is the new name of the owner whom it replaces, who keeps all pay"),
         ("--sold-to", "this new owner has bought the services of the owner whom it replaces"),
@@ -90,9 +84,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     add_json(parser)
 
 
-def _argument(parse: Callable[[str], object], text: str) -> object:
+def _factor(text: str) -> Fraction:
     try:
-        return parse(text)
+        return parse_factor(text)
     except ValueError as problem:
         raise argparse.ArgumentTypeError(str(problem)) from None
 

@@ -115,6 +115,7 @@ def restore_node(
     backup: LostCluster,
     url: str | None,
     *,
+    encoding: str | None,
     overrule: bool,
 ) -> None:
     """Create the node's data directory, and print what was recovered. url: of --domain. Raises SetupError."""
@@ -122,7 +123,9 @@ def restore_node(
     try:
         with progress_bar() as (stage, advance):
             shown = stage if sys.stderr.isatty() else _print_stage
-            restored = restore(file, settings, shown, advance, paid, overrule=overrule, has_new_ca=True)
+            restored = restore(
+                file, settings, shown, advance, paid, encoding=encoding, overrule=overrule, has_new_ca=True
+            )
     except RestoreError as error:
         raise SetupError(str(error)) from None
 

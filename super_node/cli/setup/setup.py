@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from super_node.cli.backup.restore import add_overrule
 from super_node.cli.init.answers import new_settings
 from super_node.cli.init.files import OPERATOR_ONLY
+from super_node.cli.options import add_encoding
 from super_node.cli.output import is_interactive, tell_step
 from super_node.cli.replace import make_directory
 from super_node.cli.setup import common, machine_checks
@@ -67,6 +68,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="[NAME=]FILE",
         help="with --restore: the list of a payout that was paid after the backup; may be repeated",
     )
+    add_encoding(parser, "the CSV files of --paid")
     add_overrule(parser)
     common.add_machine_options(parser)
 
@@ -119,7 +121,13 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
         tell_step(f"the configuration, certificates and users are in {installation.directory}")
         if backup:
             restore_node(
-                installation, options.restore, options.paid, backup, answers.url, overrule=options.overrule
+                installation,
+                options.restore,
+                options.paid,
+                backup,
+                answers.url,
+                encoding=options.encoding,
+                overrule=options.overrule,
             )
             for warning in address_problems(backup.checks, settings.checks.networks).as_warnings():
                 common.warn(warning)

@@ -50,7 +50,6 @@ from super_node.operations.fleet.rows import doubtful_join, join_rows
 from super_node.operations.fleet.sheet import STEP, FleetSheet, SheetEntry, SheetProblem, follower_noun
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
-from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 
 _FOLLOWERS = MatchedKind(EditSubject.FOLLOWER, "name", "id", arguments.outside_id)
 
@@ -117,8 +116,6 @@ def make_plan(
 
     if not plan.errors:
         plan.warnings += comparison_warnings(_compared(plan, rows, roster))
-    if sheet.is_doubtful:
-        _refuse_guessed_letters(plan)
 
     for problems in (plan.errors, plan.warnings):
         problems.sort(key=lambda problem: problem.row or 0)
@@ -353,28 +350,6 @@ def _refuse_wrong_sheet(plan: FleetPlan, sheet: FleetSheet, row_exists: list[boo
 def _fleet_columns(columns: Collection[str]) -> tuple[bool, bool]:
     """Return whether a table has URLs, and whether it has names with owners. A higher result fits better."""
     return "url" in columns, "name" in columns and ("owner" in columns or "owner id" in columns)
-
-
-def _refuse_guessed_letters(plan: FleetPlan) -> None:
-    """Refuse to store text in a doubtful encoding. Text that the cluster already has does no harm."""
-    doubtful_changes = (change for change in plan.changes if depends_on_guess("".join(change.command)))
-    change = next(doubtful_changes, None)
-    if change is None:
-        return
-
-    subject = "its check"
-    for _, new in change.fields.values():
-        if depends_on_guess(str(new)):
-            subject = repr(new)
-            break
-
-    choose = worded("add --encoding with", page="under “More options” enter the encoding")
-    message = (
-        f"{subject} may be misread, because the file does not declare its encoding: "
-        f"{SAVE_AS_UTF_8}, or {choose} windows-1250 (Central European), "
-        "windows-1254 (Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
-    )
-    plan.errors.append(SheetProblem(change.row, None, message))
 
 
 def _warn_of_missing_urls(plan: FleetPlan, changes: Iterable[FleetChange]) -> None:

@@ -52,6 +52,7 @@ from super_node.runtime.numbers import parse_number, parse_whole
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import worded
+from super_node.tables.encodings import EncodingError
 from super_node.tables.numbers import number_reader
 from super_node.tables.reader import UNREADABLE, Row, Table, TableError, check_size, column_of, parse_table
 
@@ -82,6 +83,10 @@ class SheetError(Exception):
     def __init__(self, *messages: str) -> None:
         super().__init__(*messages)
         self.problems = [SheetProblem(None, None, message) for message in messages]
+
+
+class SheetEncodingError(SheetError):
+    """The file is not text in the expected encoding."""
 
 
 class Doubt(NamedTuple):
@@ -146,7 +151,6 @@ class FleetSheet(msgspec.Struct):
     variables: set[str] = set()
     name: str = ""  # of the sheet in an xlsx file
     rivals: Mapping[str, Collection[str]] = {}  # see Table
-    is_doubtful: bool = False  # see Table
     explicit: set[str] = set()  # the columns of EXPLICIT_NAMES that cannot hold other data
 
 
@@ -187,15 +191,6 @@ def parse_factor(text: str) -> Fraction:
     return factor
 
 
-def parse_encoding(name: str) -> str:
-    """Return the name of a text encoding. Raises ValueError."""
-    try:
-        b"\xe4".decode(name, "replace")
-    except (LookupError, ValueError):
-        raise ValueError(f"{name!r} is not a known encoding: use a name such as windows-1250") from None
-    return name
-
-
 def read_fleet_table(
     content: bytes, file_name: str, sheet_name: str | None = None, encoding: str | None = None
 ) -> Table:
@@ -213,6 +208,8 @@ def read_fleet_table(
             sheet=sheet_name,
             encoding=encoding,
         )
+    except EncodingError as error:
+        raise SheetEncodingError(*error.problems) from None
     except TableError as error:
         raise SheetError(*error.problems) from None
 
@@ -231,7 +228,6 @@ def validate(
         warnings=[SheetProblem(None, None, message) for message in table.warnings],
         name=table.sheet,
         rivals=table.rivals,
-        is_doubtful=table.is_doubtful,
     )
     for column, explicit_name in EXPLICIT_NAMES.items():
         header = table.columns.get(column, "")

@@ -80,15 +80,20 @@ class ListReference(NamedTuple):
 
 
 def read_paid_list(
-    argument: str, followers: Collection[str], reference: ListReference | None = None
+    argument: str,
+    followers: Collection[str],
+    reference: ListReference | None = None,
+    encoding: str | None = None,
 ) -> PaidList | MoneyPayoutList:
-    """Read the list that an argument names as FILE or NAME=FILE. Raises PaidListError."""
+    """Read the list that an argument names as FILE or NAME=FILE. Raises PaidListError.
+
+    encoding: that of a CSV file which is not UTF-8."""
     name, equals, path = argument.partition("=")
     if not equals or Path(argument).exists():
         name = ""
         path = argument
     try:
-        return _read(Path(path), name, followers, reference or ListReference())
+        return _read(Path(path), name, followers, reference or ListReference(), encoding)
     except (PaidListError, RefusedError) as problem:
         raise PaidListError(f"{path}: {str(problem).removeprefix('ERR ')}") from problem
     except TableError as problem:
@@ -96,7 +101,7 @@ def read_paid_list(
 
 
 def _read(
-    path: Path, name: str, followers: Collection[str], reference: ListReference
+    path: Path, name: str, followers: Collection[str], reference: ListReference, encoding: str | None
 ) -> PaidList | MoneyPayoutList:
     content = read_file(path, WHOLE_LEDGER)
     is_json = decode_text(content[:4096]).lstrip().startswith("{")
@@ -105,7 +110,7 @@ def _read(
     if is_json:
         name_in_file, table, openings, paid_dates = _json(decode_text(content))
     else:
-        name_in_file, table = _table(path, content)
+        name_in_file, table = _table(path, content, encoding)
 
     if "period" in table.columns:
         listed = _period_list(table, name, reference)
@@ -192,14 +197,16 @@ class _Printed(msgspec.Struct):
     payments: list[_PrintedPayment] = []
 
 
-def _table(path: Path, content: bytes) -> tuple[str, Table]:
+def _table(path: Path, content: bytes, encoding: str | None) -> tuple[str, Table]:
     """Returns the payout's name, or "" if the file's notes do not have it, and the table."""
     try:
-        table = parse_table(content, _COLUMNS, _COLUMNS, lenient=True, limits=WHOLE_LEDGER)
+        table = parse_table(content, _COLUMNS, _COLUMNS, lenient=True, limits=WHOLE_LEDGER, encoding=encoding)
     except NoHeaderError as problem:
         required = _OF_PERIOD.keys() - _OPTIONAL
         try:
-            table = parse_table(content, _OF_PERIOD, required, lenient=True, limits=WHOLE_LEDGER)
+            table = parse_table(
+                content, _OF_PERIOD, required, lenient=True, limits=WHOLE_LEDGER, encoding=encoding
+            )
         except NoHeaderError:
             raise problem from None
     for warning in table.warnings:

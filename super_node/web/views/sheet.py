@@ -29,13 +29,20 @@ from super_node.operations.fleet.export import example_file, export_file
 from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL, SOLD_LABEL, OwnerAnswers
 from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import read_roster
-from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.operations.fleet.sheet import (
+    FleetSheet,
+    SheetEncodingError,
+    SheetError,
+    parse_factor,
+    read_sheet,
+)
 from super_node.operations.fleet.sheet_review import review_file, sections_of, summary
 from super_node.operations.service_changes import find_batch
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.titles import period_title
+from super_node.tables.encodings import parse_encoding
 from super_node.web.forms import (
     CarriedFile,
     Form,
@@ -103,7 +110,7 @@ class SheetForm(Form):
     encoding = StringField(
         "Encoding",
         [_parsed_by(parse_encoding)],
-        description="For a CSV file that is not Unicode, such as windows-1250.",
+        description="For a CSV file that is not UTF-8, such as windows-1250.",
     )
     factor = StringField(
         "Weight factor",
@@ -160,6 +167,9 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
     action, prune = request.form.get("action"), form.prune.data
     try:
         sheet = _read(form, name, content)
+    except SheetEncodingError as error:
+        refuse(form, form.encoding, sentence(error))
+        return show("sheet.html", form=form)
     except SheetError as error:
         sheet, plan = FleetSheet(), FleetPlan(errors=error.problems)
     else:

@@ -35,7 +35,6 @@ def _keep(tmp_path: Path) -> Keep:
     [
         CLEAN,
         "\ufeff" + CLEAN.replace("\n", "\r\n"),
-        CLEAN.encode("utf-16"),
         CLEAN.replace(",", ";"),
         CLEAN.replace(",", "\t"),
         CLEAN.replace("follower,points", "Follower, POINTS "),

@@ -247,6 +247,18 @@ def test_a_list_may_name_a_newcomer_that_mongodb_knows(lost: Lost, tmp_path: Pat
     assert pay(lost, "2026-11") == [["7up", 5]]
 
 
+def test_the_encoding_of_a_list_can_be_named(
+    alone: Lost, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "list.csv").write_text("follower,points\ngood,5\n", "utf-16")
+    config = str(config_of(tmp_path, alone.settings))
+    command = ["restore", str(alone.file), "--config", config, "--paid", f"2026-11={tmp_path / 'list.csv'}"]
+    assert super_node.main(command) == 1
+    assert "--encoding" in capsys.readouterr().err
+    assert super_node.main([*command, "--encoding", "utf-16"]) == 0
+    assert pay(alone, "2026-11") == [["good", 5]]
+
+
 def test_the_command_warns_where_it_cannot_know(
     alone: Lost, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -72,19 +72,12 @@ def test_a_new_fleet_in_front_of_other_lists_needs_no_option(admin: Admin) -> No
     assert enrolled(admin) == ["a", "b"]
 
 
-def test_text_in_a_doubtful_encoding_is_not_stored(admin: Admin) -> None:
+def test_a_file_that_is_not_utf_8_requires_its_encoding(admin: Admin) -> None:
     text = "name;owner\r\na;Jiří Dvořák\r\n"
     refused = apply_bytes(admin, text.encode("cp1250"))
     assert (refused.code, "--encoding" in refused.err, accounts(admin)) == (2, True, {})
-    for encoding in ("cp1250", "utf-8"):
-        assert apply_bytes(admin, text.encode(encoding), "--encoding", "windows-1250").code == 0
-        assert [*accounts(admin)] == ["Jiří Dvořák"]
-
-
-def test_an_unusual_western_name_that_is_stored_stops_no_run(admin: Admin) -> None:
-    text = "name;owner\r\na;Mûnein\r\n"
-    assert apply_bytes(admin, text.encode("cp1252"), "--encoding", "windows-1252").code == 0
-    assert apply_bytes(admin, (text + "b;René\r\n").encode("cp1252")).code == 0
+    assert apply_bytes(admin, text.encode("cp1250"), "--encoding", "windows-1250").code == 0
+    assert [*accounts(admin)] == ["Jiří Dvořák"]
 
 
 def test_a_buyer_does_not_inherit_the_seller_s_details(admin: Admin) -> None:

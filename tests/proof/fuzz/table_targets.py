@@ -41,8 +41,8 @@ def table(data: bytes) -> None:
 
 def _table_seeds() -> Iterator[bytes]:
     yield _CSV.encode()
-    yield _CSV.replace(",", "\t").encode("utf-16")
-    yield ("sep=;\n" + _CSV.replace(",", ";")).replace("\n", "\r").encode("mac_roman")
+    yield _CSV.replace(",", "\t").encode()
+    yield ("sep=;\n" + _CSV.replace(",", ";")).replace("\n", "\r").encode()
     yield zipped(_PARTS)
 
 

@@ -1916,9 +1916,8 @@ commands:
         (string) JSON with `cursor` and `followers`, without the cluster's own nodes. Each follower has `id`, `name`,
         `group`, `owner`, `weight`, `state`, `retired`, `removed`, `health`, `health_since`, `uptime_percent` and `check`
         as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets.
-        With several checks, `check_secrets` has a hash for each. `from_0_9` marks a follower that was enrolled when the
-        cluster was upgraded from 0.9.0 directly to 0.11.0 or later.
-        `max_weight` is the highest weight that the cluster accepts; it is missing until all nodes are upgraded to 0.10.0.
+        With several checks, `check_secrets` has a hash for each.
+        `max_weight` is the highest weight that the cluster accepts.
         A follower with [values from a browser form](../guides/fleet.md#changes-made-in-the-browser) has `edits`, each with
         `field`, `user`, `at` and the `former` names or owners
     errors: *invalid

@@ -29,7 +29,6 @@ from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.remote.trials import probe_everywhere
 from super_node.runtime.formatting import printable
-from super_node.runtime.rules import Rules
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -72,8 +71,6 @@ def run(options: argparse.Namespace) -> int:
         seen = probe_everywhere(settings, [follower] if follower else arguments, fresh_state=bool(follower))
     if all(each.code == ERROR and "NOPERM" in each.saw for each in seen):
         return failed("fleet test", "this user lacks the permission: log in as an admin")
-    if not follower and any(each.code == ERROR for each in seen) and not _fits_version_9(arguments):
-        print("note: this URL or option requires release 0.10.0: upgrade any older node", file=sys.stderr)
     result = decide(seen)
     if options.json:
         print_json({"follower": follower, "result": result, "nodes": seen, "warnings": warnings})
@@ -82,16 +79,6 @@ def run(options: argparse.Namespace) -> int:
         for warning in warnings:
             print(printable(f"warning: {warning}"), file=sys.stderr)
     return 0 if result == TrialVerdict.PASSED else 1
-
-
-def _fits_version_9(arguments: Sequence[str]) -> bool:
-    try:
-        parse_check(
-            os.fsencode(arguments[0]), [os.fsencode(each) for each in arguments[1:]], Rules.CHECK_OPTIONS
-        )
-    except RefusedError:
-        return False
-    return True
 
 
 def _caption(verdict: TrialVerdict) -> str:

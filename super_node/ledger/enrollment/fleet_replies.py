@@ -36,7 +36,6 @@ class ListedFollower(msgspec.Struct, gc=False):
         name="check_secrets", default=UNSET
     )
     edits_if_any: tuple[Edit, ...] | UnsetType = msgspec.field(name="edits", default=UNSET)
-    from_0_9: bool | UnsetType = UNSET  # it was enrolled under 0.9.0, and the cluster has never run 0.10.0
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id

@@ -251,8 +251,6 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
             row.check_secrets_if_any = tuple(
                 own_digest(endpoint, follower.id) for endpoint in check.endpoints
             )
-    if follower.ordinal < ledger.followers_of_0_9:
-        row.from_0_9 = True
     return row
 
 

@@ -1,10 +1,8 @@
-"""Decides whether each column that 0.10.0 added is meant for the cluster, or holds the operator's own data.
+"""Decides whether each of the AMBIGUOUS_COLUMNS is a check option, or holds the operator's own data.
 
-A column is read, ignored or refused as a whole. Under one of the EXPLICIT_NAMES it is always read. The column
-of a check option is ignored if no cell resembles the option. A column is refused if it would give a first
-value to a service whose file an earlier release applied without that column, or if some cell does not fit and
-the file is not evidently meant for a release that has the option. In a column that is read, an invalid cell
-is an error.
+A column is read, ignored or refused as a whole. Under one of the EXPLICIT_NAMES it is always read. A column
+is ignored if no cell resembles the option. It is refused if some cell does not fit, and nothing else in the
+file suggests that the option is meant. In a column that is read, an invalid cell is an error.
 """
 
 from __future__ import annotations
@@ -14,16 +12,13 @@ from collections.abc import Callable, Collection, Sequence
 from msgspec.structs import replace
 
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
-from super_node.ledger.enrollment.owner_fields import OwnerField
-from super_node.ledger.measurement.check_parser import SCHEMES_9
 from super_node.ledger.measurement.check_replies import EndpointReply
 from super_node.ledger.measurement.check_types import TYPES, target_of
-from super_node.operations.fleet.owner_columns import ADDRESS_COLUMNS, PAYEE_COLUMNS
-from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetEntry, SheetProblem
 from super_node.operations.fleet.sheet_cells import AMBIGUOUS_COLUMNS, EXPLICIT_NAMES, RENAME_COLUMN
 
 _UNMISTAKABLE = ("age", "pin")  # other data does not resemble a JSONPath or a digest
+_USUAL_SCHEMES = ("http", "https", "tcp")
 _EFFECTS = {  # of the options that other data can be valid for
     "connect": "probes go to this address in place of the URL's host",
     "insecure": "the certificate is not verified",
@@ -85,38 +80,12 @@ def _has_json_path(row: SheetEntry, column: str) -> bool:
 def _why_ignored(column: str, filled: Services, services: Services, is_in_use: bool) -> SheetProblem | None:
     values = [(row, current) for row, current in filled if not row.doubts[column].is_placeholder]
     is_meant = any(row.doubts[column].resembles for row, _ in values) and (
-        column in _UNMISTAKABLE or is_in_use or any(_is_recent(entry) for entry, _ in services)
+        column in _UNMISTAKABLE or is_in_use or any(_has_advanced_checks(entry) for entry, _ in services)
     )
     for row, current in () if is_meant else values or filled:
         if why := _misfit(column, row, current):
             return _in_doubt(row, column, f"this cell is not the check option {column.upper()}: {why}")
-    was_ignored_by_0_10 = len(values) < len(filled) and not is_meant
-    for row, current in values:
-        if (current.from_0_9 or (was_ignored_by_0_10 and current.check)) and not _has(column, current):
-            return _in_doubt(
-                row, column, f"an earlier release ignored it, and it would change {current.name!r}"
-            )
     return None
-
-
-def ignored_payee_columns(
-    services: Services, roster: Roster, explicit: Collection[str], errors: list[SheetProblem]
-) -> set[str]:
-    """Return those of the PAYEE_COLUMNS that are in doubt, and append an error for each."""
-    old_services = [(entry, roster.owner_of(current)) for entry, current in services if current.from_0_9]
-
-    ignored = set()
-    for column, field in PAYEE_COLUMNS.items():
-        if column in explicit:
-            continue
-        indicator = OwnerField.TOWN if column in ADDRESS_COLUMNS else field  # every address has a town
-        for entry, owner in old_services:
-            if owner and entry.fields.get(column) and not indicator.of(owner):
-                why = f"an earlier release ignored it, and it would change the transfers to {owner.name!r}"
-                ignored.add(column)
-                errors.append(_in_doubt(entry, column, why))
-                break
-    return ignored
 
 
 def _in_doubt(row: SheetEntry, column: str, why: str) -> SheetProblem:
@@ -139,9 +108,9 @@ def without(entry: SheetEntry, columns: set[str]) -> SheetEntry:
     )
 
 
-def _is_recent(entry: SheetEntry) -> bool:
-    """Whether 0.9.0 would have refused these rows."""
-    return bool(entry.also or (entry.url and target_of(entry.url).scheme not in SCHEMES_9))
+def _has_advanced_checks(entry: SheetEntry) -> bool:
+    """Whether a service has several checks, or an unusual type of check. Its author knows the options."""
+    return bool(entry.also or (entry.url and target_of(entry.url).scheme not in _USUAL_SCHEMES))
 
 
 def _misfit(column: str, row: SheetEntry, current: ListedFollower) -> str:

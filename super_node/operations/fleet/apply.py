@@ -11,7 +11,6 @@ from contextlib import suppress
 from functools import partial
 
 from super_node.ledger.arguments import member_name
-from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.enrollment.terms import MAX_POINTS
 from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.corrections import CorrectionRequest
@@ -130,19 +129,9 @@ def _compare(
     """Read the cluster's fleet, and return the plan for the sheet together with that roster."""
     advance = begin_step(progress, "reading the cluster's fleet")
     roster = read_roster(cluster, advance)
-    max_weight = roster.max_weight or min(MAX_WEIGHT_9, _highest_uncapped_weight(cluster, settings))
 
     advance = begin_step(progress, "comparing", len(sheet.entries))
-    plan = make_plan(
-        sheet,
-        roster,
-        prune=prune,
-        max_weight=max_weight,
-        is_upgraded=roster.is_upgraded,
-        answers=answers,
-        overwrite=overwrite,
-        advance=advance,
-    )
+    plan = make_plan(sheet, roster, prune=prune, answers=answers, overwrite=overwrite, advance=advance)
     if plan.errors:
         return plan, roster
 

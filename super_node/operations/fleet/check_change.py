@@ -11,7 +11,7 @@ import msgspec
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.roster import own_digest
-from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS, SCHEMES_9, parse_change, parse_check
+from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS, parse_change, parse_check
 from super_node.ledger.measurement.check_spelling import conditions_as_meant, mistakes
 from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, SECRET_PART, TYPES, Check, Endpoint
 from super_node.operations.fleet.pairing import (
@@ -24,8 +24,6 @@ from super_node.operations.fleet.pairing import (
 )
 from super_node.operations.fleet.sheet import SheetEntry, SheetProblem, as_bytes, follower_noun, reason
 from super_node.operations.fleet.sheet_cells import (
-    AMBIGUOUS_COLUMNS,
-    RENAME_COLUMN,
     SECRET_COLUMNS,
     UNCHANGED,
     Options,
@@ -72,9 +70,9 @@ class _Wanted(NamedTuple):
     digest: str | None
 
 
-def check_change(entry: SheetEntry, current: ListedFollower, *, is_upgraded: bool = True) -> CheckChange:
-    """Return how a follower's rows change its checks. is_upgraded: see Roster. Raises CheckError."""
-    if is_upgraded and (plain := _plain_change(entry, current)):
+def check_change(entry: SheetEntry, current: ListedFollower) -> CheckChange:
+    """Return how a follower's rows change its checks. Raises CheckError."""
+    if plain := _plain_change(entry, current):
         return plain
 
     rows = _rows_as_meant(entry, current)
@@ -99,8 +97,6 @@ def check_change(entry: SheetEntry, current: ListedFollower, *, is_upgraded: boo
     if not fields:
         return CheckChange(check, [], {})
 
-    if not is_upgraded:
-        _refuse_newer_features(wanted)
     for new in wanted:
         _refuse_mistakes(new)
     keeps_secrets = wanted[0].source is not None
@@ -287,23 +283,6 @@ def _together(wanted: Sequence[_Wanted], arguments: list[str]) -> Check:
         return parse_change([as_bytes(argument) for argument in arguments])[0]
     except RefusedError as error:
         raise CheckError(wanted[-1].row, "url", reason(error)) from None
-
-
-def _refuse_newer_features(wanted: Sequence[_Wanted]) -> None:
-    """Refuse what rules version 9 cannot store."""
-    fix = "requires release 0.10.0 on every node: upgrade the nodes that run an older release"
-    row, check = wanted[-1].row, wanted[-1].endpoint
-    if wanted[1:]:
-        raise CheckError(row, "url", f"a further check for the same name {fix}")
-    if check.target.scheme not in SCHEMES_9:
-        raise CheckError(row, "url", f"{check.target.scheme}:// {fix}")
-    for column, uses in wanted[0].options.items():
-        if column in AMBIGUOUS_COLUMNS:
-            raise CheckError(
-                row, column, f"this option {fix}" + f". {RENAME_COLUMN}" * (row.position is None)
-            )
-        if (uses[1:] and column != "header") or (column == "status" and check.statuses):
-            raise CheckError(row, column, f"more than one value {fix}")
 
 
 def _clear() -> str:

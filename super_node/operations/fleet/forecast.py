@@ -26,7 +26,7 @@ from super_node.operations.fleet.roster import Roster
 from super_node.operations.previews import STEP, CommandsByService, Previewer
 from super_node.operations.rest_of_period import Fleet, FurtherTime, continued, fleet_of, read_rest
 from super_node.pay.compute import PlanError
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -39,7 +39,7 @@ def forecast(
     if not commands:
         return None
 
-    with suppress(NoPermissionError, OldRulesError):
+    with suppress(NoPermissionError):
         previewer = Previewer(cluster, progress)
         periods = previewer.unpaid()
         has_plan = bool(periods) or _next_plan(previewer) is not None
@@ -185,7 +185,7 @@ def forecast_maintenance(
     """Return who gains and loses in the running period by a further window.
 
     In maintenance, a service earns no points, and cannot make up for earlier downtime."""
-    with suppress(NoPermissionError, OldRulesError):
+    with suppress(NoPermissionError):
         previewer = Previewer(cluster, progress)
         period = _running_period(previewer)
         if period is None or window.begins_at >= period.until or not previewer.plan_of(period):

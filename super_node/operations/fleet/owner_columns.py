@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple, assert_never
 
-from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS, OwnerField
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.runtime.rules import Rules
 
@@ -109,5 +109,3 @@ OWNER_COLUMNS = {owner_column(field).name: field for field in OwnerField}
 ADDRESS_COLUMNS = {name: field for name, field in OWNER_COLUMNS.items() if field in ADDRESS_LENGTHS}
 # An export has these columns only if they are in use.
 OPTIONAL_COLUMNS = {name: field for name, field in OWNER_COLUMNS.items() if field.since > Rules.OWNERS}
-# The optional columns of 0.10.0, which may hold the operator's own data: see ambiguous.py.
-PAYEE_COLUMNS = {name: field for name, field in OWNER_COLUMNS.items() if field in PAYEE_FIELDS}

@@ -14,11 +14,10 @@ from super_node.ledger.enrollment.edits import ENROLLED, RETIRED, EditSubject
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.followers import LEFT
 from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import SECRET_PART
 from super_node.ledger_client import follower as follower_commands
-from super_node.operations.fleet.ambiguous import ignored_options, ignored_payee_columns, without
+from super_node.operations.fleet.ambiguous import ignored_options, without
 from super_node.operations.fleet.browser_conflicts import Conflicts, Overwrite, keep_all, replaced
 from super_node.operations.fleet.check_change import (
     HIDDEN,
@@ -41,7 +40,6 @@ from super_node.operations.fleet.matching import (
     likeness,
     similar,
 )
-from super_node.operations.fleet.owner_columns import PAYEE_COLUMNS
 from super_node.operations.fleet.owner_planning import plan_owners, refuse_shared
 from super_node.operations.fleet.pairing import current_check
 from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPlan, NewTerms
@@ -70,15 +68,12 @@ def make_plan(
     roster: Roster,
     *,
     prune: bool = False,
-    max_weight: int = MAX_WEIGHT,
-    is_upgraded: bool = True,
     answers: OwnerAnswers = NO_ANSWERS,
     overwrite: Overwrite = keep_all,
     advance: Callable[[int], None] = lambda _count: None,
 ) -> FleetPlan:
     """Return the plan, with the sheet's own errors and warnings. `advance` counts rows.
 
-    is_upgraded: see Roster.
     overwrite: decides which changes from the browser the file replaces."""
     plan = FleetPlan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     conflicts = Conflicts(plan.conflicts, overwrite)
@@ -109,7 +104,7 @@ def make_plan(
         _keep_additions(plan, matching, conflicts)
     _refuse_similar_groups(plan, rows, roster, prune=prune)
 
-    changes = _plan_followers(plan, rows, roster, max_weight, is_upgraded, advance)
+    changes = _plan_followers(plan, rows, roster, advance)
     if "url" in sheet.headers:
         _warn_of_missing_urls(plan, changes.values())
     _order(plan, changes, matching, roster, prune=prune)
@@ -187,9 +182,7 @@ def _without_other_data(
     plan: FleetPlan, sheet: FleetSheet, entries: list[SheetEntry], roster: Roster
 ) -> list[SheetEntry]:
     """Remove the columns that hold the operator's own data. Until then, CONNECT cannot be matched."""
-    has_old_services = any(follower.from_0_9 for follower in roster.followers.values())
-    doubts_payees = has_old_services and any(column in sheet.headers for column in PAYEE_COLUMNS)
-    if not doubts_payees and not _has_doubtful_cells(entries):
+    if not _has_doubtful_cells(entries):
         return entries
 
     without_connect = [without(entry, {"connect"}) for entry in entries]
@@ -200,7 +193,6 @@ def _without_other_data(
         services.append((entry, current))
 
     ignored = ignored_options(services, sheet.explicit, plan.errors, plan.warnings)
-    ignored |= ignored_payee_columns(services, roster, sheet.explicit, plan.errors)
     if not ignored:
         return entries
     return [without(entry, ignored) for entry in entries]
@@ -288,8 +280,6 @@ def _plan_followers(
     plan: FleetPlan,
     rows: list[_MatchedRow],
     roster: Roster,
-    max_weight: int,
-    is_upgraded: bool,
     advance: Callable[[int], None],
 ) -> dict[int, FleetChange]:
     """Return the changes by the index of their rows, and count the other rows in `plan.unchanged`."""
@@ -297,7 +287,7 @@ def _plan_followers(
     for at, row in enumerate(rows):
         entry = row.entry
         current = row.current
-        change = _plan_follower(plan, row, roster, is_upgraded)
+        change = _plan_follower(plan, row, roster)
         if row.matched_by_url and current and current.owner and "owner" in change.fields:
             message = (
                 f"{change.name!r} has the URL of {current.name!r}, but a different owner. To rename and "
@@ -307,9 +297,6 @@ def _plan_followers(
             plan.errors.append(SheetProblem(entry.row, "name", message))
         if problem := doubtful_join(entry, current):
             plan.errors.append(problem)
-        if "weight" in change.fields and (entry.weight or 0) > max_weight:
-            message = f"is too high: the maximum is {max_weight:,} until all nodes are upgraded to 0.10.0"
-            plan.errors.append(SheetProblem(entry.row, "weight", message))
         if change.fields or change.action != ChangeAction.CHANGE:
             changes[at] = change
         if at % STEP == STEP - 1:
@@ -369,9 +356,7 @@ def _warn_of_missing_urls(plan: FleetPlan, changes: Iterable[FleetChange]) -> No
     plan.warnings.append(SheetProblem(first.row, None, message))
 
 
-def _plan_follower(
-    plan: FleetPlan, row: _MatchedRow, roster: Roster, is_upgraded: bool = True
-) -> FleetChange:
+def _plan_follower(plan: FleetPlan, row: _MatchedRow, roster: Roster) -> FleetChange:
     """Return a row's change, which may be empty, and add its problems to the plan."""
     old = row.current or ListedFollower(row.id)
     name = row.entry.fields.get("name") or old.name
@@ -397,7 +382,7 @@ def _plan_follower(
     if terms.weight is not None:
         fields["weight"] = (old.weight, terms.weight)
 
-    checks = _plan_checks(plan, row.entry, old, name, is_upgraded)
+    checks = _plan_checks(plan, row.entry, old, name)
     command = follower_commands.set_command(
         row.id,
         enroll=bool(terms.enrolled),
@@ -456,14 +441,12 @@ def _why_not_scored(follower: ListedFollower, name: str) -> str:
     return f"{name!r} {how} and is not scored: to reinstate it, {fix}"
 
 
-def _plan_checks(
-    plan: FleetPlan, entry: SheetEntry, old: ListedFollower, name: str, is_upgraded: bool
-) -> CheckChange:
+def _plan_checks(plan: FleetPlan, entry: SheetEntry, old: ListedFollower, name: str) -> CheckChange:
     """Return how a follower's checks change, and add their problems to the plan."""
     if any(row.has_invalid_url for row in entry.rows):
         return CheckChange(None, [], {})
     try:
-        change = check_change(entry, old, is_upgraded=is_upgraded)
+        change = check_change(entry, old)
     except CheckError as error:
         plan.errors.append(error.problem)
         return CheckChange(None, [], {})

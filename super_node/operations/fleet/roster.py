@@ -29,12 +29,6 @@ class Roster(msgspec.Struct):
 
     followers: dict[str, ListedFollower] = {}
     owners: dict[str, ListedOwner] = {}
-    max_weight: int | None = None  # None before Rules.LARGE_WEIGHTS
-
-    @property
-    def is_upgraded(self) -> bool:
-        """Whether Rules.CHECK_TYPES is in force, which is the same version as Rules.LARGE_WEIGHTS."""
-        return self.max_weight is not None
 
     def follower(self, name: str) -> ListedFollower:
         """Return the follower with this id or name; an enrolled one comes first. Raises NotFoundError."""
@@ -104,17 +98,12 @@ def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: 
     roster = Roster()
     for fleet_page in client.fleet.list_pages():
         roster.followers.update((follower.id, follower) for follower in fleet_page.followers)
-        roster.max_weight = fleet_page.max_weight or roster.max_weight
         advance(len(fleet_page.followers))
 
     # The owners are read second, so that every follower's owner is included.
     for owner_page in client.owner.list_pages():
         roster.owners.update((owner.id, owner) for owner in owner_page.owners)
         advance(len(owner_page.owners))
-
-    if not roster.is_upgraded:
-        for follower in roster.followers.values():
-            follower.from_0_9 = True
     return roster
 
 

@@ -330,8 +330,6 @@ def _account(raw: bytes) -> str:
 
 def _optional_detail(row: Row, column: str) -> str:
     cell = row.cells[column]
-    if cell == UNREADABLE:
-        raise ValueError(_NOT_TEXT)
     if cell and not row.cells.get("owner") and not row.cells.get("owner id"):
         raise ValueError("belongs to an owner: enter the row's owner, or clear this cell")
     return OPTIONAL_COLUMNS[column].parse(as_bytes(decode(column, cell)))

@@ -17,10 +17,11 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
+from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS
 from super_node.ledger.measurement.check_options import OPTIONS, uses_of
 from super_node.ledger.measurement.check_spelling import OTHER_OPERATORS
 from super_node.ledger.measurement.check_types import Endpoint
-from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, PAYEE_COLUMNS, owner_column
+from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
 
 _OPTION_SYNONYMS = {
     "status": ("status code", "http status", "expected status"),
@@ -62,7 +63,7 @@ class Looks(NamedTuple):
 
 _YES = ("yes", "y", "true", "x", "1", "on", "✓", "✔", "ja", "wahr", "oui", "vrai", "sí", "verdadero")
 _NO = ("no", "n", "false", "-", "0", "off", "nein", "falsch", "non", "faux", "falso")
-# Releases up to 0.9.0 ignored these columns, so a file may have other data in them: see ambiguous.py.
+# These names are common words, so a file may have other data under them: see ambiguous.py.
 AMBIGUOUS_COLUMNS = {
     "peers": Looks(r"^[^\W\d]|^\w+-?[^\W\d]", "a name such as chain-1"),
     "age": Looks(
@@ -76,12 +77,14 @@ AMBIGUOUS_COLUMNS = {
     "pin": Looks(r"^sha-?256|[0-9a-f: ]{30}|^[0-9a-z+/]{40,}=$", "a SHA-256 fingerprint"),
     "insecure": Looks(f"^({'|'.join(_YES)})$", "yes or no"),
 }
-# Under these names, the columns that 0.10.0 added are always read. A future column gets only such a name.
-EXPLICIT_NAMES = {
-    **{column: f"check {column}" for column in AMBIGUOUS_COLUMNS},
-    **{column: f"sepa {field}" for column, field in PAYEE_COLUMNS.items()},
-}
+# Under these names, such a column is always read. A future column gets only such a name.
+EXPLICIT_NAMES = {column: f"check {column}" for column in AMBIGUOUS_COLUMNS}
 COLUMNS |= {column: (*COLUMNS[column], name) for column, name in EXPLICIT_NAMES.items()}
+COLUMNS |= {
+    column: (*COLUMNS[column], f"sepa {field}")
+    for column, field in OWNER_COLUMNS.items()
+    if field in PAYEE_FIELDS
+}
 PLACEHOLDERS = ("-", "--", "–", "—", "n/a")  # for an empty cell of AMBIGUOUS_COLUMNS
 RENAME_COLUMN = "If the column has other data, rename it"
 

@@ -15,7 +15,6 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.followers import ACTIVE
 from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.check_change import CheckError, check_change
@@ -23,7 +22,6 @@ from super_node.operations.fleet.export import check_cells, follower_cells, owne
 from super_node.operations.fleet.handover import RENAMED_LABEL, OwnerAnswers
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.lease import FleetLease
-from super_node.operations.fleet.owner_columns import PAYEE_COLUMNS
 from super_node.operations.fleet.owner_planning import plan_owners, refuse_shared
 from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.planning import make_plan
@@ -102,13 +100,10 @@ def plan_service(
     elif new_owner:
         cells["owner id"] = _new_owner_id(roster, cells.get("owner", ""))
 
-    max_weight = roster.max_weight or MAX_WEIGHT_9
     sheet = _sheet(cells)
     plan = make_plan(
         sheet,
         roster,
-        max_weight=max_weight,
-        is_upgraded=roster.is_upgraded,
         answers=OwnerAnswers(sharing=[cells["owner id"]] if new_owner and is_shared else ()),
         overwrite=lambda _conflict: True,
     )
@@ -235,7 +230,6 @@ def _sheet(cells: Cells) -> FleetSheet:
     sheet = validate(Table(headers, [], rows), {})
 
     # A form's fields are never ambiguous.
-    sheet.explicit = set(PAYEE_COLUMNS)
     for entry in sheet.entries:
         for column, doubt in entry.doubts.items():
             if doubt.error:

@@ -1,7 +1,7 @@
 """Interprets the replies to FLEET TEST, with which a node probes a service at once.
 
 FLEET TESTALL collects the replies of all nodes. The command line asks each node itself (remote/trials.py),
-which also works with older nodes, and with nodes that cannot reach each other.
+which also works with nodes that cannot reach each other.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class TrialResult(msgspec.Struct):
 def tested_follower(cluster: Asker, name: str) -> tuple[str, PushStatus | None, list[str]]:
     """Return a follower's id, the status of its pushes unless it has a check, and its check's mistakes.
 
-    Only an older release can have stored a check with a mistake. Raises ClusterError."""
+    A check with a mistake is refused today, but the ledger may hold one. Raises ClusterError."""
     try:
         follower = read_roster(cluster).follower(name)
     except NotFoundError as error:

@@ -167,12 +167,6 @@ def test_a_fractional_weight_is_refused_with_its_factor(admin: Admin) -> None:
     assert [each.weight for each in read_roster(admin.cluster).followers.values()] == [10, 1, 4]
 
 
-@pytest.mark.parametrize(("reward", "most"), [(10**6, 1000), (10, 10**6)])
-def test_a_cluster_with_rules_9_keeps_its_bound_on_weights(tmp_path: Path, reward: int, most: int) -> None:
-    admin = Admin(tmp_path, LocalCluster(rules=9, reward=reward))
-    assert [*admin.errors(f"name,weight\na,{most}\nb,{most + 1}\n")] == [(3, "weight")]
-
-
 @pytest.mark.parametrize("suffix", [".csv", ".xlsx", ".yaml"])
 @pytest.mark.usefixtures("paid_by_time")
 def test_an_export_keeps_every_digit_of_a_weight(admin: Admin, suffix: str) -> None:

@@ -1,4 +1,4 @@
-"""Several checks and conditions in a fleet file, the options of 0.10.0, and the warnings about FRESH."""
+"""Several checks and conditions in a fleet file, further options, and the warnings about FRESH."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ def test_a_new_row_without_a_url_is_pointed_to_push_reports(admin: Admin) -> Non
 def test_sorting_and_deleting_rows_moves_no_secret(admin: Admin) -> None:
     admin.apply(KEYS)
     head, *rows = admin.cluster.command("fleet", "export").out.splitlines()
-    assert head.endswith(",redirects,send")  # as in 0.9.0
+    assert head.endswith(",redirects,send")
     for order in permutations(rows):
         assert admin.apply("\n".join([head, *order])) == {}
     admin.apply("\n".join([head, rows[2], rows[1]]))
@@ -200,15 +200,6 @@ def test_cells_as_a_spreadsheet_saves_them(admin: Admin) -> None:
         (at < 4, "200,401") for at in range(8)
     ]
     assert "grpcs://" in admin.errors("name,url\nb,grpc.example.org:443")[2, "url"]
-
-
-def test_an_older_cluster_takes_only_the_older_options(tmp_path: Path) -> None:
-    admin = Admin(tmp_path, LocalCluster(rules=9))
-    old = 'name,url,text,status,age,header,pin\na,HOST,x,204,,"A: 1\nB: 2",560001\n'
-    errors = admin.errors(f'{old}b,{WS}\nc,HOST,"x\ny"\nd,HOST,,2xx\ne,HOST,,,$.t 1m\nf,HOST\nf,HOST/2')
-    assert [column for _, column in errors] == ["url", "text", "status", "age", "url"]
-    assert all("0.10.0" in each for each in errors.values())
-    assert list(admin.apply(old)) == [("add", "a")]
 
 
 def test_the_sheets_of_the_guide_are_valid(admin: Admin) -> None:

@@ -1,4 +1,4 @@
-"""A column that 0.10.0 added keeps the meaning that it had in the cluster's previous release."""
+"""Columns whose names an operator may also use for other data."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from super_node.machine.machine import Machine
 from super_node.operations.fleet.roster import read_roster
 from super_node.runtime.rules import NEWEST
 from tests.cli.fleet.fleet_support import Admin
@@ -25,39 +24,33 @@ COLUMNS = [
 ]
 
 
-def upgraded(folder: Path, *versions: int, fresh: bool = False) -> Admin:
-    admin = Admin(folder, LocalCluster(9))
-    admin.apply(f"name,url,owner,fresh\n{ROW}")
-    if fresh:  # without PEERS, which a new check requires
-        admin.cluster.ok("FOLLOWER", "CHECK", "a", "https://127.0.0.1:9/", "FRESH", "$.height", 5)
-    for version in versions:
-        admin.cluster.ok("~RULES", version)
-    admin.cluster.machine = Machine.load("test", [*admin.cluster.machine.dump()])
+def with_a_service(folder: Path, *, enrolled_under: int = NEWEST, fresh: bool = False) -> Admin:
+    admin = Admin(folder, LocalCluster(enrolled_under))
+    admin.cluster.ok("OWNER", "SET", "ann", "NAME", "Ann")
+    check = ("https://127.0.0.1:9/", *(("FRESH", "$.height", 5) if fresh else ()))
+    admin.cluster.ok("FOLLOWER", "SET", "a", "ENROLL", "OWNER", "ann")
+    if enrolled_under < NEWEST:
+        admin.cluster.ok("~RULES", NEWEST)
+    admin.cluster.ok("FOLLOWER", "CHECK", "a", *check)
     return admin
 
 
 @pytest.mark.parametrize(("plain", "explicit", "cell"), sample(COLUMNS))
-def test_a_service_of_0_9_changes_only_on_request(
+def test_a_column_means_the_same_under_both_names_and_in_every_cluster(
     tmp_path: Path, plain: str, explicit: str, cell: str
 ) -> None:
     fresh = plain == "peers"
     row = ROW + "$.height 5" if fresh else ROW
-    old, renamed = (f"name,url,owner,fresh,{header}\n{row},{cell}" for header in (plain, explicit))
-    assert upgraded(tmp_path, fresh=fresh).errors(old)
-    admin = upgraded(tmp_path, NEWEST, fresh=fresh)
-    assert admin.errors(old)
-    assert admin.apply(renamed) == upgraded(tmp_path, 10, NEWEST, fresh=fresh).apply(old) != {}
-    assert admin.apply(admin.cluster.command("fleet", "export").out) == {}
-
-
-def test_a_later_service_takes_the_plain_column(tmp_path: Path) -> None:
-    admin = upgraded(tmp_path, NEWEST)
-    admin.apply("name,url\nb,HOST")
-    assert [*admin.apply("name,connect\na,\nb,127.0.0.2")] == [("change", "b")]
+    changes = []
+    for header, rules in ((plain, 9), (plain, NEWEST), (explicit, NEWEST)):
+        admin = with_a_service(tmp_path, enrolled_under=rules, fresh=fresh)
+        changes.append(admin.apply(f"name,url,owner,fresh,{header}\n{row},{cell}"))
+        assert admin.apply(admin.cluster.command("fleet", "export").out) == {}
+    assert changes[0] == changes[1] == changes[2] != {}
 
 
 def test_an_owner_s_detail_must_be_text_and_in_one_column(tmp_path: Path) -> None:
-    admin = upgraded(tmp_path, NEWEST)
+    admin = with_a_service(tmp_path)
     assert admin.errors("followers: [{name: a, owner: Ann, payee name: [x, y]}]", suffix=".yaml")
     assert admin.errors("name,owner,owner city,payee city\na,Ann,Bonn,Kiel")
 
@@ -65,6 +58,7 @@ def test_an_owner_s_detail_must_be_text_and_in_one_column(tmp_path: Path) -> Non
 @pytest.mark.parametrize("placeholder", ["-", "N/A"])
 def test_a_placeholder_is_an_empty_cell(tmp_path: Path, placeholder: str) -> None:
     admin = Admin(tmp_path, LocalCluster())
+    admin.apply("name,url\na,HOST")
     admin.apply(f"name,url,connect\na,HOST,127.0.0.2\nb,HOST,{placeholder}")
     checks = [each.checks[0] for each in read_roster(admin.cluster).followers.values()]
     assert [each.as_dict().get("connect") for each in checks] == ["127.0.0.2", None]
@@ -72,7 +66,7 @@ def test_a_placeholder_is_an_empty_cell(tmp_path: Path, placeholder: str) -> Non
 
 
 def test_a_copied_name_is_refused(tmp_path: Path) -> None:
-    admin, rows = upgraded(tmp_path, NEWEST), "name,url,id\n{0},HOST,{1}\n{0},http://127.0.0.2:9,"
+    admin, rows = with_a_service(tmp_path), "name,url,id\n{0},HOST,{1}\n{0},http://127.0.0.2:9,"
     assert [*admin.errors(rows.format("a", ""))] == [(3, "name")]
     assert admin.apply(rows.format("a", "a"))
     admin = Admin(tmp_path, LocalCluster())

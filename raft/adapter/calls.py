@@ -162,7 +162,6 @@ class Calls:
             return
         future = self._pending.pop(call, None)
         if future is not None:
-            future.has_ended = True
             future.set_result(plain.decode(reply))
 
     def abandon(self, until_ms: float) -> None:
@@ -181,7 +180,6 @@ class Calls:
     def _fail(self, call: Call, error: Exception) -> None:
         future = self._pending.pop(call, None)
         if future is not None:
-            future.has_ended = True
             future.set_exception(error)
 
 

@@ -1,37 +1,14 @@
-"""A call's future behaves like any other, although it replaces the standard one's Condition."""
+"""A call's future behaves like any other, but cannot be cancelled, and survives its callbacks."""
 
 from __future__ import annotations
 
 import asyncio
 import threading
-from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, as_completed, wait
+from concurrent.futures import FIRST_EXCEPTION, as_completed, wait
 
 import pytest
 
-from super_node.raft.adapter import future as module
 from super_node.raft.adapter.future import CallFuture
-
-
-@pytest.fixture(autouse=True, params=[True, False], ids=["this Python", "an unknown Python"])
-def _either_constructor(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    if not request.param:
-        monkeypatch.setattr(module, "_HAS_KNOWN_ATTRIBUTES", False)
-
-
-def test_it_begins_like_a_standard_future() -> None:
-    unlike = {"_condition": None}
-    assert vars(CallFuture()) | unlike == vars(Future()) | unlike
-
-
-def test_every_waiting_thread_gets_the_result() -> None:
-    with ThreadPoolExecutor(4) as pool:
-        for number in range(200):
-            future = CallFuture()
-            waiting = [pool.submit(future.result, 60) for _ in range(4)]
-            with pytest.raises(TimeoutError):
-                future.result(0.0001)
-            future.set_result(number)
-            assert [waiter.result(30) for waiter in waiting] == [number] * 4
 
 
 def test_it_works_with_wait_and_as_completed() -> None:

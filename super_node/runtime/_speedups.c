@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#define SHORT_BYTES (64 * 1024) /* as in sockets.py */
+#define SHORT_BYTES (64 * 1024) /* the kernel copies this in about 10 microseconds */
 #define MOST_WORDS 128 /* of a command that read_commands takes */
 
 static PyObject *plain_type; /* socket.socket: others (TLS) are asked themselves */

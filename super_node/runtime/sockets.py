@@ -4,51 +4,27 @@ socket.send() gives the lock away and must get it back. While another thread com
 that takes a whole switch interval for each call. So what cannot block and copies little keeps the lock; what
 may take long (fdatasync, a poll, a large piece) gives it away as ever.
 
-Where setup.py has compiled the program, these functions are those of _speedups.c. Elsewhere they call the C
-library through ctypes. Other sockets than plain ones (TLS) are asked themselves.
+Where setup.py has compiled the program, send and receive are those of _speedups.c. Elsewhere they call the
+socket's methods, which release the lock. Other sockets than plain ones (TLS) are always asked themselves.
 """
 
 from __future__ import annotations
 
 import ctypes
-import errno
 import importlib
 import os
 import select
 import socket
-import sys
 import threading
 from contextlib import suppress
 from typing import Any, Protocol, TypeVar
 
 from super_node.runtime.forks import keep_from_children, no_fork
 
-SHORT_BYTES = 64 * 1024  # the kernel copies this in about 10 µs
 _PIECE_BYTES = 1 << 20
+_SEND_FLAGS = int(socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)  # the program may not ignore SIGPIPE
+_RECEIVE_FLAGS = int(socket.MSG_DONTWAIT)
 _Function = TypeVar("_Function")
-
-
-def _library() -> ctypes.PyDLL | None:
-    """The C library, called with the lock held; None: do without."""
-    if sys.platform != "linux":
-        return None
-    try:
-        library = ctypes.PyDLL(None, use_errno=True)
-        for function in (library.send, library.recv):
-            function.argtypes = (ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
-            function.restype = ctypes.c_ssize_t
-        library.send.argtypes = (ctypes.c_int, ctypes.c_char_p, ctypes.c_size_t, ctypes.c_int)
-    except (OSError, AttributeError):
-        return None
-    return library
-
-
-_C = _library()
-_Plain = socket.socket if _C is not None else None  # the type of a socket that these functions call for
-if _C is not None:
-    _c_send, _c_recv = _C.send, _C.recv
-    _SEND_FLAGS = socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL
-    _RECV_FLAGS = int(socket.MSG_DONTWAIT)
 
 
 class Stream(Protocol):
@@ -73,8 +49,6 @@ class Buffer:
         self.size = size
         self.data = bytearray(size)
         self.view = memoryview(self.data)
-        self._memory = (ctypes.c_char * size).from_buffer(self.data)
-        self.address = ctypes.addressof(self._memory)
 
 
 def in_c(name: str, twin: _Function) -> _Function:
@@ -92,12 +66,8 @@ def _send(sock: Stream, data: bytes) -> int:
     total = 0
     try:
         while total < len(data):
-            if type(sock) is not _Plain or total or len(data) > SHORT_BYTES:
-                total += sock.send(memoryview(data)[total:])
-            elif (sent := _c_send(sock.fileno(), data, len(data), _SEND_FLAGS)) >= 0:
-                total += sent
-            else:
-                _raise_unless_interrupted()
+            rest = memoryview(data)[total:]
+            total += sock.send(rest, _SEND_FLAGS) if type(sock) is socket.socket else sock.send(rest)
     except BlockingIOError:
         pass
     return total
@@ -120,24 +90,14 @@ def _receive(sock: Stream, buffer: Buffer, most: int = 0) -> int:
     nothing."""
     if not 0 < most < buffer.size:
         most = buffer.size
-    if type(sock) is not _Plain:
-        return sock.recv_into(buffer.view, most)
-    while True:
-        size: int = _c_recv(sock.fileno(), buffer.address, most, _RECV_FLAGS)
-        if size >= 0:
-            return size
-        _raise_unless_interrupted()
+    if type(sock) is socket.socket:
+        return sock.recv_into(buffer.view, most, _RECEIVE_FLAGS)
+    return sock.recv_into(buffer.view, most)
 
 
 def _receive_bytes(sock: Stream, buffer: Buffer, most: int = 0) -> bytes:
     """What receive() gets into the buffer, b"" at the end of the stream. Raises as receive()."""
     return bytes(buffer.view[: _receive(sock, buffer, most)])
-
-
-def _raise_unless_interrupted() -> None:
-    code = ctypes.get_errno()
-    if code != errno.EINTR:
-        raise OSError(code, os.strerror(code))
 
 
 send = in_c("send", _send)

@@ -3,7 +3,6 @@ twins."""
 
 from __future__ import annotations
 
-import ctypes
 import os
 import socket
 from collections.abc import Iterator
@@ -13,10 +12,11 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from super_node.clients.resp import read_commands
-from super_node.runtime.sockets import SHORT_BYTES, Buffer, receive, receive_bytes, send
+from super_node.runtime.sockets import Buffer, receive, receive_bytes, send
 from tests.clients.clients_support import resp
 from tests.support.examples import examples
 
+SHORT_BYTES = 64 * 1024  # as in _speedups.c
 Pair = tuple[socket.socket, socket.socket]
 
 
@@ -83,7 +83,7 @@ def test_a_socket_that_is_not_plain_is_asked_itself(pair: Pair) -> None:
 
 
 def test_what_is_no_bytes_is_not_sent(pair: Pair) -> None:
-    with pytest.raises((TypeError, ctypes.ArgumentError)):
+    with pytest.raises(TypeError):
         send(pair[0], "text")  # type: ignore[arg-type]
 
 

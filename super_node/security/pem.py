@@ -1,5 +1,7 @@
-"""Reads files of certificates and keys, however they were saved: with any line ends, indented, in UTF-16,
-joined from several files, or in DER. OpenSSL alone refuses some of these, and skips a CA in others.
+"""Reads certificates and keys from files in PEM or DER.
+
+OpenSSL silently skips a PEM block that does not begin its line, as after an indent or the byte order mark of
+a joined file. So the blocks are extracted here, and OpenSSL gets them in its own layout.
 """
 
 from __future__ import annotations
@@ -25,15 +27,14 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
 MAX_FILE_BYTES = 4 * 1024 * 1024  # several times a system's bundle of CAs
-# PEM is ASCII. Without these bytes it reads the same in every encoding, even where a file mixes them.
-_NOT_TEXT = bytes([0, *range(0x80, 0xA0), *range(0xA1, 0x100)])
-_SPACES = bytes.maketrans(b"\r\xa0", b"\n ")
-# A block begins a line, or follows another block: one behind a # is commented out.
+# A block begins a line, or follows another block. Behind a visible character such as #, it is commented out.
+# An incomplete block matches too, with empty groups.
 _BLOCK = re.compile(
-    rb'(?:^|(?<=-----))[ \t"]*-----BEGIN ([A-Z0-9 ]+)-----(?:([^-]*)-----END \1-----)?', re.MULTILINE
+    r"(?:^|(?<=-----))[^\n!#-~]*-----BEGIN(?: ([A-Z0-9 ]+)-----([^-]*)-----END \1-----)?", re.MULTILINE
 )
-_CERTIFICATE_LABELS = (b"CERTIFICATE", b"X509 CERTIFICATE")
-_LOCKED = re.compile(rb"BEGIN ENCRYPTED|Proc-Type: *4,ENCRYPTED")
+_CERTIFICATE_LABELS = ("CERTIFICATE", "X509 CERTIFICATE")
+_LOCKED = re.compile(r"BEGIN ENCRYPTED|Proc-Type: *4,ENCRYPTED")
+_WIDE_DASHES = re.compile(rb"(-\0{1,3}){4}")  # PowerShell's >> appends UTF-16, also to a file in ASCII
 _PKCS12 = re.compile(rb"\x30(\x82..|\x80)\x02\x01\x03", re.DOTALL)
 _DER_SEQUENCE = b"\x30"
 _MFD_CLOEXEC = 1
@@ -82,8 +83,8 @@ def first_in_der(path: Path) -> bytes:
 
 def _decoded(path: Path) -> list[bytes]:
     """Return the content of the file's certificate blocks, at least one. Raises OSError and ValueError."""
-    blocks = _BLOCK.findall(_as_pem(path, _read(path), "certificate"))
-    bodies = [body.replace(b"\n", b"") for label, body in blocks if label in _CERTIFICATE_LABELS]
+    blocks = _BLOCK.findall(_as_pem(path, _read(path), "certificate").decode())
+    bodies = [body.replace("\n", "") for label, body in blocks if label in _CERTIFICATE_LABELS]
     if not bodies:
         raise _no_certificate(path)
     return [b64decode(body, validate=True) for body in bodies]
@@ -141,15 +142,17 @@ def _in_memory(pem: bytes) -> str:
 
 def _as_pem(path: Path, data: bytes, what: str) -> bytes:
     """The file's blocks as OpenSSL writes them. Raises UnfitFileError unless one of them is a `what`."""
-    text = _from_der(data) or data.translate(_SPACES, _NOT_TEXT)
-    blocks = [(label.decode(), b"".join(body.split()).decode()) for label, body in _BLOCK.findall(text)]
+    text = (_from_der(data) or data).decode("utf-8", "replace").replace("\r", "\n")
+    blocks = [(label, "".join(body.split())) for label, body in _BLOCK.findall(text)]
     if _PKCS12.match(data):
         cause = f"it is PKCS #12, which `openssl pkcs12 -nodes -in {path}` converts to PEM"
+    elif _WIDE_DASHES.search(data):
+        cause = "it has text in UTF-16; save it as UTF-8"
     elif what == "key" and _LOCKED.search(text):
         cause = f"it has a password, which `openssl pkey -in {path}` removes"
     elif not blocks:
         cause = "no line begins with -----BEGIN" if text.strip() else "it is empty"
-    elif not all(body for _, body in blocks):
+    elif not all(body and body.isascii() for _, body in blocks):
         cause = "it is truncated or damaged; copy it again"
     elif not any(label.endswith(what.upper()) for label, _ in blocks):
         cause = f"it is a {blocks[0][0]}"

@@ -18,14 +18,12 @@ from tests.support.certificates import Authority
 
 SAVED: dict[str, Callable[[str], bytes]] = {
     "Notepad": lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"),
-    "PowerShell": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
-    "UTF-16 without BOM": lambda text: text.encode("utf-16-be"),
     "CR": lambda text: text.replace("\n", "\r").encode(),
     "no last newline": lambda text: text.strip().encode(),
     "indented": lambda text: textwrap.indent(text, "  ").encode(),
     "empty lines": lambda text: text.replace("\n", " \n\n").encode(),
     "one line": lambda text: text.replace("\n", " ").encode(),
-    "from a mail": lambda text: f"Grüße\n{text}".replace(" ", "\xa0").encode(),
+    "stray bytes": lambda text: f"Grüße\n\xa0{text}".encode("cp1252"),
     "DER": lambda text: base64.b64decode("".join(text.splitlines()[1:-1])),
 }
 
@@ -72,6 +70,9 @@ def test_what_cannot_be_read_is_told_with_its_cause(tmp_path: Path) -> None:
         ((text[:200] + "\n" + text).encode(), "truncated"),
         ((text[:100] + text[165:]).encode(), "damaged"),
         (text.replace("-----", "—–").encode(), "-----BEGIN"),
+        (text.encode("utf-16"), "UTF-16"),
+        (text.encode() + text.encode("utf-16-le"), "UTF-16"),
+        ((text + text.replace(" ", "\xa0")).encode(), "damaged"),
         (files.key.read_bytes(), "PRIVATE KEY"),
         (browsers.with_suffix(".p12").read_bytes(), "openssl pkcs12"),
     ):

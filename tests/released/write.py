@@ -4,7 +4,7 @@
     python -m tests.released.write CHECKOUT NAME            another one
 
 Writes NAME.tar.gz: node-1/ with two snapshots and the whole log; answers.json with what was asked at the end,
-and when.
+and when. Also records logs/NAME.json.xz (logs/recorder.py).
 """
 
 from __future__ import annotations
@@ -418,3 +418,4 @@ def _anonymous(info: tarfile.TarInfo) -> tarfile.TarInfo:
 if __name__ == "__main__":
     checkout, name = sys.argv[1:] or (Path(__file__).parents[2], VERSION)
     print(write(Path(checkout), name))
+    subprocess.run([sys.executable, "-m", "tests.released.logs.recorder", checkout, name], check=True)

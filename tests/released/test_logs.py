@@ -1,0 +1,59 @@
+"""A logged command replays with the result that it had in the release that logged it."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.released.logs import recording
+from tests.released.logs.replay import differences
+
+# The comparisons with a rules version that no log entry can reach, by file and source.
+NOT_IN_LOGS = {
+    # General mechanisms, which belong to no feature.
+    ("ledger/versioned.py", "(needed := rules_needed(value)) > rules"),  # an invariant
+    ("machine/script_table.py", "row[1] > rules"),  # no script is newer than EVAL yet
+    ("machine/snapshot.py", "_first_version[path] > machine.rules"),  # only `restore` calls it
+    # Reads that are never logged, and commands that the leader holds back.
+    ("ledger/enrollment/request_commands.py", "context.rules >= Rules.LASTING_REVOCATIONS"),
+    ("ledger/enrollment/roster.py", "inner.rules > context.rules"),
+    ("ledger/measurement/descriptions.py", "rules >= Rules.PARTIAL_CHECKS"),
+    ("ledger/money/approval.py", "context.rules < Rules.SOLE_AUTHORS"),
+    ("ledger/money/book_queries.py", "context.rules >= Rules.BANK_BOOKINGS"),
+    ("ledger/money/book_queries.py", "context.rules >= Rules.TWO_PEOPLE"),
+    ("ledger/money/booking.py", "context.rules < Rules.BOOKS"),
+    ("ledger/notification/message_facts.py", "context.rules < Rules.NOTICE_DETAILS"),
+    ("ledger/notification/message_facts.py", "context.rules >= Rules.WEBHOOK_TITLES"),
+    ("ledger/notification/work_facts.py", "context.rules < Rules.PENDING_WORK"),
+    (
+        "ledger/sandbox.py",
+        "(Rules.UNDONE_CHANGES if is_undo(command) else description.rules) > context.rules",
+    ),
+    # Only `restore` calls these functions.
+    ("ledger/money/doubts.py", "context.rules < Rules.BOOKS"),
+    ("machine/revocations.py", "directory.context.rules >= Rules.LOGINS"),
+}
+
+
+@pytest.mark.parametrize("release", recording.releases())
+def test_a_log_gives_the_replies_and_the_state_of_its_release(release: str) -> None:
+    first_differences = {name: next(differences(log), None) for name, log in recording.load(release).items()}
+    assert {name: difference for name, difference in first_differences.items() if difference} == {}
+
+
+def test_a_log_takes_the_old_side_of_every_comparison_with_a_rules_version() -> None:
+    """For a new gate, extend logs/scenarios and record the latest release again (logs/recorder.py).
+
+    A read that is never logged needs no gate for a version that every running cluster has."""
+    command = [sys.executable, "-m", "tests.released.logs.gates"]
+    root = Path(__file__).parents[2]
+    printed = subprocess.run(command, cwd=root, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+    never_taken = []
+    for line in printed.splitlines():
+        file, _, source = line.split(":", 2)
+        never_taken.append((file, source.strip()))
+    assert sorted(never_taken) == sorted(NOT_IN_LOGS)

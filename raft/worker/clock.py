@@ -16,6 +16,7 @@ from typing import Protocol
 
 from super_node.raft.meter import CLOCK, RaftMeter
 from super_node.raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
+from super_node.runtime.formatting import short_duration
 
 # LogClock's docstring explains the four rules that use these constants.
 TOLERANCE_MS = 2000  # rule 1: a wall clock is wrong if it is more than this from the members' median clock
@@ -179,8 +180,10 @@ class LogClock:
             self._alerted_ahead = False
         elif ahead_ms > JUMP_MS and self._jumped_offset is None and not self._alerted_ahead:
             self._alerted_ahead = True
-            text = f"the log's time is {_duration(ahead_ms)} ahead of the clocks and never goes back: for"
-            text += f" {_duration(ahead_ms / SLOWDOWN)} it runs a tenth slower, so bans and keys last longer"
+            ahead = short_duration(round(ahead_ms / 1000))
+            slowed = short_duration(round(ahead_ms / SLOWDOWN / 1000))
+            text = f"the log's time is {ahead} ahead of the clocks and never goes back: for"
+            text += f" {slowed} it runs a tenth slower, so bans and keys last longer"
             self._meter.alert(CLOCK, text)
         return int(stamp)
 
@@ -257,19 +260,14 @@ class LogClock:
 
         if is_new_jump and delay_ms > TOLERANCE_MS:  # one alert for each jump, and none for a delay up to 2 s
             direction = "ahead" if jump_ms > 0 else "back"
+            jump = short_duration(round(abs(jump_ms) / 1000))
+            delay = short_duration(round(delay_ms / 1000))
             text = (
-                f"the clocks have jumped {_duration(abs(jump_ms))} {direction}: the log's time follows only "
-                f"if that lasts for {_duration(delay_ms)}; check the machines' clocks and their NTP servers"
+                f"the clocks have jumped {jump} {direction}: the log's time follows only "
+                f"if that lasts for {delay}; check the machines' clocks and their NTP servers"
             )
             self._meter.alert_rate_limited(CLOCK, text)
         return self._offset + now
-
-
-def _duration(ms: float) -> str:
-    """Return a duration as text, in hours, minutes or seconds."""
-    if ms > 5_400_000:  # 90 minutes
-        return f"{ms / 3_600_000:.1f} h"
-    return f"{ms / 60_000:.0f} min" if ms > 90_000 else f"{ms / 1000:.0f} s"
 
 
 class SystemClock:

@@ -33,7 +33,7 @@ from super_node.ledger_client.follower import list_command
 from super_node.operations.unmeasured import parse_unmeasured
 from super_node.remote.link import Failure, client_settings, whole_number
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
-from super_node.runtime.formatting import capitalized, duration, printable, utc_minute
+from super_node.runtime.formatting import capitalized, printable, short_duration, utc_minute
 from super_node.runtime.node_names import Sites, node_label
 from super_node.settings import DatabaseSettings, Settings, is_loopback
 from super_node.settings.managed import managed_machine
@@ -240,6 +240,7 @@ def _row(report: NodeReport, sites: Sites, newest_commit: int) -> list[str]:
     if report.problem is not None:
         return [*start, "no access" if report.denies_login else "no answer", *[""] * len(_HEAD[4:])]
     applied = report.number("applied_index")
+    uptime_s = report.number("uptime_s")
     leader = info.get("leader_id", "")
     return [
         *start,
@@ -250,7 +251,7 @@ def _row(report: NodeReport, sites: Sites, newest_commit: int) -> list[str]:
         "?" if applied is None else str(max(0, newest_commit - applied)),
         f"{info.get('first_log_index', '?')}–{info.get('last_log_index', '?')}",
         "disabled" if info.get("database_state") == "disabled" else info.get("database_lag") or "–",
-        duration(info.get("uptime_s", "")),
+        "?" if uptime_s is None else short_duration(uptime_s),
     ]
 
 

@@ -16,7 +16,7 @@ import msgspec
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
 from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasured
-from super_node.runtime.formatting import capitalized, duration, utc_minute
+from super_node.runtime.formatting import capitalized, short_duration, utc_minute
 from super_node.runtime.node_names import Sites, node_label, node_labels
 from super_node.runtime.program import PROGRAM
 from super_node.security.expiry import expiring_files
@@ -314,7 +314,7 @@ def _clocks(cluster: ClusterFacts) -> Iterator[Problem]:
     else:
         fix = "Correct the wrong clocks, for example with NTP"
     clocks = ", ".join(
-        f"{node_label(cluster.sites, node)} is {duration(str(abs(seconds)))} "
+        f"{node_label(cluster.sites, node)} is {short_duration(abs(seconds))} "
         f"{'behind' if seconds < 0 else 'ahead'}"
         for node, seconds in ahead_s.items()
     )

@@ -141,7 +141,8 @@ class Calculation:
         if line.factor != "1" and line.enrolled_ms:
             reasons.append(self._why_lower_factor(line))
         if self._plan.basis == "time" and self._has_lost_time(line):
-            reasons.append(f"it counts for only {rough_duration(line.enrolled_ms)} of the period")
+            enrolled = short_duration(line.enrolled_ms // 1000, in_minutes=True)
+            reasons.append(f"it counts for only {enrolled} of the period")
         if self._plan.basis == "points" and line.payable_points < line.points:
             reasons.append(f"{line.points - line.payable_points:,} of its points were already claimed")
         return reasons
@@ -155,7 +156,8 @@ class Calculation:
             return f"the plan gives it {as_percent(line.factor)} of the full pay"
 
         verb = "can reach only" if self._is_forecast else "was"
-        reason = f"it was down for {rough_duration(line.down_ms)}, so its uptime {verb} {self.uptime(line)}"
+        downtime = short_duration(line.down_ms // 1000, in_minutes=True)
+        reason = f"it was down for {downtime}, so its uptime {verb} {self.uptime(line)}"
         if better_steps:
             goal = "more pay" if factor else "any pay"
             reason += f", below the {better_steps[0].uptime_percent}% required for {goal}"
@@ -320,25 +322,6 @@ def _longest_enrollments(lines: Iterable[Line]) -> Counter[str]:
         enrolled_ms[line.follower] += line.enrolled_ms
         longest_ms[line.group] = max(longest_ms[line.group], enrolled_ms[line.follower])
     return longest_ms
-
-
-def rough_duration(ms: int) -> str:
-    """Return a time for a sentence, rounded down to minutes."""
-    minutes = ms // 60_000
-    return short_duration(60 * minutes) if minutes else "less than a minute"
-
-
-@lru_cache(maxsize=256)
-def exact_duration(ms: int) -> str:
-    """Return a time to the second, as in "4 days 5 min 3 s"."""
-    if ms < 1000:
-        return seconds(ms) if ms else "–"
-    days, rest_s = divmod((ms + 500) // 1000, 86_400)
-    parts = [counted(days, "day")] if days else []
-    for count, unit in ((rest_s // 3600, "h"), (rest_s // 60 % 60, "min"), (rest_s % 60, "s")):
-        if count:
-            parts.append(f"{count}\u00a0{unit}")
-    return " ".join(parts)
 
 
 @lru_cache(maxsize=256)  # the period's length, weights and factors recur

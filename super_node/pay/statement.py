@@ -18,11 +18,12 @@ from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payments import BackPay, Line, Payment
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
-from super_node.pay.explanation import Calculation, exact_duration, number
+from super_node.pay.explanation import Calculation, number
 from super_node.pay.plan import Plan
 from super_node.pay.record import Anonymous, PeriodInfo
 from super_node.pay.statement_style import TEMPLATE, statement_style
 from super_node.runtime.bidi import isolated_html
+from super_node.runtime.formatting import exact_duration
 from super_node.runtime.titles import payout_title, period_title
 from super_node.runtime.zones import zone_named
 

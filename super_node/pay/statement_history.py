@@ -20,9 +20,9 @@ from super_node.ledger.money.corrected_figures import by_precedence, values_at
 from super_node.ledger.money.correction_replies import audited_corrections
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.pay.compute import PayoutResult
-from super_node.pay.explanation import exact_duration
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms
+from super_node.runtime.formatting import exact_duration
 
 Span = tuple[int, int]
 

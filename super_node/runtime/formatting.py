@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache
+from itertools import dropwhile
 
 _CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 
@@ -41,26 +43,38 @@ def numbered(thing: str, numbers: Iterable[int | str]) -> str:
     return f"{thing}{'s' if len(items) > 1 else ''} {listed(items)}"
 
 
-def duration(seconds: str) -> str:
-    """Format "3725.2" as "1 h 2 min". Return "?" if the text is not a number."""
-    try:
-        whole = int(float(seconds))
-    except (ValueError, OverflowError):
-        return "?"
-    days, hours, minutes = whole // 86400, whole // 3600 % 24, whole // 60 % 60
-    if days:
-        return f"{days} d {hours} h"
-    if hours:
-        return f"{hours} h {minutes} min"
-    return f"{minutes} min {whole % 60} s" if minutes else f"{whole} s"
+def short_duration(seconds: float, *, in_minutes: bool = False) -> str:
+    """Format a duration in at most two units, rounded down, as in "30 min", "2 h 5 min" and "4 days".
+
+    in_minutes: leave out the seconds."""
+    if in_minutes:
+        if seconds < 60:
+            return "less than a minute"
+        seconds -= seconds % 60
+
+    units = list(dropwhile(lambda unit: not unit[0], _units(max(0, int(seconds)), " ")))
+    return " ".join(text for count, text in units[:2] if count) or "0 s"
 
 
-def short_duration(seconds: int) -> str:
-    """Format a duration for a sentence, as in "30 min", "2 h 5 min" and "4 days"."""
-    days, hours = divmod(seconds // 3600, 24)
-    if days > 0:
-        return f"{counted(days, 'day')} {hours} h" if hours else counted(days, "day")
-    return duration(str(seconds)).partition(" 0 ")[0]
+@lru_cache(maxsize=256)  # most services in a statement have the same times
+def exact_duration(ms: int) -> str:
+    """Format a duration to the second, as in "4 days 5 min 3 s". No time at all is a dash."""
+    if ms < 1000:
+        return f"{ms / 1000:g}\u00a0s" if ms else "–"
+    return " ".join(text for count, text in _units((ms + 500) // 1000, "\u00a0") if count)
+
+
+def _units(seconds: int, space: str) -> list[tuple[int, str]]:
+    """Return the count and the text of the days, hours, minutes and seconds."""
+    minutes, seconds = divmod(seconds, 60)
+    hours, minutes = divmod(minutes, 60)
+    days, hours = divmod(hours, 24)
+    return [
+        (days, counted(days, "day")),
+        (hours, f"{hours}{space}h"),
+        (minutes, f"{minutes}{space}min"),
+        (seconds, f"{seconds}{space}s"),
+    ]
 
 
 def utc_minute(at_ms: int | None) -> str:

@@ -22,7 +22,6 @@ from super_node.commands import RefusedError
 from super_node.operations import effects
 from super_node.operations.repayments import PAID_AGAIN
 from super_node.pay.currency_units import display
-from super_node.pay.explanation import rough_duration
 from super_node.raft.failures import BUSY
 from super_node.runtime.asking import ClusterError, OldRulesError
 from super_node.runtime.bidi import isolated_html
@@ -125,7 +124,7 @@ def flask_app() -> Flask:
     jinja.filters.update(day_runs=day_bars.day_runs, days_in_words=day_bars.days_in_words)
     jinja.globals["DAY_KINDS"] = day_bars.KINDS
     jinja.globals.update(may=may, navigation=navigation)
-    jinja.filters["roughly"] = rough_duration
+    jinja.filters["roughly"] = lambda ms: short_duration(ms // 1000, in_minutes=True)
     jinja.globals["PAID_AGAIN"] = PAID_AGAIN
     jinja.globals.update(MAX_EFFECTS=effects.MAX_EFFECTS, for_people=effects.for_people)
     jinja.globals.update(program=PROGRAM, visit=visit, page_url=_page_url, csrf_token=sessions.csrf_token)

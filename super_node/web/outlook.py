@@ -16,7 +16,8 @@ from super_node.ledger.views.board import RETIRED, Board, BoardRow
 from super_node.pay.allowance import Allowance, allowance_of
 from super_node.pay.compute import base_of
 from super_node.pay.currency_units import display
-from super_node.pay.explanation import Calculation, Explained, rough_duration
+from super_node.pay.explanation import Calculation, Explained
+from super_node.runtime.formatting import short_duration
 from super_node.runtime.titles import period_title
 
 
@@ -105,7 +106,7 @@ def _in_words(allowance: Allowance) -> str:
     gradual = "Any downtime reduces its pay."
     if (threshold := allowance.threshold) is None:
         return gradual if allowance.is_gradual else "More downtime cannot reduce its pay in this period."
-    spare = rough_duration(threshold.spare_ms)
+    spare = short_duration(threshold.spare_ms // 1000, in_minutes=True)
     if threshold.is_last:
         text = f"It can be down for {spare} more before it loses all its pay."
     else:

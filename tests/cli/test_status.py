@@ -19,7 +19,6 @@ from super_node.notify.alerts import alerts_of
 from super_node.remote.link import Failure
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge
 from super_node.runtime.asking import parse_info
-from super_node.runtime.formatting import duration
 from super_node.settings import Member, Settings, load_settings, settings_from
 from super_node.settings.managed import ManagedMachine
 from super_node.status.problems import Code, Problem
@@ -160,7 +159,7 @@ def test_a_fleet_that_stays_silent_is_shown(excused: int) -> None:
     [
         ("clock_ahead_s_1:0 clock_ahead_s_2:-2", []),
         ("clock_ahead_s_1:0 clock_ahead_s_2:-90", ["node 2 is 1 min 30 s behind", "NTP"]),
-        ("log_time_held:1 clock_ahead_s_1:6048000 clock_ahead_s_2:3", ["1 is 70 d 0 h ahead", "No majority"]),
+        ("log_time_held:1 clock_ahead_s_1:6048000 clock_ahead_s_2:3", ["1 is 70 days ahead", "No majority"]),
         ("log_time_ms:1925000000000 clock_ahead_s_1:-6048000", ["2031-01-01", "log time is ahead"]),
     ],
 )
@@ -187,22 +186,6 @@ def test_the_table_fits_into_80_columns(monkeypatch: pytest.MonkeyPatch) -> None
 def test_the_table_shows_markup_in_an_error_as_it_is() -> None:
     member = Member(id=1, host="h", raft_port=1, client_port=2, http_port=3)
     assert "[/red] odd" in shown(judge((NodeReport(member, {}, "[/red] odd"),)))
-
-
-@pytest.mark.parametrize(
-    ("seconds", "words"),
-    [
-        ("5", "5 s"),
-        ("65.9", "1 min 5 s"),
-        ("3725", "1 h 2 min"),
-        ("90000", "1 d 1 h"),
-        ("", "?"),
-        ("x", "?"),
-        ("inf", "?"),
-    ],
-)
-def test_duration(seconds: str, words: str) -> None:
-    assert duration(seconds) == words
 
 
 @pytest.fixture

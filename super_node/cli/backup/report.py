@@ -13,7 +13,7 @@ from super_node.restore.left_out import Deduction
 from super_node.restore.restored import Restored
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RecoveredPayout
 from super_node.restore.survivor import ReplayedLog
-from super_node.runtime.formatting import capitalized, counted, duration, printable
+from super_node.runtime.formatting import capitalized, counted, printable, short_duration
 from super_node.settings.scopes import RETENTION
 from super_node.settings.shared import to_json
 
@@ -28,7 +28,7 @@ def print_report(restored: Restored, steps: Sequence[str], more_back: Sequence[s
     if restored.backup_of != name:
         name += f" (renamed from {restored.backup_of})"
     lines = [
-        f"{name} is restored from {restored.file}, which is {duration(str(age_s))} old.",
+        f"{name} is restored from {restored.file}, which is {short_duration(age_s)} old.",
         "",
         "Back:",
         *(f"- {line}" for line in (*what_is_back(restored), *more_back)),

@@ -17,7 +17,7 @@ from super_node.operations.fleet.roster import RETRY_S, Roster, read_roster
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import ClusterError
-from super_node.runtime.formatting import counted, duration, printable, utc_minute
+from super_node.runtime.formatting import counted, printable, short_duration, utc_minute
 from super_node.settings import ConfigError
 
 
@@ -75,7 +75,7 @@ def run(options: argparse.Namespace) -> int:
         print_json({**result, "followers": excuse.followers, "incomplete": incomplete, "excused_s": seconds})
     elif excuse.followers:
         print(f"The downtime {window} now counts as maintenance:")
-        print(f"{duration(str(seconds))} in total, across {counted(excuse.followers, 'follower')}.")
+        print(f"{short_duration(seconds)} in total, across {counted(excuse.followers, 'follower')}.")
     else:
         print(f"There is no downtime {window}, so no uptime has changed.")
     if excuse.repeated and not options.json:

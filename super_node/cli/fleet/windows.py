@@ -15,7 +15,7 @@ from super_node.operations.fleet.maintenance import announce_window
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.remote.cluster import ClusterClient, connect
 from super_node.remote.link import client_settings
-from super_node.runtime.formatting import counted, duration, utc_minute
+from super_node.runtime.formatting import counted, short_duration, utc_minute
 from super_node.settings import ConfigError
 
 _HEAD = ("id", "for", "next", "length", "repeats", "reason")
@@ -97,7 +97,7 @@ def _cells(window: ListedWindow) -> tuple[str, ...]:
         window.id,
         window.follower or window.group or "all",
         utc_minute(window.next or None),
-        duration(str(window.seconds)),
+        short_duration(window.seconds),
         repeats,
         window.reason,
     )

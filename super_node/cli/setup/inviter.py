@@ -16,7 +16,7 @@ from super_node.cli.setup.errors import SetupError
 from super_node.ledger.node_invitation_commands import EXPIRED
 from super_node.operations.joining import DIAL_S, Grant, Greeting, JoinApplication, Offer, Token, pin_of
 from super_node.remote.link import Address, reason_of
-from super_node.runtime.formatting import duration, printable, shown_address
+from super_node.runtime.formatting import printable, short_duration, shown_address
 from super_node.runtime.program import VERSION
 from super_node.runtime.rules import NEWEST
 from super_node.security.unverified import unverified_context
@@ -108,7 +108,7 @@ def _check_greeting(greeting: Greeting, sent_s: float, received_s: float) -> Non
     ):
         if difference_s > CLOCK_TOLERANCE_S:
             raise SetupError(
-                f"this machine's clock is {duration(str(difference_s))} {direction} the cluster's: run "
+                f"this machine's clock is {short_duration(difference_s)} {direction} the cluster's: run "
                 "`sudo timedatectl set-ntp true` on the machine whose clock is wrong"
             )
     if greeting.rules > NEWEST:

@@ -53,7 +53,7 @@ def test_one_wrong_clock_of_three_ends_no_period(tmp_path: Path) -> None:
         cluster.lead(1)
         assert cluster.execute(1, "INCR", "writes") == 1
         note = eventually(lambda: clock_note(cluster), "a note on the clocks", 30)
-        assert "node 1 is 70 d 0 h ahead" in note and "No majority" in note
+        assert "node 1 is 70 days ahead" in note and "No majority" in note
         cluster.start(3)
         cluster.ready(3)
         eventually(lambda: cluster.leader() != 1, "a leader with a right clock", 30)

@@ -64,7 +64,7 @@ def test_clocks_that_jump_for_a_moment_leave_nothing_behind(
     node.clock.wall_offset_ms = 0
     assert node.after(0) == node.true_ms, "also if it leads only now"
     (line,) = caplog.messages
-    assert f"the clocks have jumped {'8.0 h' if abs(jump_ms) > HOUR else '60 s'}" in line
+    assert f"the clocks have jumped {'8 h' if abs(jump_ms) > HOUR else '1 min'}" in line
 
 
 def test_a_new_leader_in_the_middle_of_a_jump_knows_of_it() -> None:
@@ -98,9 +98,9 @@ def test_clocks_set_back_slow_the_logs_time_by_a_tenth(caplog: pytest.LogCapture
     assert node.after(9.5 * HOUR, step_ms=SECOND) > node.clock.wall_ms()
     assert node.after(0.5 * HOUR) == node.clock.wall_ms(), "they have caught up"
     jumped, ahead = caplog.messages
-    assert "jumped 60 min back" in jumped
+    assert "jumped 1 h back" in jumped
     assert "the log's time is 60 min ahead" in ahead
-    assert "for 10.0 h it runs a tenth slower" in ahead
+    assert "for 10 h it runs a tenth slower" in ahead
 
 
 def test_a_leaders_time_begins_where_the_log_is(caplog: pytest.LogCaptureFixture) -> None:

@@ -262,7 +262,9 @@ class Comparison(msgspec.Struct, frozen=True):
         if self.plan.basis == "points" and factor:  # that time has earned no points
             factor = 1 / factor
         instead = [self._with_time(share, factor) for share in self.now.shares]
-        summary = f"{_duration(announced_ms)} of maintenance, which is {percent(part)} of its time"
+        summary = (
+            f"{short_duration(announced_ms // 1000)} of maintenance, which is {percent(part)} of its time"
+        )
         yield Difference(
             code, summary, instead, authors_of(self.entries[code] or self.entries[ConcernCode.ENROLLMENT])
         )
@@ -293,7 +295,7 @@ class Comparison(msgspec.Struct, frozen=True):
 
 def excused_in_words(length_ms: int) -> str:
     """Return the summary of excused time."""
-    return f"{_duration(length_ms)} of downtime excused"
+    return f"{short_duration(length_ms // 1000)} of downtime excused"
 
 
 def _distance(first: Ratio, second: Ratio) -> Ratio:
@@ -313,10 +315,6 @@ def percent(part: Ratio) -> str:
     if 0 < 100 * part < 1:
         return "less than 1%"
     return f"{int(100 * part)}%"
-
-
-def _duration(length_ms: int) -> str:
-    return short_duration(length_ms // 1000)
 
 
 def _budget(group: str) -> str:

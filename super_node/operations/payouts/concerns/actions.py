@@ -28,7 +28,7 @@ from super_node.operations.payouts.lookups import frozen_plan, recorded_details,
 from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, in_words
-from super_node.runtime.formatting import duration
+from super_node.runtime.formatting import short_duration
 from super_node.runtime.wording import abridged, moment_label, owner_label, payout_label, service_label
 
 _BY_HAND = (
@@ -358,7 +358,7 @@ def _excuses(scope: Scope, entries: Sequence[ListedAuditEntry], previous_at: int
         excused_s = sum(part.old["down_s"] - part.new["down_s"] for part in parts)
         services = abridged([_service(part) for part in parts])
         text = (
-            f"{duration(str(excused_s))} of downtime of {services} "
+            f"{short_duration(excused_s)} of downtime of {services} "
             f"since {moment_label(excuse.new['from'])} was excused {_by(excuse)}: {excuse.new['reason']}"
         )
         if all((excuse_id, part.follower) in withdrawn for part in parts):

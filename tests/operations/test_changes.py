@@ -305,7 +305,8 @@ def test_a_mistake_and_its_correction_are_one_folded_line() -> None:
     fleet.close_period()
     payout = review(fleet, 1)
     assert (rows(payout), [line["service"] for line in payout["cancelled"]]) == ([], ["a", "b"])
-    assert {"weight", "transfer", "correction"} <= {concern["code"] for concern in payout["concerns"]}
+    corrected = [concern["owners"] for concern in payout["concerns"] if concern["code"] == "correction"]
+    assert corrected == [["ann"], ["bob"]]
 
 
 def test_an_unapproved_payout_does_not_hide_a_change() -> None:

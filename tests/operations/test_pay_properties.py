@@ -227,6 +227,10 @@ def assert_reviewed(payouts: Sequence[Any], ordinary: Sequence[Any], *, has_pool
         if not has_pool:  # nobody's change affects another owner
             assert moved <= {owner for row in rows for owner in row["owners"]}
 
+        # A script that stops on a concern pays no change. Only short maintenance is routine.
+        if moved and payout is payouts[0] and any("of maintenance" not in row["text"] for row in rows):
+            assert any(concern not in without_steps["concerns"] for concern in payout["concerns"])
+
         effects = [abs(Decimal(change["amount"])) for change in payout["changes"]]
         assert effects == sorted(effects, reverse=True)
 

@@ -19,7 +19,7 @@ from super_node.ledger.money import doubts
 from super_node.ledger.money.journal_kinds import JournalEntryKind
 from super_node.ledger.state import Context
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.concerns import payees
 from super_node.operations.reconcile import reconcile
 from super_node.pay.bank_reports import BankReply, BankReport
@@ -103,7 +103,8 @@ def changes(page: Document) -> list[str]:
 
 
 def is_action(code: str) -> bool:
-    return Concern(ConcernCode(code), "").is_action
+    """Whether a page has it among the changes, and not among the concerns."""
+    return code in AS_A_CHANGE and code not in (ConcernCode.BACK_PAY, ConcernCode.REPLACED_ACCOUNT)
 
 
 def day(**misses: int) -> Step:
@@ -185,21 +186,24 @@ BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.UNKNOWN: ("audit trail begins", [overflow_audit_trail, day()]),
     ConcernCode.RESTORED: ("another balance", [day(), restore_with_doubt]),
     ConcernCode.GAP: ("no record of the time from .*2023.* to ", [day(), stop_for_two_hours]),
-    ConcernCode.ADJUSTMENT: ("bonus of 77.31 EUR.* eve .*travel", [day(), BONUS]),
-    ConcernCode.MOVE: ("7.00 EUR.* eve .*heir", [day(), BONUS, "MONEY MOVE o-2 o-1 7 EUR heir move"]),
-    ConcernCode.CHANGED_PLAN: (" eve .*900.00 EUR instead of 300.00", [plan(pool="900"), day()]),
+    ConcernCode.ADJUSTMENT: ("bonus .* eve .*travel.*77.31 EUR", [day(), BONUS]),
+    ConcernCode.MOVE: (" eve .*heir.*7.00 EUR", [day(), BONUS, "MONEY MOVE o-2 o-1 7 EUR heir move"]),
+    ConcernCode.CHANGED_PLAN: ("900.00 EUR instead of 300.00.* eve ", [plan(pool="900"), day()]),
     ConcernCode.EXCUSE: ("s-2.* eve .*storm", [day(s_2=2), EXCUSE]),
     ConcernCode.POINTS: (
         r"\+500 points.* eve .*gift",
         [plan(basis="points"), "REWARD ADJUST s-2 500 gift id", day()],
     ),
-    ConcernCode.WEIGHT: ("s-2.* 2 to 11 by eve", ["FOLLOWER SET s-2 WEIGHT 11", day()]),
-    ConcernCode.GROUP: ("s-2.* gold by eve", ["FOLLOWER SET s-2 GROUP gold", day()]),
-    ConcernCode.TRANSFER: ("s-2.*transferred.* eve", ["FOLLOWER SET s-2 OWNER o-1", day()]),
-    ConcernCode.ENROLLMENT: ("s-3.*weight 9 by eve", ["FOLLOWER SET s-3 ENROLL OWNER o-2 WEIGHT 9", day()]),
+    ConcernCode.WEIGHT: ("s-2: weight 11, was 2.* eve", ["FOLLOWER SET s-2 WEIGHT 11", day()]),
+    ConcernCode.GROUP: (
+        "s-2.* group gold.* eve",
+        [plan(budgets={"gold": {"pool": "9"}}), "FOLLOWER SET s-2 GROUP gold", day()],
+    ),
+    ConcernCode.TRANSFER: ("s-2: owned by .*o-1.* eve", ["FOLLOWER SET s-2 OWNER o-1", day()]),
+    ConcernCode.ENROLLMENT: ("s-3.*weight 9.* eve", ["FOLLOWER SET s-3 ENROLL OWNER o-2 WEIGHT 9", day()]),
     ConcernCode.MEASUREMENT: ("s-2: removed; uptime.* eve", ["FOLLOWER LEAVE s-2", day()]),
-    ConcernCode.PAYEE: ("holder.*Mallory by eve", [day(), "OWNER SET o-2 HOLDER Mallory"]),
-    ConcernCode.SETTLED_BY_HAND: ("200.00 EUR.* eve .*closed", [RETURN, day()]),
+    ConcernCode.PAYEE: ("holder.*Mallory.* eve", [day(), "OWNER SET o-2 HOLDER Mallory"]),
+    ConcernCode.SETTLED_BY_HAND: ("returned.* eve .*closed.*200.00 EUR", [RETURN, day()]),
     ConcernCode.TOKEN_ACCOUNT: (
         f"{TOKEN}, is a token's own contract",
         [f'SETTINGS SET payouts.token "{TOKEN}"', f"OWNER SET o-2 ACCOUNT {TOKEN}", day()],
@@ -214,7 +218,7 @@ BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.NO_ACCOUNT: ("1 owner without", [day(), "OWNER SET o-2 ACCOUNT "]),
     ConcernCode.EARNS_NOTHING: (r"s-2.* 66\.\d+% uptime", [plan(steps={"90%": 1}), day(s_2=1)]),
     ConcernCode.FLAGGED: ("2 services (flagged and )?not paid", [stop_for_two_turns]),
-    ConcernCode.MAINTENANCE: ("s-2 .* 92%", ["FLEET ANNOUNCE id now 80000 works", day()]),
+    ConcernCode.MAINTENANCE: ("s-2: .* 92%", ["FLEET ANNOUNCE id now 80000 works", day()]),
     ConcernCode.CORRECTION: (
         "s-2.*weight 7.* eve .*typo",
         [day(), "FLEET CORRECT id s-2 {period.name} typo WEIGHT 7"],
@@ -249,7 +253,7 @@ ONLY_IN_A_PREVIEW: Causes = {
     ConcernCode.EARLIER_PERIODS: ("a payout in CHF", [day(), "MONEY ADJUST o-2 5 CHF gift id"]),
 }
 AFTER_THE_PAYOUT: Causes = {
-    ConcernCode.OVERRIDDEN_PLAN: (" mia .*900.00 EUR instead of 300.00", [day(), make("--pool", "900")]),
+    ConcernCode.OVERRIDDEN_PLAN: ("900.00 EUR instead of 300.00.* mia ", [day(), make("--pool", "900")]),
     ConcernCode.REPLACED_ACCOUNT: (f" eve .*confirm {NEW_IBAN}", [day(), make(), NEW_ACCOUNT]),
     ConcernCode.CHANGED_TOKEN: (
         f"from {TOKEN} to 0xBB by eve",
@@ -289,10 +293,12 @@ AS_A_CHANGE = {
     ConcernCode.EXCUSE: "s-2: .* excused eve.*storm",
     ConcernCode.POINTS: r"s-2: \+500 points.* eve.*gift",
     ConcernCode.WEIGHT: r"s-2: weight 11, was 2.* eve.*\+7[45]\.",
-    ConcernCode.GROUP: "made no difference s-2: group changed .by eve",
+    ConcernCode.GROUP: "s-2: paid from .*group gold.* eve",
     ConcernCode.TRANSFER: f"s-2: owned by .*, was {BOB} eve",
     ConcernCode.ENROLLMENT: "s-3: enrolled with weight 9.* eve",
     ConcernCode.PAYEE: "holder.*Mallory, was none eve.* 200.00",
+    ConcernCode.MEASUREMENT: "s-2: removed; uptime.* eve",
+    ConcernCode.SETTLED_BY_HAND: r"returned eve.*closed.*\+200.00",
     ConcernCode.MAINTENANCE: "s-2: .* 92% of its time eve.*works",
     ConcernCode.CORRECTION: "s-2: weight 7, was 2 eve.*typo",
     ConcernCode.BACK_PAY: "EUR of back pay.*s-2: back pay.* eve.*storm",
@@ -407,10 +413,22 @@ def test_a_bonus_is_shown_until_a_payout_with_it_is_sent(desk: Desk, tess: Visit
     page = tess.get("/payouts/owed?owner=o-2")
     shown = desk.pay("rest", "--owed", "--owner", "o-2", "--sepa", "a.xml", "--execute-on", "2999-01-01")
     assert codes(shown) == ["unknown", "adjustment", "settled_by_hand"]
-    assert codes(page) == ["unknown", "settled_by_hand"]
+    assert (codes(page), changes(page)) == (["unknown"], ["settled_by_hand"])
     assert (shown["concerns"][1]["owners"], shown["warnings"]) == (["o-2"], [])
     desk.do(day(), make())
     assert "cable" in desk.printed and "travel" not in desk.printed
+
+
+@pytest.mark.parametrize(("step", "code"), [(BONUS, "adjustment"), ("OWNER SET o-2 HOLDER Mallory", "payee")])
+def test_a_payout_that_sends_nothing_hides_no_concern(desk: Desk, step: str, code: str) -> None:
+    desk.do(plan(minimum="9000"), day(), step, make(name="empty"))
+    assert code in codes(desk.pay("rest", "--owed"))
+
+
+def test_short_maintenance_is_a_change_but_no_concern(desk: Desk) -> None:
+    desk.do("FLEET ANNOUNCE id now 3600 works", day())
+    shown = desk.make()
+    assert shown["changes"] and codes(shown) == []
 
 
 def test_an_empty_payout_needs_no_review(desk: Desk) -> None:
@@ -420,7 +438,7 @@ def test_an_empty_payout_needs_no_review(desk: Desk) -> None:
 
 def test_long_maintenance_is_named_if_its_service_earns_nothing(desk: Desk) -> None:
     desk.do(plan(steps={"90%": 1}), "FLEET ANNOUNCE id +9h 50000 works", day(s_2=1), make())
-    assert "earns nothing, and had maintenance" in " ".join(desk.printed.split())
+    assert re.search(r"s-2: .* of maintenance, which is \d+% of its time", desk.printed)
 
 
 def test_an_invented_debit_does_not_make_an_unapproved_payout_count_as_sent(desk: Desk) -> None:
@@ -472,7 +490,7 @@ def test_a_forbidden_lookup_is_named_and_does_not_fail_the_payout(desk: Desk, co
     desk.do(day())
     desk.club.before = refuse
     shown = desk.make()
-    assert (shown["state"], codes(shown), shown["warnings"]) == ("new", ["unknown"], [])
+    assert (shown["state"], set(codes(shown)), shown["warnings"]) == ("new", {"unknown"}, [])
 
 
 def test_a_ticked_box_accepts_only_the_concerns_that_were_shown(desk: Desk, tess: Visitor) -> None:
@@ -506,17 +524,18 @@ def test_an_approval_covers_only_the_concerns_and_holders_shown(
 def test_small_bonuses_hide_neither_a_large_one_nor_another_kind(desk: Desk, tess: Visitor) -> None:
     desk.do(*(f"MONEY ADJUST o-1 0.01 EUR cable {number}" for number in range(110)), BONUS, RETURN, day())
     page = tess.get(desk.review() + "?pool=50")
-    assert changes(page)[:3] == ["changed_plan", "settled_by_hand", "adjustment"] and "travel" in page.text
+    assert changes(page)[:3] == ["overridden_plan", "settled_by_hand", "adjustment"] and "travel" in page.text
     last = click(tess, page, *["Next"] * 4)
     assert last.text.count("cable") == 13 and "pool=50" in last.url
     assert len(codes(desk.make())) == 113 and "travel" in desk.printed and "91 more" in desk.printed
 
 
 def test_many_concerns_of_one_kind_have_a_page_of_their_own(desk: Desk, tess: Visitor) -> None:
-    desk.do(*[RETURN, "MONEY CONFIRM {payment} found"] * 6, day())
+    desk.do(*["MONEY REOPEN {payment} found", "MONEY CONFIRM {payment} again"] * 11)
+    desk.do("MONEY REOPEN {payment} found", day())
     page = tess.get(desk.review() + "?pool=50")
     expanded = click(tess, page, "2 more")
-    assert expanded.text.count("found") == 6 and click(tess, expanded, "Back to the payout").url == page.url
+    assert expanded.text.count("found") == 12 and click(tess, expanded, "Back to the payout").url == page.url
 
 
 def test_one_click_undoes_a_bonus(desk: Desk, tess: Visitor) -> None:

@@ -107,7 +107,7 @@ def run(
     payout = _pay(cluster, settings, options, existing, variables)
     _print(cluster, options, kind, payout)
     review = _review(cluster, options, payout)
-    found = review.concerns
+    found = review.concerns + review.actions
     if options.approve:
         payout = _approve(cluster, settings, options, payout)
     export = None
@@ -159,11 +159,11 @@ def _review(cluster: Asker, options: argparse.Namespace, payout: PeriodPayout) -
     if prints_changes:
         print_changes(review)
 
-    if prints_changes and review.is_complete and sys.stdout.isatty() and sys.stderr.isatty():
-        print_concerns(concern for concern in review.concerns if not concern.is_action)
+    if prints_changes and sys.stdout.isatty() and sys.stderr.isatty():
+        print_concerns(review.concerns)
         summarize_actions(review)
     else:
-        print_concerns(review.concerns)
+        print_concerns(review.concerns + review.actions)
     return review
 
 

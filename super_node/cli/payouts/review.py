@@ -47,7 +47,7 @@ def _details(row: Row) -> Iterator[str]:
 
 def summarize_actions(review: Review) -> None:
     """Warn in one line of what people have done, after `print_changes` has printed the effects."""
-    actions = by_code(concern for concern in review.concerns if concern.is_action)
+    actions = by_code(review.actions)
     if actions:
         kinds = ", ".join(f"{code.replace('_', ' ')} ({len(group):,})" for code, group in actions.items())
         warn(f"check the changes above: {kinds}")

@@ -69,22 +69,6 @@ class ConcernCode(StrEnum):
     FILE = auto()
 
 
-_ACTIONS = {
-    ConcernCode.ADJUSTMENT,
-    ConcernCode.MOVE,
-    ConcernCode.OVERRIDDEN_PLAN,
-    ConcernCode.CHANGED_PLAN,
-    ConcernCode.CORRECTION,
-    ConcernCode.EXCUSE,
-    ConcernCode.MAINTENANCE,
-    ConcernCode.POINTS,
-    ConcernCode.WEIGHT,
-    ConcernCode.GROUP,
-    ConcernCode.TRANSFER,
-    ConcernCode.ENROLLMENT,
-    ConcernCode.MEASUREMENT,
-    ConcernCode.PAYEE,
-}
 _ABOUT_WHOLE_PAY = {
     ConcernCode.RESTORED,
     ConcernCode.TOKEN_ACCOUNT,
@@ -135,11 +119,6 @@ class Concern(NamedTuple):
     services: Sequence[str] = ()  # that it is about
     amount: str = ""  # at stake, unless that is the owners' whole pay
     summary: str = ""
-
-    @property
-    def is_action(self) -> bool:
-        """Whether it lists what somebody did. People read the effects instead: see changes/."""
-        return self.code in _ACTIONS
 
     @property
     def is_about_whole_pay(self) -> bool:

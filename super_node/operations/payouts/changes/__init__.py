@@ -40,25 +40,20 @@ from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import period_label
 
-# Short maintenance is a change, but has never been a concern.
-_OF_SERVICES = {
-    ConcernCode.WEIGHT,
-    ConcernCode.GROUP,
-    ConcernCode.TRANSFER,
-    ConcernCode.ENROLLMENT,
-    ConcernCode.EXCUSE,
-    ConcernCode.POINTS,
-    ConcernCode.MEASUREMENT,
-}
+_COMPARISONS = (of_services, of_measurement, of_plan, of_accounts, of_balances)
+# A concern of concerns/ already stands for each of these changes.
+_HAVE_CONCERNS = (ConcernCode.CLAIMED_POINTS, ConcernCode.EARLIER_PERIODS)
+_CORRECTABLE = (ConcernCode.WEIGHT, ConcernCode.GROUP, ConcernCode.TRANSFER, ConcernCode.ENROLLMENT)
 
 
 class Review(NamedTuple):
     """All that a maker or an approver is shown. previous: None if it is compared with the enrollment.
 
     is_complete: the user may read all that the comparison needs. rows: the changes by act, and the shared
-    outages that nobody has excused."""
+    outages that nobody has excused. actions: the changes as concerns, for a script that reads only those."""
 
     concerns: list[Concern]
+    actions: list[Concern]
     changes: list[Change]
     cancelled: list[Change]
     previous: EarlierEarnings | None
@@ -77,38 +72,75 @@ def review(
 ) -> Review:
     """Review a preview or a complete payout. Raises ClusterError.
 
-    with_actions: add the concerns that the changes stand for. An incomplete comparison has them anyway."""
+    with_actions: also turn the changes into concerns, which a page does not need."""
     scope = Scope(cluster, payout)
     baseline = Baseline(scope)
+    has_inputs = not (payout.recorded and payout.recorded.is_from_list)
+    compared = _Compared([], [], None, "this payout was restored from its list")
+    rows = []
+    if has_inputs:
+        compared = _compare(baseline, progress)
+        rows = _rows(baseline, compared.changes)
+    changes, cancelled, previous, obstacle = compared
+
+    concerns = concerns_in(scope, progress)
+    actions = []
+    if scope.is_open and with_actions:
+        listed = [change for change in (*changes, *cancelled) if _needs_attention(scope, change)]
+        actions = [_as_concern(change, payout.plan.currency) for change in listed]
+        if not obstacle:
+            unlisted = _behind_unsent_payouts(baseline, listed, progress)
+            concerns += [_as_concern(change, payout.plan.currency) for change in unlisted]
+    if scope.is_open and obstacle and not any(concern.code == ConcernCode.UNKNOWN for concern in concerns):
+        concerns.append(Concern(ConcernCode.UNKNOWN, f"some changes are not compared: {obstacle}"))
+    scope.close()
+    return Review(concerns, actions, changes, cancelled, previous, not obstacle, rows)
+
+
+class _Compared(NamedTuple):
+    """obstacle: why the comparison is incomplete; "" if it is complete."""
+
+    changes: list[Change]
+    cancelled: list[Change]
+    previous: EarlierEarnings | None
+    obstacle: str
+
+
+def _compare(baseline: Baseline, progress: Progress) -> _Compared:
     changes: list[Change] = []
     cancelled: list[Change] = []
     previous = None
-    is_complete = True
-
-    has_inputs = not (payout.recorded and payout.recorded.is_from_list)
-    comparisons = [of_services, of_measurement, of_plan, of_accounts, of_balances] if has_inputs else []
-    for done, compare in enumerate(comparisons):
-        progress("comparing with the previous payout", done, len(comparisons))
+    obstacle = ""
+    for done, compare in enumerate(_COMPARISONS):
+        progress("comparing with the previous payout", done, len(_COMPARISONS))
         try:
             compared = compare(baseline)
             previous = baseline.previous_earnings
-        except (NoPermissionError, PlanError):
-            is_complete = False
+        except NoPermissionError:
+            obstacle = "an operator can grant this user +period|page and +period|shares"
+        except PlanError as error:
+            obstacle = str(error)
         else:
             changes += compared.rows
             cancelled += compared.cancelled
     changes.sort(key=lambda change: change.size, reverse=True)
-    rows = _rows(baseline, changes) if has_inputs else []
+    return _Compared(changes, cancelled, previous, obstacle)
 
-    concerns = concerns_in(scope, progress, with_actions=with_actions or not (is_complete and has_inputs))
-    if scope.is_open:
-        if with_actions:
-            concerns += _missing_concerns(concerns, changes)
-        if not is_complete and not any(concern.code == ConcernCode.UNKNOWN for concern in concerns):
-            text = "some changes are not compared: that requires +period|page"
-            concerns.append(Concern(ConcernCode.UNKNOWN, text))
-    scope.close()
-    return Review(concerns, changes, cancelled, previous, is_complete and has_inputs, rows)
+
+def _behind_unsent_payouts(baseline: Baseline, listed: Sequence[Change], progress: Progress) -> list[Change]:
+    """Return the changes that only the review of an unsent payout has listed.
+
+    A script that stopped on the concerns of that payout must not pay the same change with the next one."""
+    since_sent = Baseline(baseline.scope, only_sent=True)
+    if (since_sent.latest, since_sent.previous) == (baseline.latest, baseline.previous):
+        return []
+    known = {(change.service, author) for change in listed for author in change.authors}
+    unlisted = []
+    for change in _compare(since_sent, progress).changes:
+        has_other_cause = any((change.service, author) not in known for author in change.authors)
+        if has_other_cause and _needs_attention(baseline.scope, change):
+            unlisted.append(change)
+    return unlisted
 
 
 def _rows(baseline: Baseline, changes: Sequence[Change]) -> list[Row]:
@@ -121,17 +153,19 @@ def _rows(baseline: Baseline, changes: Sequence[Change]) -> list[Row]:
     return sorted(rows, key=lambda row: row.change.size, reverse=True)
 
 
-def _missing_concerns(concerns: Sequence[Concern], rows: Sequence[Change]) -> list[Concern]:
-    """Return a concern for each change that lacks one, because older programs do not read `changes`."""
-    covered = {(concern.code, service) for concern in concerns for service in concern.services}
-    moves = {tuple(concern.owners) for concern in concerns if concern.code == ConcernCode.MOVE}
-    missing = []
-    for row in rows:
-        is_covered = (row.code, row.service) in covered or (ConcernCode.CORRECTION, row.service) in covered
-        if row.service and row.code in _OF_SERVICES and not (is_covered or row.is_rest):
-            missing.append(Concern(row.code, row.text, row.owners, services=[row.service]))
-        elif row.code == ConcernCode.MEASUREMENT and not (row.service or row.is_rest):  # a setting
-            missing.append(Concern(row.code, row.text))
-        elif row.code == ConcernCode.MOVE and tuple(row.owners) not in moves:
-            missing.append(Concern(row.code, f"{display(row.amount)} of {row.text}", row.owners))
-    return missing
+def _needs_attention(scope: Scope, change: Change) -> bool:
+    """Whether a change is a concern of its own. A rest was one in the previous review."""
+    if change.code == ConcernCode.PAYEE:
+        return change.owners[0] in scope.unsent
+    return not (change.is_rest or change.is_routine or change.code in _HAVE_CONCERNS)
+
+
+def _as_concern(change: Change, currency: str) -> Concern:
+    code = change.code
+    if code == ConcernCode.BACK_PAY:
+        code = ConcernCode.EXCUSE
+    elif code in _CORRECTABLE and any(author.record_id for author in change.authors):
+        code = ConcernCode.CORRECTION
+
+    text = f"{change.text}: {display(change.amount, currency)}" if change.size else change.text
+    return Concern(code, text, change.owners)

@@ -24,6 +24,7 @@ _WORDS = {
     JournalEntryKind.REFUNDED: "overpayment returned",
     JournalEntryKind.PAID: "paid after all",
 }
+_BY_HAND = (JournalAction.TAKE_BACK, JournalAction.REVIVE)
 
 
 class _Movement(NamedTuple):
@@ -130,4 +131,5 @@ def _row(movement: _Movement) -> Change:
         owners=[moved.owner for moved in movement.entries],
         authors=[Author(transaction.user, transaction.at, transaction.reason)],
         serial=transaction.serial if can_be_undone(transaction) else 0,
+        is_routine=code == ConcernCode.SETTLED_BY_HAND and transaction.action not in _BY_HAND,
     )

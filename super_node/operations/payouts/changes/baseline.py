@@ -22,9 +22,10 @@ from super_node.runtime.asking import NoPermissionError
 
 
 class Baseline:
-    """The properties raise ClusterError."""
+    """The properties raise ClusterError. only_sent: a payout that was not sent does not count as reviewed."""
 
-    def __init__(self, scope: Scope) -> None:
+    def __init__(self, scope: Scope, *, only_sent: bool = False) -> None:
+        self._only_sent = only_sent
         self.scope = scope
         self.payout = scope.payout
 
@@ -40,8 +41,10 @@ class Baseline:
 
     def was_reviewed(self, payout: PayoutDescription) -> bool:
         """Whether a payout's changes are known. Under approval, its maker must not use it to hide them."""
-        books = self.scope.books_of(payout.name) if self._requires_approval else None
-        return books is None or books.approved is not None or self.scope.was_sent(books)
+        books = self.scope.books_of(payout.name) if self._only_sent or self._requires_approval else None
+        if books is None or (books.approved is not None and not self._only_sent):
+            return True
+        return self.scope.was_sent(books)
 
     @cached_property
     def latest(self) -> list[PayoutDescription]:

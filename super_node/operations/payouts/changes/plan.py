@@ -6,6 +6,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
+from msgspec.structs import replace
+
 from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.periods import PeriodState
@@ -14,13 +16,14 @@ from super_node.operations.payouts.changes.baseline import Baseline
 from super_node.operations.payouts.changes.change import Author, Change, Changes
 from super_node.operations.payouts.changes.pricing import larger_side
 from super_node.operations.payouts.concern import ConcernCode
-from super_node.operations.payouts.concerns.actions import plan_difference
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.operations.payouts.recompute import payees_of
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.back_pay import fitted_to
 from super_node.pay.compute import PlanError, compute
+from super_node.pay.currency_units import display
+from super_node.pay.plan import in_words
 
 
 def of_plan(baseline: Baseline) -> Changes:
@@ -48,13 +51,27 @@ def of_plan(baseline: Baseline) -> Changes:
 
     gains = _gains(baseline, expected_plan(period, before) if is_pro_rata else before)
     row = Change(
-        code=ConcernCode.CHANGED_PLAN,
-        summary=f"plan: {plan_difference(before, after, period.kind)}",
+        code=ConcernCode.OVERRIDDEN_PLAN if before == own else ConcernCode.CHANGED_PLAN,
+        summary=f"plan: {_difference(before, after, period.kind)}",
         amount=as_decimal(larger_side(gains), payout.plan.decimals),
         owners=sorted(owner for owner, units in gains.items() if units),
         authors=authors,
+        is_routine=after == own and _follows_override(baseline, own),
     )
     return Changes([row], [])
+
+
+def _follows_override(baseline: Baseline, own: Plan | None) -> bool:
+    """Whether the previous period had this plan too, so that only its payout differed."""
+    period_plan = baseline.scope.client.plan.show(baseline.previous.period) if baseline.previous else None
+    return period_plan is not None and period_plan.plan == own
+
+
+def _difference(before: Plan, after: Plan, unit: str) -> str:
+    """Return what a plan has instead of another, in words."""
+    if before.pool and after.pool and replace(before, pool=after.pool) == after:
+        return f"the pool is {display(after.pool, after.currency)} instead of {display(before.pool)}"
+    return f"{in_words(after, unit)} Before: {in_words(before, unit)}"
 
 
 def _previous_plan(baseline: Baseline) -> Plan | None:

@@ -52,6 +52,7 @@ class Difference(msgspec.Struct, frozen=True):
     summary: str
     instead: Sequence[Share]
     authors: Sequence[Author]
+    is_routine: bool = False
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -255,19 +256,18 @@ class Comparison(msgspec.Struct, frozen=True):
 
         part = Fraction(announced_ms, self.now.enrolled_ms)
         usual = Fraction(self.before.announced_ms, self.before.enrolled_ms or 1)
-        if not self.entries[code] and part <= _MORE_MAINTENANCE * usual and part < _LONG_MAINTENANCE:
+        is_long = part >= _LONG_MAINTENANCE
+        if not self.entries[code] and part <= _MORE_MAINTENANCE * usual and not is_long:
             return
 
         factor = 1 - part
         if self.plan.basis == "points" and factor:  # that time has earned no points
             factor = 1 / factor
         instead = [self._with_time(share, factor) for share in self.now.shares]
-        summary = (
-            f"{short_duration(announced_ms // 1000)} of maintenance, which is {percent(part)} of its time"
-        )
-        yield Difference(
-            code, summary, instead, authors_of(self.entries[code] or self.entries[ConcernCode.ENROLLMENT])
-        )
+        length = short_duration(announced_ms // 1000)
+        summary = f"{length} of maintenance, which is {percent(part)} of its time"
+        authors = authors_of(self.entries[code] or self.entries[ConcernCode.ENROLLMENT])
+        yield Difference(code, summary, instead, authors, is_routine=not is_long)
 
     def _points(self) -> Iterator[Difference]:
         shares = self.now.shares

@@ -70,6 +70,7 @@ def of_services(baseline: Baseline) -> Changes:
                 service=service,
                 authors=difference.authors,
                 is_rest=comparison.is_rest(difference.code),
+                is_routine=difference.is_routine,
             )
             changes.rows.append(row)
             unexplained.pop(difference.code, None)

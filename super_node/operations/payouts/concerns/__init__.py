@@ -1,12 +1,12 @@
 """Decides what a payer must know. The command line and the pages only render these lists.
 
-    scope.py      the payout under review, and the payouts before it
-    actions.py    what people have done, for programs; ../changes/ has the effects
-    payees.py     the owners' accounts, balances and open requests
-    bank.py       overpayments, and the bank's bookings that are in no balance
-    gaps.py       times of which the cluster has no record
-    amounts.py    what follows from the plan and the result
-    undone.py     what may have been sent of an undone payout
+    scope.py        the payout under review, and the payouts before it
+    uncompared.py   what the comparison in ../changes/ cannot show
+    payees.py       the owners' accounts, balances and open requests
+    bank.py         overpayments, and the bank's bookings that are in no balance
+    gaps.py         times of which the cluster has no record
+    amounts.py      what follows from the plan and the result
+    undone.py       what may have been sent of an undone payout
 
 Everything is read from the ledger, so nothing depends on MongoDB. An ordinary month has no concerns.
 """
@@ -14,14 +14,14 @@ Everything is read from the ledger, so nothing depends on MongoDB. An ordinary m
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from datetime import date, datetime
 
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.concern import Concern, ConcernCode
-from super_node.operations.payouts.concerns import actions, amounts, bank, gaps, payees, undone
+from super_node.operations.payouts.concerns import amounts, bank, gaps, payees, uncompared, undone
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
 from super_node.operations.payouts.period_payout import PeriodPayout
@@ -32,18 +32,13 @@ from super_node.runtime.wording import worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
-
-def _in_books(scope: Scope) -> list[Concern]:
-    return [*actions.in_books(scope), *bank.in_books(scope)]
-
-
 # What is looked up, the permission that it requires, and the function.
 _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
-    ("bonuses, moves, returns and the bank's bookings", "+period|page", _in_books),
-    ("the approvals of earlier payouts", "+period|page", actions.unapproved_credits),
-    ("the tokens of earlier payouts", "+period|page", actions.of_token),
-    ("changes of the plan", "+period|shares", actions.of_plan),
-    ("excuses and changes of services and owners", "+fleet|audit", actions.gap_in_audit_trail),
+    ("the bank's bookings", "+period|page", bank.in_books),
+    ("the approvals of earlier payouts", "+period|page", uncompared.unapproved_credits),
+    ("reopened payments", "+period|page", uncompared.earlier_reopenings),
+    ("the tokens of earlier payouts", "+period|page", uncompared.of_token),
+    ("excuses and changes of services and owners", "+fleet|audit", uncompared.gap_in_audit_trail),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
     ("the unsent payments of earlier payouts", "+period|page", payees.forgotten_payments),
     ("the current accounts", "+owner|list", payees.former_accounts),
@@ -55,14 +50,14 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
 
 
 def concerns(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -> list[Concern]:
-    """Return the concerns about a preview or a complete payout, without the actions. Raises ClusterError.
+    """Return the concerns about a preview or a complete payout, without its changes. Raises ClusterError.
 
     A lookup that the user may not make becomes a concern itself. A settled payout has only its warnings."""
     with closing(Scope(cluster, payout)) as scope:
-        return concerns_in(scope, progress, with_actions=False)
+        return concerns_in(scope, progress)
 
 
-def concerns_in(scope: Scope, progress: Progress, *, with_actions: bool) -> list[Concern]:
+def concerns_in(scope: Scope, progress: Progress) -> list[Concern]:
     """As `concerns`, for a caller that reads more of the scope."""
     payout = scope.payout
     all_concerns = list(amounts.warnings(payout))
@@ -75,16 +70,13 @@ def concerns_in(scope: Scope, progress: Progress, *, with_actions: bool) -> list
         all_concerns += amounts.surplus_decimals(scope)
         all_concerns += payees.token_contracts(scope)
         all_concerns += _look_up(scope, progress)
-        if with_actions:
-            with suppress(NoPermissionError):  # the lookup of a gap has reported that
-                all_concerns += actions.in_audit_trail(scope)
         is_new = payout.run.state != RunState.COMPLETE
         about_undone = before_paying(scope.cluster, payout.period.name, payout.name)
         all_concerns += [concern._replace(is_warning=is_new) for concern in about_undone]
 
     all_concerns += payees.due_payments(payout)
     all_concerns += payees.reopened_payments(payout)
-    return [concern for concern in all_concerns if with_actions or not concern.is_action]
+    return all_concerns
 
 
 def _look_up(scope: Scope, progress: Progress) -> Iterator[Concern]:

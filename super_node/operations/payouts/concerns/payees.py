@@ -21,7 +21,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
-from super_node.runtime.asking import ClusterError, NoPermissionError
+from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import (
     abridged,
@@ -260,10 +260,7 @@ def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:
 
 def _changed_without_a_return(scope: Scope) -> set[str]:
     """Return the owners whose older payments cannot add to the warning about their changed account."""
-    try:
-        returned = {payment.owner for payment in scope.client.money.all_payments(only_returned=True)}
-    except ClusterError:  # a node before 0.12.0 lacks that filter
-        return set()
+    returned = {payment.owner for payment in scope.client.money.all_payments(only_returned=True)}
     return {row.owner for row in scope.payout.result.payments if row.account_changed_at} - returned
 
 

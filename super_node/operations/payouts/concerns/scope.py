@@ -160,16 +160,6 @@ class Scope:
         """The latest of the sent payouts that paid a period."""
         return next((payout for payout, _ in self.sent if payout.period), None)
 
-    @cached_property
-    def preceding(self) -> PayoutDescription | None:
-        """The sent payout of the nearest earlier period. Periods may be paid in any order."""
-        starts = {period.name: period.begins_at for period in self.client.period.all_periods()}
-        own_start = self.payout.period.begins_at
-        of_periods = [payout for payout in self.earlier if payout.period]
-        before = [payout for payout in of_periods if starts.get(payout.period, 0) < own_start]
-        before.sort(key=lambda payout: starts.get(payout.period, 0), reverse=True)
-        return next((payout for payout, _ in self._sent_among(before)), None)
-
     @property
     def previous_serial(self) -> int:
         """The serial number at which `previous` begins in the journal; 0 if there is no such payout."""

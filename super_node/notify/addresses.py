@@ -121,7 +121,7 @@ def read_addresses(path: Path, mail_server: str | None = None, encoding: str | N
             path, _COLUMNS, ("follower", "address"), comments=True, limits=WHOLE_LEDGER, encoding=encoding
         )
         warnings = [*table.warnings, *_unknown_columns(table)]
-        rows = list(_rows(table, warnings))
+        rows = list(_rows(table))
         found = Addresses(rows, mail_server)
         found.warnings += warnings
         for row in sorted(rows, key=lambda row: row.followers != MAIL_SERVER):
@@ -160,7 +160,7 @@ def _unknown_columns(table: Table) -> Iterator[str]:
         yield f"an unknown column{named} is ignored: the columns are {', '.join(_COLUMNS)}"
 
 
-def _rows(table: Table, warnings: list[str]) -> Iterator[AddressRow]:
+def _rows(table: Table) -> Iterator[AddressRow]:
     for row in table.rows:
         followers = row.cells["follower"].removeprefix("'")
         if followers.lower() in (OPERATOR, MAIL_SERVER):
@@ -168,19 +168,16 @@ def _rows(table: Table, warnings: list[str]) -> Iterator[AddressRow]:
         elif not _NAMES.fullmatch(followers):
             wanted = f"a follower's id, a pattern with * and ?, {OPERATOR} or {MAIL_SERVER}"
             raise AddressError(f"line {row.line}: the column follower must be {wanted}")
-        daily, problem = _DAILY.get(row.cells.get("daily", "").lower()), ""
+        daily = _DAILY.get(row.cells.get("daily", "").lower())
         if daily is None:
-            problem = f"line {row.line}: the column daily must be yes, no or empty"
-        elif daily and followers in (OPERATOR, MAIL_SERVER):
-            problem = (
+            raise AddressError(f"line {row.line}: the column daily must be yes, no or empty")
+        if daily and followers in (OPERATOR, MAIL_SERVER):
+            raise AddressError(
                 f"line {row.line}: a daily summary covers followers, not the operator: add a row with the "
                 "pattern *"
             )
-        if problem and table.columns["daily"].lower() == "daily":
-            raise AddressError(problem)
-        warnings += [problem] if problem else []  # a column with another header may hold other data
         for address in _split(row.cells["address"]):
-            yield AddressRow(row.line, followers, address, bool(daily) and not problem)
+            yield AddressRow(row.line, followers, address, daily)
 
 
 def _split(cell: str) -> Iterator[str]:

@@ -148,11 +148,18 @@ def test_a_follower_is_compared_with_few_patterns(monkeypatch: pytest.MonkeyPatc
 
 def test_other_columns_only_cause_warnings(tmp_path: Path) -> None:
     head = f"Follower,Address,Daily summary,Email,json://h/{SECRET}"
-    (tmp_path / "f").write_text(f"{head}\na,json://h/a,yes\nb,json://h/b,weekly\n")
+    (tmp_path / "f").write_text(f"{head}\na,json://h/a,yes\nb,json://h/b,no\n")
     found = read_addresses(tmp_path / "f")
     assert [row.daily for row in found.rows] == [True, False]
-    email, other, daily = found.warnings
-    assert "'Email'" in email and SECRET not in other and "line 3" in daily
+    email, other = found.warnings
+    assert "'Email'" in email and SECRET not in other
+
+
+@pytest.mark.parametrize("header", ["daily", "Daily summary"])
+def test_an_invalid_daily_is_an_error_under_each_header(tmp_path: Path, header: str) -> None:
+    (tmp_path / "f").write_text(f"follower,address,{header}\na,json://h/a,weekly\n")
+    with pytest.raises(AddressError, match="line 2"):
+        read_addresses(tmp_path / "f")
 
 
 def test_a_wrong_mail_server_is_named_and_not_repeated(

@@ -47,7 +47,7 @@ class MoneyPayoutList(NamedTuple):
 
     @property
     def needs_books(self) -> bool:
-        """Whether it says anything that the rules of 0.9.0 cannot hold."""
+        """Whether it says anything that a stored state from before Rules.BOOKS cannot hold."""
         return not self.period or bool(self.unpaid) or any(payment.debt != "0" for payment in self.payments)
 
 

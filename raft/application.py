@@ -39,6 +39,7 @@ class ReplicatedMachine:
         # The *rules version* is the version of the machine's behavior that all members apply.
         self.rules = FIRST  # the version in force: see raft/worker/versions.py
         self.newest_rules = NEWEST  # the newest version that this node supports
+        self.oldest_rules = FIRST  # the oldest version under which this node serves clients
         # The stored replies by which a resent command is recognized and not executed again
         # (raft/sessions.py). They are a part of the replicated state, so dump() must include them.
         self.sessions = SessionTable()

@@ -38,8 +38,12 @@ DISPUTED = Error(
 STOPPING = Error("CLUSTERDOWN this node is shutting down; the command was not executed")
 # The rules version is the version of the state machine's behavior that all members apply (runtime/rules.py).
 RULES_PENDING = Error(
-    "CLUSTERDOWN the cluster is starting, and takes this command once all members have connected and agreed "
-    "on a rules version; the command was not executed"
+    "CLUSTERDOWN the cluster is activating the rules version that this command requires; the command was not "
+    "executed"
+)
+PAUSED = Error(
+    "CLUSTERDOWN this node is paused for an upgrade: it resumes once a majority of the nodes runs its "
+    "release. `status` lists the older nodes; the command was not executed"
 )
 BUSY = Error("BUSY too many requests are pending on this node; the command was not executed, try again")
 INDETERMINATE = Error(

@@ -89,7 +89,7 @@ class Housekeeping:
         if parts.snapshots.busy and not parts.snapshot_receiver.loading:
             parts.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
-        parts.network.update_admission(state.leader_id, leaderless, parts.machine.rules)
+        parts.network.update_admission(state.leader_id, leaderless, parts.versions.required())
         self._publish_status()
         # Reply to requests for a snapshot after publishing, so that a client that gets OK finds the new
         # snapshot in the status.

@@ -93,6 +93,7 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     waiting: tuple[int, ...] = ()
     # Until a new cluster is founded, the founding nodes to which this node has no connection.
     missing_founders: tuple[int, ...] = ()
+    outdated: tuple[int, ...] = ()  # the members that this node rejects, because their release is too old
     sites: dict[int, str] = {}  # application: the site names by node id, including former members
     silent: tuple[int, ...] = ()  # the peers that do not reply to this node's pings
     match: tuple[tuple[int, int], ...] = ()  # (peer id, matchIndex) on the leader; empty on other nodes
@@ -116,6 +117,11 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     timing: Timing = Timing()
     figures: Figures = Figures()  # this node's metrics
     heard: tuple[Heard, ...] = ()  # the latest pong of each peer that has ever replied to a ping
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether this node has no leader, while other members are too old to join it."""
+        return self.leader_id is None and bool(self.outdated)
 
     def uptime_s(self, now_monotonic_s: float) -> int:
         """Return the whole seconds since the process started. `now_monotonic_s` is time.monotonic()."""

@@ -27,7 +27,7 @@ from super_node.runtime.replies import Error as Error
 from super_node.runtime.replies import RefusedError as RefusedError
 from super_node.runtime.replies import Reply as Reply
 from super_node.runtime.replies import Simple as Simple
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import OLDEST_RUNNING
 
 
 def size_of(reply: Reply) -> int:
@@ -99,7 +99,7 @@ class Command(NamedTuple):
     quick: bool
     at_once: bool
     subscribed: bool
-    rules: Rules
+    rules: int
     calls: Callable[[Arguments], tuple[Arguments, Arguments]] | None
     granted_with: str
 
@@ -164,7 +164,7 @@ def command(
     quick: bool = False,
     at_once: bool = False,
     subscribed: bool = False,
-    rules: Rules = Rules.FIRST,
+    rules: int = OLDEST_RUNNING,
     calls: Callable[[Arguments], tuple[Arguments, Arguments]] | None = None,
     granted_with: str = "",
 ) -> Callable[[_Function], _Function]:
@@ -189,8 +189,8 @@ def command(
     each of them alone.
     at_once: MULTI does not queue it.
     subscribed: a RESP2 client may say it while it is subscribed.
-    rules: the version that introduced this read or write (runtime/rules.py). The leader rejects the command
-    until all members support that version. A new read or write must name an unreleased version: an older node
+    rules: the version that introduced this read or write, if the previous release lacks the command
+    (runtime/rules.py). The leader rejects the command until all members support that version, because a node
     stops at a log entry that it does not know.
     calls(words): the names of the commands that a script carries out, and its keys. A user needs the right to
     these, in the place of `reach`.

@@ -49,6 +49,7 @@ shared:
       voters: (array) The ids of the voting members, in ascending order
       learners: (array) The ids of the members that do not vote
       missing_founders: (array) Until a new cluster is founded, the ids of the founding nodes that this node cannot reach
+      outdated: (array) The ids of the members that this node rejects, because their release is too old
       waiting: (array) With `cluster.managed`, the id of the learner that gets its vote when the next machine joins
       sites: (object) The site names by node id, including those of former members
       sites.ID: (string) A node's site name
@@ -1114,15 +1115,6 @@ commands:
     reply: map
     fields: *payout
     errors: *invalid
-  PERIOD PAGE:
-    sent by: program
-    notes: >-
-      Kept for compatibility with release 0.9.0. New programs should use `MONEY PAGE`. If the payout requires approval,
-      this command fails until the payout is approved.
-    reply: page
-    fields:
-      page: (string) The JSON that `PERIOD RECORD` has stored, without the fields that release 0.10.0 has added
-    errors: *invalid
 
   PLAN SET:
     sent by: program
@@ -1404,9 +1396,8 @@ commands:
   MONEY RECONCILE:
     sent by: program
     notes: >-
-      Kept for compatibility with release 0.10.0. New programs should use `MONEY BANK`.
-      The command is idempotent. It changes no payment that is returned or cancelled, and only `RETURN` changes a payment
-      that the bank has debited.
+      Only the logs of release 0.10.0 have this command. A client gets an error, and uses `MONEY BANK` instead.
+      In an ACL rule, the name grants `MONEY BANK`.
     arguments:
       DEBIT|REJECT|RETURN: "`DEBIT` marks the payments as paid, and the other two mark them as returned."
       payment: *payment_id
@@ -1840,6 +1831,7 @@ commands:
       learners: (string) The ids of the members that do not vote, separated by commas
       waiting: (string) With `cluster.managed`, the id of the learner that gets its vote when the next machine joins; otherwise empty
       missing_founders: (string) Until a new cluster is founded, the ids of the founding nodes that this node cannot reach, separated by commas
+      outdated: (string) The ids of the members that this node rejects, because their release is too old
       sites: (string) JSON that maps node ids to site names
       silent: (string) The ids of the peers that do not answer this node's pings, separated by commas
       priority:
@@ -2934,7 +2926,7 @@ since:
     NOTICE FAILING, NOTICE PAYMENTS, REWARD SETTLE, REWARD UNPAID,
     FLEET ANNOUNCE, FLEET APPLY, FLEET AUDIT, FLEET CANCEL, FLEET EXCUSE, FLEET HELP, FLEET LEASE, FLEET LIST, FLEET TEST,
     FLEET WINDOWS, FOLLOWER AUDIT, FOLLOWER RETIRE, FOLLOWER SET, OWNER HELP, OWNER LIST, OWNER SET,
-    PERIOD COMMIT, PERIOD HELP, PERIOD LIST, PERIOD PAGE, PERIOD RECORD, PERIOD SHARES, PERIOD START,
+    PERIOD COMMIT, PERIOD HELP, PERIOD LIST, PERIOD RECORD, PERIOD SHARES, PERIOD START,
   ]
   0.10.0: [
     FOLLOWER OUTAGES, MONEY ENTRIES, NOTICE CONTEXT, REQUEST ACCEPT, REQUEST ACCOUNT, REQUEST DISPUTE, REQUEST HELP,

@@ -116,9 +116,10 @@ class Peers:
         self.reached = False
         # The peers whose latest reply was that this node is not a member. follow() clears the set.
         self.not_member_according_to: frozenset[int] = frozenset()
-        # The *rules version* at this node's applied index: the version of the state machine's behavior that
-        # all members apply (runtime/rules.py). A peer that does not support this version is refused.
+        # The *rules version* that a peer must support (raft/worker/versions.py).
         self.rules = FIRST
+        # The members that did not support that version in their latest handshake.
+        self.outdated: frozenset[int] = frozenset()
 
         self._leader_id: int | None = None
         self._accepts_guests = False
@@ -242,7 +243,7 @@ class Peers:
                     self.other_identity_expected = True
                 raise
 
-            check_rules(hello.from_id, hello.newest_rules, self.rules)
+            self._check_rules(hello.from_id, hello.newest_rules)
             if self._restored and not hello.cluster_id:
                 self._check_without_cluster_id(hello)
 
@@ -293,9 +294,26 @@ class Peers:
 
         check_cluster_id(peer_id, welcome.cluster_id, own)
         self._check_identity(peer_id, expected, welcome.identity)
-        check_rules(peer_id, welcome.newest_rules, self.rules)
+        with self._lock:
+            self._check_rules(peer_id, welcome.newest_rules)
         self._check_own_data(peer_id, welcome.confirmed)
         return welcome
+
+    def _check_rules(self, peer_id: int, newest: int) -> None:
+        """Raise HandshakeError if the peer's `newest` rules version is too old. The caller holds the lock."""
+        if newest >= self.rules:
+            self.outdated -= {peer_id}
+            return
+
+        if peer_id in self._members:
+            self.outdated |= {peer_id}
+        raise HandshakeError(
+            "rules",
+            f"node {peer_id} runs a release that knows the rules up to version {newest}, but node "
+            f"{self._own.from_id} requires version {self.rules}: upgrade node {peer_id}. The upgraded nodes "
+            "pause until they are a majority",
+            peer_id,
+        )
 
     def _is_second_cluster(self, hello: Hello) -> bool:
         """Return whether this node is alone in its cluster, although the dialer's cluster includes it."""
@@ -595,19 +613,6 @@ def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
             "cluster",
             f"node {peer_id} and node {own.from_id} belong to different clusters: another cluster of the "
             f"same name, perhaps one restored from a backup. {mode_of(own.cluster).other_cluster}",
-            peer_id,
-        )
-
-
-def check_rules(peer_id: int, newest: int, in_force: int) -> None:
-    """Raise HandshakeError if the peer's `newest` rules version is older than the version in effect.
-
-    Such a peer could not apply the entries in the cluster's log."""
-    if newest < in_force:
-        raise HandshakeError(
-            "rules",
-            f"node {peer_id} runs a release that knows the rules up to version {newest}, the cluster judges "
-            f"by version {in_force}: install the release of the other nodes on node {peer_id}",
             peer_id,
         )
 

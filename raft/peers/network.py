@@ -256,8 +256,8 @@ class PeerNetwork:
         """Update which peers are admitted, and expire old guests. The worker calls this periodically.
 
         `leader_id` is the leader that this node follows. `leaderless` means that this node has no live
-        leader, in which case non-members may connect as guests. `rules` is the rules version in effect.
-        A peer that does not support that version is refused."""
+        leader, in which case non-members may connect as guests. `rules` is the rules version that a peer
+        must support."""
         self.peers.follow(leader_id, leaderless)
         self.peers.rules = rules
         self.peers.expire_guests(self._incoming, self._outgoing)

@@ -19,7 +19,7 @@ from super_node.raft.sessions import is_node_session
 from super_node.raft.worker.writes import ARGUMENT_OVERHEAD
 from super_node.runtime.replies import Error, Reply
 
-MAX_COMMANDS = 4096  # in one Forward; nodes of older releases send up to this many
+MAX_COMMANDS = 4096  # in one Forward
 # The commands become one log entry. That entry must fit into a frame, even behind other entries in the same
 # AppendEntries.
 MAX_FORWARD_BYTES = 14 << 20

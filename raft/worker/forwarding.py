@@ -24,7 +24,7 @@ import itertools
 from collections import deque
 from functools import partial
 
-from super_node.raft.application import Application, ReplicatedMachine
+from super_node.raft.application import Application
 from super_node.raft.core.state import CoreState
 from super_node.raft.failures import NO_SPACE, NOT_TAKEN, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
@@ -88,7 +88,6 @@ class Forwarding:
     def __init__(
         self,
         state: CoreState,
-        machine: ReplicatedMachine,
         application: Application,
         requests: Requests,
         proposals: Proposals,
@@ -97,7 +96,6 @@ class Forwarding:
         origin: str,
     ) -> None:
         self._state = state
-        self._machine = machine
         self._application = application
         self._requests = requests
         self._proposals = proposals  # receives the Forwards in flight if this node becomes the leader
@@ -220,7 +218,7 @@ class Forwarding:
         """Accept this node's own Forward, because the node is the leader."""
         send_reply = partial(self.on_reply, self._state.node_id)
         request = request_in(message, self._application, send_reply)
-        if request is not None and may_accept(message, request, self._machine.rules):
+        if request is not None and may_accept(message, request, self._requests.versions.required()):
             # OnceRequest logs the commands with their session and number, so that they run only once.
             self._proposals.gathered.append(OnceRequest(message, request, send_reply))
         else:

@@ -64,6 +64,7 @@ class Members(Protocol):
     other_identity_expected: bool
     reached: bool
     not_member_according_to: frozenset[int]
+    outdated: frozenset[int]
 
     def set_members(self, members: Mapping[int, PeerAddress], cluster_id: str) -> None: ...
 

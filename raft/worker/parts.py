@@ -92,8 +92,8 @@ class Parts:
 
         self.own_membership = OwnMembership(state, network.peers, member, application.mode)
         self.own_membership.connect_members()
-        network.update_admission(None, False, machine.rules)  # no leader is known yet; admit only members
         self.versions = Versions(state, machine, network)
+        network.update_admission(None, False, self.versions.required())  # no leader yet; admit only members
         self.router = self._new_router(node)
         self.disk = DiskWriter(storage, node.clock, while_full, meter, node.worker_ends)
         self.full_disk = FullDisk(self.core, storage.log, self.router, meter)

@@ -136,10 +136,6 @@ class PingBoard:
             return None
         return min(max(distances) // STEP_MS * STEP_MS, MAX_ROUND_TRIP_MS)
 
-    def replied_since(self, since_ms: float) -> set[int]:
-        """Return the peers that have replied to a ping which was sent at or after `since_ms`."""
-        return {peer for peer, pings in self._peers.items() if pings.replied_ping_sent_ms >= since_ms}
-
     def last_pong(self, peer: int) -> tuple[float, float]:
         """Return the send time of the latest ping that got a pong, and the latest round trip."""
         pings = self._peers.get(peer) or PeerPings()

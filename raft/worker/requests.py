@@ -27,6 +27,7 @@ from super_node.raft.failures import (
     NOT_APPLIED,
     NOT_FOUNDED,
     NOT_TAKEN,
+    PAUSED,
     RULES_PENDING,
     STOPPING,
     UNKNOWN_COMMAND,
@@ -35,9 +36,7 @@ from super_node.raft.request import NEVER, Request
 from super_node.raft.worker.interfaces import Poller
 from super_node.raft.worker.versions import Versions
 from super_node.runtime.replies import Error
-from super_node.runtime.rules import FIRST
 
-STARTING_MS = 30_000.0  # how long the other nodes of a new cluster may take to start
 RETRY_MS = 20.0  # the pause before a request is sent to the same leader again
 
 
@@ -56,10 +55,9 @@ class Requests:
         self.is_disputed = False  # reads and writes wait, because the state may be wrong: see digests.py
         self._state = state
         self._machine = machine
-        self._versions = versions
+        self.versions = versions
         self._poller = poller
         self._limit = limit
-        self._started_ms = state.now
         self._lock = threading.Lock()  # for `submitted` and `_closed`
         self._closed = False
         # A finished request stays in this queue until it reaches the front, or until pending() is called.
@@ -157,7 +155,7 @@ class Requests:
         The wait is worthwhile, because a new leader raises the version soon after its election if all members
         support the newer version."""
         if not request.lacking_rules:  # the first wait of this request: remember the version that is too old
-            request.lacking_rules = self._machine.rules
+            request.lacking_rules = self.versions.required()
             # A long election may have used up the request's time, so allow at least half a timeout from now.
             request.held_until = max(request.held_until, self.now + self.timeout_ms / 2)
         self.hold(request)
@@ -188,6 +186,11 @@ class Requests:
         """Whether the machine lags: a read has waited too long for an index that is still not applied."""
         return self._machine.applied_index < self.late_index
 
+    @property
+    def is_below_floor(self) -> bool:
+        """Whether the machine's rules are older than any under which this node serves clients."""
+        return self._machine.rules < self._machine.oldest_rules
+
     # --- giving up ---
 
     def give_up_late(self) -> bool:
@@ -216,21 +219,17 @@ class Requests:
             return NOT_A_MEMBER
         if self.is_disputed:
             return DISPUTED
+        if self._state.leader_id is None and self.versions.outdated_members():
+            return PAUSED
         if self._state.awaits_founders():
             return NOT_FOUNDED
         if self._state.leader_id is None:
             return NEW_DIRECTORY if self._state.founded and self._state.is_founding() else NO_LEADER
         if request.lacking_rules:  # the rules version was too old for the request's commands
             # RULES_PENDING means that a retry will help. UNKNOWN_COMMAND means that nodes need an upgrade.
-            has_risen = self._machine.rules > request.lacking_rules
-            return RULES_PENDING if has_risen or self._rules_will_rise() else UNKNOWN_COMMAND
-        return NOT_APPLIED if self.behind and not request.writes else NOT_TAKEN
-
-    def _rules_will_rise(self) -> bool:
-        """Return whether the rules version will rise without the operator upgrading or starting a node."""
-        rules = self._machine.rules
-        # A new cluster begins at the version FIRST. Its members may still be starting, so for STARTING_MS the
-        # members that are not connected are assumed to support a newer version.
-        if rules == FIRST and self.now - self._started_ms < STARTING_MS:
-            return self._versions.of_connected_members() > rules
-        return self._versions.of_all_members() > rules
+            will_rise = self.versions.of_all_members() > request.lacking_rules
+            return RULES_PENDING if will_rise else UNKNOWN_COMMAND
+        if self.behind and not request.writes:
+            return NOT_APPLIED
+        # A leader of the previous release can still run rules below this node's floor.
+        return PAUSED if self.is_below_floor and self.versions.outdated_members() else NOT_TAKEN

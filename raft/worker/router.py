@@ -64,7 +64,6 @@ class RequestRouter:
         origin: str,
     ) -> None:
         self._state = core.state
-        self._machine = machine
         self._application = application
         self._network = network
         self.requests = requests
@@ -73,7 +72,7 @@ class RequestRouter:
         self.proposals = Proposals(core, requests)
         self.reads = Reads(core, machine, application, requests, clock, first_request_id)
         self.forwarding = Forwarding(
-            core.state, machine, application, requests, self.proposals, network, first_request_id, origin
+            core.state, application, requests, self.proposals, network, first_request_id, origin
         )
         # Set by FullDisk in raft/worker/disk_trouble.py.
         self.refusal: Error | None = None  # the error with which this leader currently rejects writes
@@ -104,7 +103,7 @@ class RequestRouter:
         # The rules version: the version of the state machine's behavior that all members apply. A command
         # that the version in force lacks must not enter the log. NEWEST has all commands that this release
         # knows, so under NEWEST the check is skipped.
-        rules = self._machine.rules
+        rules = self.requests.versions.required()
         if not request.writes:
             self.reads.gather(request)
         elif request.target is not Target.MACHINE:
@@ -159,7 +158,7 @@ class RequestRouter:
             if request is None or request.writes or self.refusal is not NO_SPACE:
                 return self.refusal
             needs_log = False
-        if request is None or not may_accept(message, request, self._machine.rules):
+        if request is None or not may_accept(message, request, self.requests.versions.required()):
             return UNKNOWN_COMMAND
 
         if needs_log:

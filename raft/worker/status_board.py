@@ -87,6 +87,7 @@ class StatusBoard:
         match = tuple((peer, progress.match_index) for peer, progress in state.progress.items())
         refusal = self._refusal()
         missing_founders = self._missing_founders()
+        outdated = self._requests.versions.outdated_members()
         clocks = self._log_clock.ahead_s()
         application_fields = self._application.status_fields()
 
@@ -117,6 +118,7 @@ class StatusBoard:
             match,
             refusal,
             missing_founders,
+            outdated,
             clocks,
             application_fields,
         )
@@ -156,6 +158,7 @@ class StatusBoard:
             learners=configuration.learners,
             waiting=_waiting_learners(configuration, silent) if self._settings.cluster.managed else (),
             missing_founders=missing_founders,
+            outdated=outdated,
             silent=silent,
             match=match,
             last_digest_index=self._digests.agreed_index,

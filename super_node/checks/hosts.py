@@ -17,7 +17,7 @@ from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.ledger.measurement.check_types import Check, Endpoint, Target
 
 PEAK = 2  # a crowded host gets at most this multiple of its average rate
-PEAK_WITHOUT_TAIL = 5  # without a seed, all probes start in the body, which can be a fifth of the interval
+
 GAP_S = 1.0  # between two services, if the host has few checks
 STEP_S = 0.25  # between two checks of one service, at most
 TRIAL_STEP_S = 0.125  # with more, the most trials of one host would not start within their limit
@@ -67,8 +67,8 @@ class Hosts:
                 self._probed[host] = max(probed, self._probed.get(host, probed))
         counts = Counter(map(self._hosts.__getitem__, own.elements()))
         counts |= Counter(map(self._hosts.__getitem__, upcoming.elements()))
-        longest_s, peak = longest_gap_s(length_s), PEAK if tests.seed else PEAK_WITHOUT_TAIL
-        self._gaps_s = {host: min(longest_s, length_s / peak / count) for host, count in counts.items()}
+        longest_s = longest_gap_s(length_s)
+        self._gaps_s = {host: min(longest_s, length_s / PEAK / count) for host, count in counts.items()}
 
     def _host(self, name: str) -> str:
         """Until a probe has resolved them, the names of one domain are assumed to share a host."""

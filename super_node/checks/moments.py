@@ -15,14 +15,12 @@ from __future__ import annotations
 
 import hashlib
 import math
-import os
 from collections.abc import Container, Iterable, Iterator, Mapping
 
 from super_node.checks.fresh import WITNESSES, Peers, peers_of
 from super_node.checks.hosts import STEP_S, longest_gap_s, name_of
 from super_node.checks.rounds import Round, back_by_s
 from super_node.ledger.measurement.check_types import Check, Endpoint
-from super_node.runtime.rules import Rules
 
 WAIT_S = 5.0
 MAIL_WAIT_S = 11.0  # Postfix's postscreen delays its greeting by 6 s
@@ -67,7 +65,8 @@ def body_s(batch: list[Check], length_s: float) -> float:
 
 def in_body(tests: Round, carried: Container[str]) -> Iterator[tuple[float, list[str]]]:
     """Yield seconds after the opening, and the services to probe then. carried: those that have a probe."""
-    seed, length_s = tests.seed or os.urandom(16), tests.length_ms / 1000
+    seed = tests.seed
+    length_s = tests.length_ms / 1000
     # A round that arrives late, as after an election, spreads its overdue probes over the rest.
     passed_s = tests.passed_ms / 1000
     for label, names in _batches(tests.checks, seed):
@@ -85,7 +84,7 @@ def in_body(tests: Round, carried: Container[str]) -> Iterator[tuple[float, list
 def in_tail(tests: Round) -> Iterator[tuple[float, list[str]]]:
     """Yield seconds after the opening, and the upcoming services to probe then."""
     length_s = tests.length_ms / 1000
-    for label, names in _batches(tests.upcoming if tests.seed else {}, tests.seed):
+    for label, names in _batches(tests.upcoming, tests.seed):
         moment_s = _draw(tests.seed, f"tail {tests.interval} {label}") * length_s
         batch = [tests.upcoming[name] for name in names]
         if moment_s >= (first_s := body_s(batch, length_s)):
@@ -109,7 +108,7 @@ def ranks(names: Iterable[str], turn: int) -> dict[str, float]:
 def _shared(tests: Round, batch: list[Check], moment_s: float, first_s: float, last_s: float) -> float:
     """Return the common moment of the span that contains moment_s. No span crosses first_s or last_s."""
     is_strict = any((each.within_ms or math.inf) < STRICT_WITHIN_MS for each in batch[0].endpoints)
-    if is_strict or len(batch) > 1 or not tests.seed or tests.rules < Rules.SHARED_MOMENTS:
+    if is_strict or len(batch) > 1:
         return moment_s
     length_s = tests.length_ms / 1000
     services = max(len(tests.checks), len(tests.upcoming))

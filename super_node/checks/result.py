@@ -21,17 +21,8 @@ from super_node.ledger.measurement.findings import (
     join_skipped,
     join_status,
 )
-from super_node.runtime.rules import NEWEST, Rules
 
 Number = int | Fraction
-
-_NEAREST_IN_VERSION_8 = {
-    FindingCode.UNDIALABLE: FindingCode.FORBIDDEN,
-    FindingCode.OFFLINE: FindingCode.BUSY,
-    FindingCode.UNUSABLE: FindingCode.BUSY,
-    FindingCode.WRONG_JSON: FindingCode.NO_TEXT,
-    FindingCode.STALE: FindingCode.NO_TEXT,
-}
 
 
 @dataclass(slots=True)
@@ -58,29 +49,22 @@ class Result:
             return self.saw, join_status(self.number, self.certificate_days)
         return self.saw, self.number
 
-    def for_version_8(self) -> tuple[FindingCode, int]:
-        """Return the nearest code and number that nodes know before Rules.CURL_PROBES."""
-        has_number = FindingCode.STATUS <= self.saw <= FindingCode.BAD_CERTIFICATE
-        return _NEAREST_IN_VERSION_8.get(self.saw, self.saw), self.number if has_number else 0
 
-
-def combine(results: Sequence[Result], rules: int = NEWEST) -> Result:
+def combine(results: Sequence[Result]) -> Result:
     """Return a service's result from those of its endpoints.
 
     An endpoint that this node cannot probe is skipped, unless its owner has moved it. A busy node abstains
     for the whole service: skipping an endpoint now and then would overlook a share of its failures."""
-    may_skip = rules >= Rules.PARTIAL_CHECKS
-    if may_skip:
-        results = [_with_origin(each) for each in results]
+    results = [_with_origin(each) for each in results]
     if len(results) == 1:
         return results[0]
     passed = [each for each in results if each.saw in PASSED]
     others = {position: each for position, each in enumerate(results, 1) if each.saw not in PASSED}
     if not others:
         return _summary(passed, FindingCode.PASSED, len(results))
-    position = min(others, key=lambda at: _rank(others[at]) if may_skip else others[at].saw in FAILED)
+    position = min(others, key=lambda at: _rank(others[at]))
     first = others[position]
-    if may_skip and passed and first.saw in SKIPPED and not first.has_moved:
+    if passed and first.saw in SKIPPED and not first.has_moved:
         return _summary(passed, FindingCode.PARTLY_PASSED, join_skipped(first.saw, others), first.note)
     network_works = first.saw in SILENT and any(each.saw in RESPONDED for each in results)
     number = join_position(position, REFERENCE_ANSWERED if network_works else first.number)

@@ -10,7 +10,6 @@ from typing import Protocol
 import msgspec
 
 from super_node.ledger.measurement.check_types import Check
-from super_node.runtime.rules import NEWEST
 from super_node.settings import CheckSettings
 
 MOST_TRIALS = 8  # that a node runs at once
@@ -24,21 +23,19 @@ def back_by_s(length_s: float) -> float:
 class Round(msgspec.Struct, frozen=True, array_like=True):
     """The tests of one interval, by follower. passed_ms: how much of its length is over already.
 
-    seed: a secret of all nodes, from which each derives the same moment for a probe. It is empty before
-    Rules.CURL_PROBES. upcoming: the checks that the next interval is expected to have. turn_every: the number
-    of intervals from one turn of a service to its next. phase: from 0 to below 1, and different on each
-    node; the share of a host's gap (checks/hosts.py) by which this node's probes follow their moments.
-    rules: the version in force, which decides what a finding can express."""
+    seed: a secret of all nodes, from which each derives the same moment for a probe. upcoming: the checks
+    that the next interval is expected to have. turn_every: the number of intervals from one turn of a service
+    to its next. phase: from 0 to below 1, and different on each node; the share of a host's gap
+    (checks/hosts.py) by which this node's probes follow their moments."""
 
     interval: int
     length_ms: int
     passed_ms: int
     checks: dict[str, Check]
-    seed: bytes = b""
+    seed: bytes
     upcoming: dict[str, Check] = {}
     turn_every: int = 1
     phase: float = 0.0
-    rules: int = NEWEST
 
 
 class Trial(msgspec.Struct, frozen=True, tag=True):
@@ -50,7 +47,6 @@ class Trial(msgspec.Struct, frozen=True, tag=True):
     check: Check
     length_ms: int
     ends: float
-    rules: int = NEWEST
 
 
 class Tried(msgspec.Struct, frozen=True, tag=True):

@@ -40,7 +40,6 @@ from super_node.checks.rounds import Order, Round, RoundReport, Trial, Tried, ba
 from super_node.checks.start_queue import StartQueue
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.findings import JOINED_LATE, PASSED, FindingCode, pack
-from super_node.runtime.rules import Rules
 
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
 WATCH_S = 0.2  # between ticks that start nothing and only detect stalls, at most
@@ -79,7 +78,6 @@ class _Job:
     length_s: float
     moment: float
     ends: float
-    rules: int
     trial: asyncio.Future[Result] | None = None
     began: float | None = None
     probes: Sequence[_Probe] = ()
@@ -110,7 +108,7 @@ class Schedule:
     def __init__(self, prober: Prober, slots: int, send: Callable[[RoundReport], object]) -> None:
         self._prober, self._slots, self._send = prober, slots, send
         self._clock, self._hosts, self._freshness = LoopClock(self._tick), Hosts(), Freshness()
-        self._order = Order(Round(0, 0, 0, {}), 0.0)
+        self._order = Order(Round(0, 0, 0, {}, b""), 0.0)
         self._length_s = self._reported = 0.0
         self._tick_s, self._ends = TICK_S[1], math.inf
         self._watch_s = self._tick_s
@@ -164,7 +162,7 @@ class Schedule:
     async def _try(self, trial: Trial) -> Tried:
         _prepare(trial.check)
         now, future = time.monotonic(), asyncio.Future[Result]()
-        job = _Job(trial.name, trial.check, 0, trial.length_ms / 1000, now, trial.ends, trial.rules, future)
+        job = _Job(trial.name, trial.check, 0, trial.length_ms / 1000, now, trial.ends, future)
         self._hosts.forget_idle(now)
         if not self._length_s:
             self._set_pace(trial.length_ms / 1000, [trial.check])
@@ -179,7 +177,7 @@ class Schedule:
     def _carried_into(self, order: Order) -> dict[str, _Job]:
         """Return the jobs of the last tail that are valid for this round."""
         old, new = self._order.tests, order.tests
-        if not new.seed or (new.interval, new.length_ms) != (old.interval + 1, old.length_ms):
+        if (new.interval, new.length_ms) != (old.interval + 1, old.length_ms):
             return {}
         earliest, latest = order.opened - self._length_s, order.opened + slack_s(self._length_s)
         return {
@@ -234,8 +232,7 @@ class Schedule:
         hosts, moment = self._hosts, self._order.opened + after_s
         if phase := self._order.tests.phase:
             moment += phase * max(hosts.gap_s(hosts.of(leading(checks[name]))) for name in names)
-        rules = self._order.tests.rules
-        jobs = [_Job(name, checks[name], interval, self._length_s, moment, ends, rules) for name in names]
+        jobs = [_Job(name, checks[name], interval, self._length_s, moment, ends) for name in names]
         defer_s = self._run_s(jobs) if len(jobs) > 1 else 0.0
         batch_rank = self._ranks[interval][min(names)]
         for job in jobs:
@@ -421,7 +418,7 @@ class Schedule:
             probe.result = Result(FindingCode.BUSY, note=_DELAYED)
         job.unsettled -= 1
         if not job.unsettled:
-            self._finish(job, combine([each.result for each in job.probes if each.result], job.rules))
+            self._finish(job, combine([each.result for each in job.probes if each.result]))
 
     def _was_disturbed(self, probe: _Probe, queued_s: float, now: float) -> bool:
         """Whether this node could have failed a healthy service. The probe's result has no part in this."""
@@ -447,8 +444,7 @@ class Schedule:
                     task.cancel()
             result = Result(FindingCode.BUSY, note=note)
             if note == _TOO_LATE and self._joined_late and not job.trial:
-                number = JOINED_LATE if job.rules >= Rules.LATE_STARTS else 0
-                result = Result(FindingCode.BUSY, number, note=_LATE_START)
+                result = Result(FindingCode.BUSY, JOINED_LATE, note=_LATE_START)
             self._finish(job, result)
 
     def _finish(self, job: _Job, result: Result) -> None:
@@ -460,7 +456,7 @@ class Schedule:
 
     def _report_on(self, job: _Job, result: Result) -> None:
         report, order = self._report, self._order
-        saw, number = result.for_finding() if order.tests.seed else result.for_version_8()
+        saw, number = result.for_finding()
         after_s = (job.moment if job.began is None else job.began) - order.opened
         report.findings[job.name] = pack(saw, number, 1000 * after_s, 1000 * (result.service_s or 0))
         if result.note and len(report.notes) < MOST_NOTES:

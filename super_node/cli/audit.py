@@ -18,7 +18,6 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
 from super_node.remote.cluster import ClusterClient, ClusterError, UnavailableError, connect
 from super_node.remote.link import client_settings
-from super_node.runtime.asking import OldRulesError
 from super_node.runtime.formatting import counted, utc_minute
 
 _HEAD = ("time", "user", "action", "about", "old", "new")
@@ -69,7 +68,7 @@ def _roster(cluster: ClusterClient) -> Roster | None:
     """Return None for a user who may not list the fleet, such as a follower's own."""
     try:
         return read_roster(cluster)
-    except (OldRulesError, UnavailableError):
+    except UnavailableError:
         raise
     except ClusterError:
         return None

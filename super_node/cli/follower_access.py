@@ -32,7 +32,7 @@ from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.settings import in_force
 from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
 from super_node.remote.link import REPLY_TIMEOUT_S, Link, client_address, client_settings, error_text, fields
-from super_node.runtime.asking import TRY_AGAIN, is_unknown_command
+from super_node.runtime.asking import TRY_AGAIN
 from super_node.runtime.formatting import counted, printable, shown_address
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl, read_certificates
@@ -118,10 +118,6 @@ def _definite(replies: list[Any]) -> list[Any]:
     for error in filter(None, map(error_text, replies)):
         if error.startswith(TRY_AGAIN):
             raise TryNextNode(error)
-        if is_unknown_command(error):
-            raise TryNextNode(
-                "not every node has joined with release 0.6.0 or later: start or upgrade the others"
-            )
     return replies
 
 

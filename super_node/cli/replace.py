@@ -44,6 +44,7 @@ from super_node.remote.link import (
     renew_expired_login,
 )
 from super_node.remote.reports import ask_cluster, ask_node
+from super_node.runtime.asking import UPGRADE_NEEDED
 from super_node.runtime.formatting import numbered
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.sockets import try_port
@@ -153,6 +154,8 @@ def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:
             "cluster from a backup"
         )
     cluster = ask_cluster(others, settings.security)
+    if cluster.is_paused:
+        raise ReplaceError(UPGRADE_NEEDED)
     set_back = [node.member for node in cluster.nodes if OUTDATED_DISK in node.info.get("refusal", "")]
     if cluster.leader is None and set_back:
         raise ReplaceError(

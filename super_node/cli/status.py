@@ -62,7 +62,7 @@ class SetupStep(NamedTuple):
 
 def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[SetupStep]:
     """Return the setup steps that remain, as commands for this config.yaml."""
-    if cluster.having(Code.SUPERSEDED):
+    if cluster.having(Code.SUPERSEDED) or cluster.is_paused:
         return []
     steps = []
     for report in cluster.nodes:

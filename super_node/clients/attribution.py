@@ -18,7 +18,6 @@ from super_node.commands import COMMANDS, READ, WRITE, Arguments, Command, Reach
 from super_node.ledger.state import ADMIN, IN_BROWSER, OWNER, USER, Ledger
 from super_node.machine.logins import Directory
 from super_node.machine.users import UserTable
-from super_node.runtime.rules import Rules
 from super_node.security.permissions import User
 
 
@@ -51,41 +50,6 @@ def _needs_user(user: User, command: Command) -> bool:
         and command.on in (Ledger, UserTable, Directory)
         and command.name != b"FOLLOWER REPORT"
     )
-
-
-def may_be_behind(connection: Connection, command: Command, arguments: Arguments) -> bool:
-    """Return whether this node must catch up with the log before it can decide to wrap the command.
-
-    The rules version is the version of the state machine's behavior that all members apply
-    (runtime/rules.py). Wrapping requires the version Rules.OWNERS. Suppose that the connected members support
-    that version (`known_rules`), but it is not active on this node (`rules_in_force`). The leader may then
-    have activated it in an entry that this node has not applied yet. Unless the node applies that entry
-    first, it would send the command unwrapped, and the ledger would record the command without its user.
-
-    FOLLOWER JOIN, with which a service enrolls, does not wait. Its user matters only if an admin has removed
-    that service before."""
-    backend = connection.server.backend
-    return (
-        command.name != b"FOLLOWER JOIN"
-        and backend.rules_in_force() < Rules.OWNERS <= backend.known_rules()
-        and concerns_ledger(connection, command, arguments)
-    )
-
-
-def is_wrapped(connection: Connection, command: Command, arguments: Arguments) -> bool:
-    """Return whether to wrap this command.
-
-    An owner's command is wrapped under any rules version. Without the wrapper, nothing would restrict the
-    owner to the owner's own followers."""
-    can_wrap = connection.user.owner or connection.server.backend.rules_in_force() >= Rules.OWNERS
-    return bool(can_wrap) and concerns_ledger(connection, command, arguments)
-
-
-def is_in_browser(connection: Connection) -> bool:
-    """Return whether to mark the commands as sent from a web page.
-
-    The ledger then records which values were last set in a browser (ledger/enrollment/edits.py)."""
-    return connection.is_page and connection.server.backend.rules_in_force() >= Rules.BROWSER_EDITS
 
 
 def wrapped(user: User, arguments: Arguments, *, logged: bool, in_browser: bool = False) -> Arguments:

@@ -18,11 +18,13 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from super_node.clients import attribution, costs, logins, paying
+from super_node.clients import costs, logins, paying
 from super_node.clients.cluster_commands import counts_keys
 from super_node.clients.connection import Connection
-from super_node.commands import OK, Arguments, Command, Error, Reach
+from super_node.commands import OK, WRITE, Arguments, Command, Error, Reach
+from super_node.ledger.state import Ledger
 from super_node.raft.request import Request
+from super_node.runtime.rules import OLDEST_RUNNING
 
 _TOPOLOGY_COMMANDS = (b"CLUSTER SLOTS", b"CLUSTER SHARDS")
 
@@ -51,11 +53,12 @@ def need_of(connection: Connection, command: Command, arguments: Arguments) -> N
         # stale reply would keep them on the former leader.
         return None if queued else Need.TRY
 
-    # Two decisions need the latest state. One is whether a command such as FOLLOWER LEAVE is logged together
-    # with its user's name. The other is whether a command such as KEYS with a complex pattern is too costly.
-    if attribution.may_be_behind(connection, command, arguments) or costs.depends_on_data(
-        connection, command, arguments
-    ):
+    # Two decisions need the latest state. One is whether the active rules allow a write to the ledger. The
+    # other is whether a command such as KEYS with a complex pattern is too costly.
+    is_ledger_write = command.kind is WRITE and command.on is Ledger
+    if is_ledger_write and connection.server.backend.rules_in_force() < OLDEST_RUNNING:
+        return Need.MUST
+    if costs.depends_on_data(connection, command, arguments):
         return Need.MUST
     if paying.why_not_paid(connection, command, arguments):
         return Need.MUST  # the refusal may rest on a log that is not applied yet

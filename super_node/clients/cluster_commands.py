@@ -301,6 +301,7 @@ def _raft_info(connection: Connection, _arguments: Arguments) -> Reply:
         "learners": _ids(status.learners),
         "waiting": _ids(status.waiting),
         "missing_founders": _ids(status.missing_founders),
+        "outdated": _ids(status.outdated),
         "sites": json.dumps(status.sites),
         "silent": _ids(status.silent),
         "priority": status.priority,

@@ -280,11 +280,6 @@ class Backend(Protocol):
     def status(self) -> NodeStatus:
         """Return the status that the node has published most recently."""
 
-    def known_rules(self) -> int:
-        """Return the newest rules version that this node and all connected members support.
-
-        A rules version is a version of the state machine's behavior (runtime/rules.py)."""
-
     def rules_in_force(self) -> int:
         """Return the rules version that is active as of the last entry that this node has applied."""
 

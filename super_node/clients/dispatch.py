@@ -169,7 +169,7 @@ class _Plan:
                 self._user,
                 self._request_commands[position],
                 logged=self._writes,
-                in_browser=attribution.is_in_browser(connection),
+                in_browser=connection.is_page,
             )
 
         request = ClientRequest(self._request_commands, self._writes, connection.protocol, self._on_replies)
@@ -256,7 +256,7 @@ class _Plan:
     def _begin(self, command: Command, arguments: Arguments) -> bool:
         """Begin a command that has passed all checks. Return whether the batch can take more commands."""
         alone = _needs_own_batch(command, arguments)
-        wraps = attribution.is_wrapped(self._connection, command, arguments)
+        wraps = attribution.concerns_ledger(self._connection, command, arguments)
         if self._connection.tracking:
             self._keys_read += tracking.keys_read(self._connection, command, arguments)
 

@@ -32,15 +32,11 @@ def may_be_logged(arguments: Arguments, rules: int = NEWEST) -> bool:
     if name == b"~EXEC":
         return len(arguments) == 2 and _is_transaction(arguments[1], rules)
     if name == b"~AS":
-        return (
-            rules >= INTERNAL[name].rules
-            and arguments[3:4] != [b"~AS"]
-            and may_be_logged(arguments[3:], rules)
-        )
+        return arguments[3:4] != [b"~AS"] and may_be_logged(arguments[3:], rules)
     if name == b"~BY":
         # ~AS may contain ~BY, but ~BY may contain neither wrapper.
         is_innermost = arguments[3:4] not in ([b"~AS"], [b"~BY"])
-        return rules >= INTERNAL[name].rules and is_innermost and may_be_logged(arguments[3:], rules)
+        return is_innermost and may_be_logged(arguments[3:], rules)
     if name in FROM_PAGES:  # the other internal writes that a node may forward to the leader
         return rules >= INTERNAL[name].rules
 

@@ -24,14 +24,9 @@ from super_node.commands import (
     compile_glob,
 )
 from super_node.machine.users import CHANGED
-from super_node.runtime.rules import Rules
 
 PUBLISHING = (b"PUBLISH", b"SPUBLISH")
 
-_NOT_YET = Error(
-    "ERR the cluster cannot pass messages on yet: update the nodes that run a release before 0.7.0. Nothing "
-    "was published"
-)
 _NOT_A_MEMBER = Error("CLUSTERDOWN this node is not a member of the cluster; nothing was published")
 
 _pubsub = partial(command, kind=CONNECTION, group="pubsub")
@@ -74,14 +69,10 @@ def why_not_published(connection: Connection, arguments: Arguments) -> Error | N
 
     This is checked before MULTI queues a PUBLISH, so that the error aborts the transaction. Otherwise the
     transaction's writes would be executed without its message."""
-    backend = connection.server.backend
-    if backend.known_rules() < Rules.PUBLISH_RELAY:  # a member's release cannot relay messages yet
-        return _NOT_YET
-
     _, channel, payload = arguments
     if error := publish_error(channel, payload):
         return error
-    return None if backend.is_member() else _NOT_A_MEMBER
+    return None if connection.server.backend.is_member() else _NOT_A_MEMBER
 
 
 # --- Subscribing ---

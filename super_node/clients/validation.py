@@ -5,9 +5,6 @@ their points and their pay. The ledger's replies must be the same on every node.
 check that depends on this node's users or on the release of a library. For example, libraries decide whether
 a JSONPath, a payment account or a time zone is valid.
 
-Some checks reject a feature until all nodes are upgraded. `known_rules()` is the newest rules version, the
-version of the state machine's behavior (runtime/rules.py), that all connected members support.
-
 Each verifier returns an error, or None if the command may go into the log.
 """
 
@@ -24,15 +21,15 @@ from super_node.clients.connection import Connection
 from super_node.commands import COMMANDS, Arguments, Command, Error, Reach, RefusedError, lookup
 from super_node.ledger import arguments as ledger_arguments
 from super_node.ledger.enrollment import roster
-from super_node.ledger.enrollment.account_syntax import OTHER, parse_account
-from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS, OwnerField, parse_details
+from super_node.ledger.enrollment.account_syntax import parse_account
+from super_node.ledger.enrollment.owner_fields import OwnerField, parse_details
 from super_node.ledger.measurement import windows
-from super_node.ledger.measurement.check_parser import MAX_WORDS_8, SCHEMES_9, parse_check, parse_check_8
+from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import refuse_mistakes, words_as_meant
 from super_node.ledger.measurement.check_types import SECRET_PART, Check
 from super_node.ledger.settings import PAYER_IBAN, PLAN_KEYS
 from super_node.ledger.settings_commands import MAX_VALUE_BYTES
-from super_node.ledger.versioned import rules_needed
+from super_node.raft.failures import UNKNOWN_COMMAND
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 from super_node.security.acl_rules import checked_rule
@@ -45,10 +42,6 @@ _guard = lru_cache(1)(Guard)
 _NOT_OWN_REPORT = Error(
     "NOPERM a user with all keys (~*) cannot report for a service: use the service's or its owner's access "
     "file, or a user whose keys are services, as in ~follower:gw-*"
-)
-_NO_PAYEE_DETAILS = Error(
-    "ERR an account holder or a postal address requires release 0.10.0 on every node: "
-    "upgrade the nodes that run an older release"
 )
 
 
@@ -75,41 +68,9 @@ def why_not_logged(connection: Connection, command: Command, arguments: Argument
 
 def _follower_check(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify `FOLLOWER CHECK name url [option ...]`, which sets a service's health check."""
-    if connection.server.backend.known_rules() >= Rules.TYPED_CHECKS:
-        # From this version on, the ledger rewrites spellings such as `!== 'error'` before it parses the
-        # health check. Do the same here.
-        arguments = [*arguments[:3], *words_as_meant(arguments[3:])]
-    try:
-        check = parse_check(arguments[3], arguments[4:])
-    except RefusedError:
-        # The syntax depends on the active rules version, so the ledger explains an invalid command. But it
-        # would fall back on version 8, which drops a repeated option and an empty TEXT. And a leader that
-        # runs release 0.8.0 does not log more than MAX_WORDS_8 (12) arguments.
-        if len(arguments) > MAX_WORDS_8 or _fits_version_8(arguments):
-            raise
-        return None
-
-    if error := _why_unusable(connection, check):
-        return error
-    if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(arguments):
-        return _not_upgraded("0.9.0")
-    return None
-
-
-def _not_upgraded(release: str) -> Error:
-    return Error(
-        f"ERR this URL or option requires release {release} on every node: "
-        "upgrade the nodes that run an older release"
-    )
-
-
-def _fits_version_8(arguments: Arguments) -> bool:
-    """Return whether rules version 8, that of release 0.8.0, accepts this FOLLOWER CHECK."""
-    try:
-        parse_check_8(arguments[3], arguments[4:])
-    except RefusedError:
-        return False
-    return len(arguments) <= MAX_WORDS_8
+    # The ledger rewrites spellings such as `!== 'error'` before it parses the health check. Do the same here.
+    url, *options = words_as_meant(arguments[3:])
+    return _why_unusable(connection, parse_check(url, options))
 
 
 def _follower_set(connection: Connection, arguments: Arguments) -> Error | None:
@@ -159,17 +120,8 @@ def _why_unusable(connection: Connection, check: Check, keeping: Collection[int]
             return Error(f"ERR {SECRET_PART} hides a secret: give that part of the URL as {{secret:text}}")
         # Under older rules, the ledger would store the secret as a visible part of the URL.
         if endpoint.secret_url and connection.server.backend.rules_in_force() < Rules.SECRET_URLS:
-            return _not_upgraded("0.14.0")
+            return UNKNOWN_COMMAND
     refuse_mistakes(check)
-
-    if connection.server.backend.known_rules() < Rules.CHECK_TYPES and (
-        rules_needed(check) >= Rules.CHECK_TYPES or check.target.scheme not in SCHEMES_9
-    ):
-        return _not_upgraded("0.10.0")
-    if connection.server.backend.known_rules() < Rules.TLS_TEXT and any(
-        (endpoint.send or endpoint.text) and endpoint.target.scheme == "tls" for endpoint in check.endpoints
-    ):
-        return _not_upgraded("0.11.0")
     return None
 
 
@@ -194,26 +146,15 @@ def _request_url(connection: Connection, arguments: Arguments) -> Error | None:
     return _why_unusable(connection, check)
 
 
-def _owner_set(connection: Connection, arguments: Arguments) -> Error | None:
+def _owner_set(_connection: Connection, arguments: Arguments) -> Error | None:
     """Verify `OWNER SET owner [field value ...]`. An owner is the person who is paid for a service."""
     fields = parse_details(arguments[3:])
-    has_details = not fields.keys().isdisjoint(PAYEE_FIELDS)
-    if has_details and connection.server.backend.known_rules() < Rules.PAYEE_DETAILS:
-        return _NO_PAYEE_DETAILS
-    return _account(connection, fields.get(OwnerField.ACCOUNT, ""))
+    return _checksum(fields.get(OwnerField.ACCOUNT, ""))
 
 
-def _request_account(connection: Connection, arguments: Arguments) -> Error | None:
+def _request_account(_connection: Connection, arguments: Arguments) -> Error | None:
     """Verify the payment account in `REQUEST ACCOUNT id owner account holder [note]`."""
-    account = parse_account(arguments[4])
-    return _account(connection, account)
-
-
-def _account(connection: Connection, account: str) -> Error | None:
-    is_other = account.startswith(OTHER)  # `other:TEXT` is an account that is paid by hand
-    if is_other and connection.server.backend.known_rules() < Rules.OTHER_ACCOUNTS:
-        return Error("ERR an account with other: requires release 0.11.0 on every node: upgrade the nodes")
-    return _checksum(account)
+    return _checksum(parse_account(arguments[4]))
 
 
 def _checksum(account: str) -> Error | None:

@@ -2,21 +2,12 @@
 
 The *shared settings* are stored in the ledger, which is a part of the replicated state.
 fleet/shared_settings.py decides which of them the files change.
-
-The *rules version* is the version of the state machine's behavior that all members apply (runtime/rules.py).
-While any member still runs release 0.10.0, that version is 10, which has no shared settings. The members then
-send only their *pay plans*, which say how much the services earn. The leader's file then decides the
-*calendar*: the pay periods' length and time zone.
-
-The names in Rules stand for versions: PERIODS is 9, BOOKS is 10, SHARED_SETTINGS is 11, and CLUSTER_KEYS and
-SUCCESSORS are 12.
 """
 
 from __future__ import annotations
 
 import hashlib
 import logging
-from contextlib import suppress
 
 import msgspec
 from msgspec.structs import replace
@@ -33,17 +24,13 @@ from super_node.fleet.shared_settings import (
     settings_file,
 )
 from super_node.ledger.arguments import member_name
-from super_node.ledger.money.plan_commands import is_news
-from super_node.ledger.money.plans import PlanFile
 from super_node.ledger.settings import PERIOD, TIMEZONE, SettingsFile
 from super_node.ledger.settings_commands import version_of
 from super_node.machine.machine import Machine
 from super_node.operations.settings import differing_file
-from super_node.pay.plan import file_of
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.worker.parts import Parts
-from super_node.runtime.rules import Rules
-from super_node.settings import ConfigError, Settings
+from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
 
@@ -58,19 +45,9 @@ class ConfigFiles:
         self._machine = machine
         self._network = parts.network
         self._name = member_name(self._state.node_id)
-        self._payouts = settings.payouts
         self._is_restored = bool(parts.storage.identity.cluster_id)  # only a restore sets this id
-        # From rules version 12 on, a file also has the keys of fleet/cluster_keys.py. Version 11 lacks those.
-        self._file_of_rules_11 = settings_file(settings, parts.storage.identity.identity)
-        self._file = with_cluster_keys(self._file_of_rules_11, settings)
+        self._own_file = with_cluster_keys(settings_file(settings, parts.storage.identity.identity), settings)
         self._rng = parts.rng
-
-        # The pay plan that this node sends under rules version 10. A restored node sends none, because its
-        # config.yaml may be new, and would then remove the plan that the backup had.
-        self._own_plan: PlanFile | None = None
-        if not self._is_restored:
-            with suppress(ConfigError):  # cli/node.py logs the error
-                self._own_plan = file_of(settings.payouts)
 
         self._compare_at_ms = 0.0
         # By member, the keys in which its file differs from the majority of the files.
@@ -79,41 +56,26 @@ class ConfigFiles:
 
         # These are used only while this node is the leader.
         self._files: dict[str, SettingsFile] = {}  # by member: received, but not yet proposed
-        self._plans: dict[str, PlanFile] = {}  # used instead of `_files` under rules version 10
         # The inputs of take_commands() when it last had nothing to propose. It waits for them to change.
         self._idle_state: object = None
-
-    @property
-    def _own_file(self) -> SettingsFile:
-        return self._file if self._machine.rules >= Rules.CLUSTER_KEYS else self._file_of_rules_11
 
     def compare(self, now: float) -> None:
         """Send this node's file to the leader if the ledger's copy of the file is missing or outdated."""
         leader = self._state.leader_id
-        if now < self._compare_at_ms or self._machine.rules < Rules.BOOKS or leader is None:
+        if now < self._compare_at_ms or leader is None:
             return
         self._compare_at_ms = now + COMPARE_MS
 
-        missing = self._missing_file()
-        if missing is None:
-            self._warn(confirmed_differences(self._machine.ledger, self._machine.rules))
+        if self._is_stored():
+            self._warn(confirmed_differences(self._machine.ledger))
         elif leader != self._state.node_id:  # the leader adds its own file in take_commands()
-            self._network.send(leader, Configured(msgspec.json.encode(missing)))
+            self._network.send(leader, Configured(msgspec.json.encode(self._own_file)))
 
-    def _missing_file(self) -> SettingsFile | PlanFile | None:
-        """Return this node's file, or None if the ledger already has it."""
-        ledger = self._machine.ledger
-        if self._machine.rules < Rules.SHARED_SETTINGS:
-            if self._own_plan and is_news(ledger, self._name, self._own_plan):
-                return self._own_plan
-            return None
-
-        stored = ledger.settings.files.get(self._name)
-
+    def _is_stored(self) -> bool:
+        """Return whether the ledger has this node's file."""
+        stored = self._machine.ledger.settings.files.get(self._name)
         # The ledger's copy also has marks for the keys that the file once had. present() drops those marks.
-        if stored and replace(stored, values=present(stored.values)) == self._own_file:
-            return None
-        return self._own_file
+        return stored is not None and replace(stored, values=present(stored.values)) == self._own_file
 
     def _warn(self, differing: dict[str, list[str]]) -> None:
         """Log each new difference between a member's file and the majority of the files.
@@ -130,22 +92,17 @@ class ConfigFiles:
 
         Raises ProtocolViolation if the file cannot be decoded."""
         try:
-            file = msgspec.json.decode(message.file, type=dict)
-            if "identity" in file:  # a SettingsFile has this field, and a PlanFile does not
-                received = msgspec.convert(file, SettingsFile)
-                for value in (*received.values.values(), *received.cluster_values.values()):
-                    msgspec.json.decode(value)  # only to validate it
-                self._files[member_name(sender)] = received
-            else:
-                self._plans[member_name(sender)] = msgspec.convert(file, PlanFile)
+            file = msgspec.json.decode(message.file, type=SettingsFile)
+            for value in (*file.values.values(), *file.cluster_values.values()):
+                msgspec.json.decode(value)  # only to validate it
         except msgspec.MsgspecError as error:
             raise ProtocolViolation(f"its settings cannot be read: {error}") from None
+        self._files[member_name(sender)] = file
         self._idle_state = None
 
     def begin_leadership(self) -> None:
         """Forget the files received in an earlier term, because their members may have restarted since."""
         self._files = {}
-        self._plans = {}
         self._idle_state = None
 
     def take_commands(self, at_ms: int) -> list[Arguments]:
@@ -153,18 +110,11 @@ class ConfigFiles:
 
         The ledger may reject a command. So the next call does not assume success, but compares again."""
         ledger = self._machine.ledger
-        rules = self._machine.rules
-        state = rules, version_of(ledger), ledger.periods.number_at(at_ms), self._state.configuration
-        if rules < Rules.PERIODS or state == self._idle_state:
+        state = version_of(ledger), ledger.periods.number_at(at_ms), self._state.configuration
+        if state == self._idle_state or self.awaits_calendar():
             return []
 
-        if rules < Rules.SHARED_SETTINGS:
-            commands = self._commands_of_rules_10(at_ms)
-        elif self.awaits_calendar():
-            return []
-        else:
-            commands = self._commands(at_ms)
-
+        commands = self._commands(at_ms)
         self._idle_state = None if commands else state
         return commands
 
@@ -181,7 +131,7 @@ class ConfigFiles:
         commands = [periods] if periods else []
         if update:
             commands.append([b"~SETTINGS", msgspec.json.encode(update)])
-        if self._machine.rules >= Rules.SUCCESSORS and not ledger.lineage.secret:
+        if not ledger.lineage.secret:
             # This must precede ~PERIODS, because the ledger recognizes a new cluster by its lack of periods.
             commands.insert(0, [b"~LINEAGE", self._new_secret()])
         return commands
@@ -191,7 +141,7 @@ class ConfigFiles:
 
         `_rng` alone would not be safe: some of its other outputs are public, and could let somebody predict
         this one. So the data directory's random id is hashed in too."""
-        random = self._rng.randbytes(32) + self._file.identity.encode()
+        random = self._rng.randbytes(32) + self._own_file.identity.encode()
         return hashlib.sha256(random).hexdigest().encode()
 
     def awaits_calendar(self) -> bool:
@@ -200,7 +150,7 @@ class ConfigFiles:
         A period's name, such as 2026-03 or 2026-W10, depends on the calendar, and is permanent once it is in
         use. So the leader waits until a majority agrees on the calendar, or until it has the files of all
         connected members."""
-        if self._machine.ledger.periods.in_order or self._machine.rules < Rules.SHARED_SETTINGS:
+        if self._machine.ledger.periods.in_order:
             return False
 
         peers = self._state.configuration.peers(self._state.node_id)
@@ -213,17 +163,3 @@ class ConfigFiles:
         return any(
             self._network.newest_rules(peer) and member_name(peer) not in self._files for peer in peers
         )
-
-    def _commands_of_rules_10(self, at_ms: int) -> list[Arguments]:
-        """Return the commands to propose while the ledger has no shared settings."""
-        ledger = self._machine.ledger
-        # A restored cluster keeps the calendar of its backup, whatever its config.yaml says.
-        keeps_calendar = self._is_restored and ledger.periods.in_order
-        calendar = calendar_of(ledger, {}) if keeps_calendar else self._payouts
-        periods = due_plan(ledger.periods, calendar, at_ms)
-        commands = [periods] if periods else []
-        for member, file in (self._plans | {self._name: self._own_plan}).items():
-            if self._machine.rules >= Rules.BOOKS and file and is_news(ledger, member, file):
-                commands.append([b"~PLAN", member.encode(), msgspec.json.encode(file)])
-        self._plans = {}
-        return commands

@@ -30,7 +30,6 @@ from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.request import NEVER
 from super_node.raft.worker.clock import TOLERANCE_MS
 from super_node.raft.worker.parts import Parts
-from super_node.runtime.rules import Rules
 
 # The most findings that the leader accepts from one node in one interval. on_findings() counts a resent
 # finding in addition to the stored one, so the limit must be at least twice the number of checks.
@@ -87,9 +86,6 @@ class HealthChecks:
 
         `now` is the monotonic time. `at_ms` is this node's estimate of *log time*, which is the leader's
         clock as stamped into log entries."""
-        if self._machine.rules < Rules.HEALTH_CHECKS:
-            return
-
         interval = self._new_interval()
         if interval is not None:
             self._begin(interval, now, at_ms)
@@ -174,9 +170,13 @@ class HealthChecks:
         if interval is None or interval.number != own.number or state.node_id not in voters:
             return
 
-        # The seed is a random value from which all nodes derive when to probe. Older releases set none.
-        # Such a moment can fall into the end of this interval for a check of the next interval.
-        upcoming_checks = upcoming(ledger, interval) if interval.seed else {}
+        # All nodes derive from the seed when to probe. This node abstains in an interval that was opened
+        # under rules without a seed.
+        if not interval.seed:
+            return
+
+        # A moment can fall into the end of this interval for a check of the next interval.
+        upcoming_checks = upcoming(ledger, interval)
         if (checks or upcoming_checks) and self._tester is not None:
             length_ms = interval.policy.interval_ms
             passed_ms = min(round(now - own.opened_ms), length_ms)
@@ -192,7 +192,6 @@ class HealthChecks:
                     upcoming=upcoming_checks,
                     turn_every=interval.policy.turn_every,
                     phase=phase,
-                    rules=self._machine.rules,
                 )
             )
 

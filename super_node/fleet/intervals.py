@@ -4,9 +4,10 @@ These *system commands* mostly have names that begin with "~", which clients can
 each service has one *turn* to be scored. The *ledger* is the replicated state of the services, and the *rules
 version* is the version of the state machine's behavior that all members apply (runtime/rules.py).
 
-A new leader first proposes ~TERM, which records the reward policy and the members. The leader's ledger is up
-to date only once that entry is applied. From then on, only one entry with system commands is in flight at a
-time. A large interval is scored in several ~PIECE entries, and clients' commands can thus run between them.
+A new leader's first entry has ~RULES, if the version must rise, and ~TERM, which records the reward policy
+and the members. The leader's ledger is up to date only once that entry is applied. From then on, only one
+entry with system commands is in flight at a time. A large interval is scored in several ~PIECE entries, and
+clients' commands can thus run between them.
 
 If a former leader opened the current interval, the new leader keeps the interval open until it is due. The
 *findings*, which are the nodes' probe results (fleet/health_checks.py), were sent to the former leader. So
@@ -41,7 +42,6 @@ from super_node.ledger.turns.interval_commands import FOUND, next_system_command
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import Server
 from super_node.raft.worker.parts import Parts
-from super_node.runtime.rules import Rules
 from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
@@ -75,7 +75,6 @@ class IntervalKeeper:
         self._machine = machine
         self._proposals = parts.router.proposals
         self._versions = parts.versions
-        self._pings = parts.pings
         self._health_checks = health_checks
         self._config_files = config_files
         self._ping = ping
@@ -93,7 +92,11 @@ class IntervalKeeper:
         self._proposed_members = b""  # the members that this leader has last proposed
 
     def begin_leadership(self, now: float, at_ms: int, more: Iterable[Arguments] = ()) -> None:
-        """Propose ~TERM and the commands in `more`. They precede every client's command in this term."""
+        """Propose ~RULES, ~TERM and `more`. They precede every client's command in this term.
+
+        This node may not have applied its log yet. ~RULES is harmless then, because it never lowers the
+        version."""
+        self._propose_rules()
         leader = b"%d" % self._state.node_id
         members = _members_json(self._state.configuration.servers)
         self._proposals.add_system([b"~TERM", leader, self._policy.encode(), members])
@@ -130,11 +133,7 @@ class IntervalKeeper:
             return
         self._pending_index = None
 
-        rules = self._versions.of_all_members()
-        if rules > self._machine.rules:
-            log.info("all members know version %d of the rules: putting it in force", rules)
-            self._proposals.add_system([b"~RULES", b"%d" % rules])
-            self._propose_budget(rules)
+        if self._propose_rules():
             self._flush(now, at_ms)
             return  # all other commands depend on the rules version, so they wait until it is applied
 
@@ -143,7 +142,7 @@ class IntervalKeeper:
         if proposed:
             self._proposals.add_system([b"~EXPIRE"])
 
-        proposed |= self._propose_budget(self._machine.rules)
+        proposed |= self._propose_budget()
         if self._members != self._proposed_members:
             self._proposals.add_system([b"~MEMBERS", self._members])
             self._proposed_members = self._members
@@ -182,9 +181,20 @@ class IntervalKeeper:
             return False
         return self._health_checks.awaits_findings(interval)
 
-    def _propose_budget(self, rules: int) -> bool:
+    def _propose_rules(self) -> bool:
+        """Propose the newest rules version that all members support, if it is new. Return True if so."""
+        rules = self._versions.of_all_members()
+        if rules <= self._machine.rules:
+            return False
+
+        log.info("activating version %d of the rules, unless the log has a newer version", rules)
+        self._proposals.add_system([b"~RULES", b"%d" % rules])
+        self._propose_budget()
+        return True
+
+    def _propose_budget(self) -> bool:
         """Propose this leader's maintenance limits if they differ from the ledger's. Return True if so."""
-        if rules < Rules.HEALTH_CHECKS or self._machine.ledger.terms.away_rules == self._away_rules:
+        if self._machine.ledger.terms.away_rules == self._away_rules:
             return False
         self._proposals.add_system([b"~BUDGET", msgspec.json.encode(self._away_rules)])
         return True
@@ -204,21 +214,15 @@ class IntervalKeeper:
     def _propose_interval(self, now: float, at_ms: int) -> None:
         """Propose the next step of an interval: ~OPEN, ~PIECE or ~CLOSE."""
         interval = self._machine.ledger.intervals.open
-        # The members are scored too. From this rules version on, a majority of the nodes' pings decides
-        # whether a member is up. Before it, the leader's pings alone decide.
-        by_majority = self._machine.rules >= Rules.HEALTH_CHECKS
-
-        # The leader counts as up, because it can commit this command only if it reaches a majority.
+        # The members are scored too. The leader counts as up, because it can commit this command only if it
+        # reaches a majority. The findings decide on the other members.
         members_up = {member_name(self._state.node_id)}
-        if not by_majority:
-            members_up |= {member_name(peer) for peer in self._pings.replied_since(self._opened_ms)}
-
         command = next_system_command(
             self._machine.ledger, at_ms, self._state.node_id, members_up, self._excused, self._policy
         )
         if command[0] != b"~PIECE":
             self._log_warnings(interval)
-        if command[0] == b"~CLOSE" and by_majority and interval is not None:
+        if command[0] == b"~CLOSE" and interval is not None:
             findings = self._health_checks.findings(interval, self._opened_ms)
             command += [FOUND, msgspec.msgpack.encode(findings)]
 
@@ -228,9 +232,8 @@ class IntervalKeeper:
             self._proposals.add_system(command)
 
     def _propose_open(self, command: list[bytes], now: float, at_ms: int) -> None:
-        if self._machine.rules >= Rules.CURL_PROBES:
-            seed = b"%032x" % self._rng.getrandbits(128)  # all nodes derive the moments of the probes from it
-            command.append(seed)
+        seed = b"%032x" % self._rng.getrandbits(128)  # all nodes derive the moments of the probes from it
+        command.append(seed)
         for repeat in islice(due_repeats(self._machine.ledger.terms.windows.values(), at_ms), MAX_REPEATS):
             self._proposals.add_system(repeat)
         self._proposals.add_system(command)

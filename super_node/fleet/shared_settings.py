@@ -40,7 +40,6 @@ from super_node.ledger.settings_commands import Update, version_of
 from super_node.ledger.state import Ledger
 from super_node.pay.plan import file_of
 from super_node.pay.plan_keys import changed_plan, plan_file, plan_values, with_plan, without_plan
-from super_node.runtime.rules import Rules
 from super_node.settings import ConfigError, PayoutSettings, Settings
 from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, with_values
 
@@ -64,19 +63,13 @@ def present(values: Values) -> Values:
     return {key: value for key, value in values.items() if value != REMOVED}
 
 
-def confirmed_differences(ledger: Ledger, rules: int) -> dict[str, list[str]]:
+def confirmed_differences(ledger: Ledger) -> dict[str, list[str]]:
     """Return, by member, the keys for which its file does not have the agreed value.
 
     After an upgrade from 0.10.0, the ledger's copy of a file has only the pay plan, so all other keys would
     seem to differ. Therefore only the files that members have sent in full are compared, and the result is
-    empty until a majority has done so.
-
-    `rules` is the version of the state machine's rules in force. From Rules.CLUSTER_KEYS on, a full file can
-    be recognized by its `cluster_values` (fleet/cluster_keys.py). Before that, all files are compared."""
+    empty until a majority has done so. A full file has `cluster_values` (fleet/cluster_keys.py)."""
     members = ledger.followers.members
-    if rules < Rules.CLUSTER_KEYS:
-        return ledger.settings.differing(members)
-
     arrived = [member for member, file in ledger.settings.files.items() if file.cluster_values]
     if 2 * len(arrived) <= len(members):
         return {}

@@ -32,7 +32,6 @@ from super_node.operations.fleet.trial import ERROR, UNREACHABLE
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.request import NEVER, Request
 from super_node.raft.worker.parts import Parts
-from super_node.runtime.rules import Rules
 
 # A trial's time limit, which allows for the probe's usual timeout and the start of the probing process. It is
 # extended for a check that permits a slow response, for example with the option WITHIN.
@@ -113,7 +112,7 @@ class Trials:
         limit_s = LIMIT_S + max(within_s, longest_s - WAIT_S)
 
         ends_s = time.monotonic() + limit_s
-        trial = Trial(next(self._numbers), name, check, length_ms, ends_s, self._machine.rules)
+        trial = Trial(next(self._numbers), name, check, length_ms, ends_s)
         deadline_ms = now + 1000 * limit_s
         self._probes.append(_Probe(number, check, deliver, self._tester.probe_now(trial), deadline_ms))
         return deadline_ms
@@ -133,10 +132,6 @@ class Trials:
 
     def _send_request(self, peer: int, message: TrialRequest) -> TrialReply | None:
         """Send a request to a peer, and return None. If that fails, return a reply that has the reason."""
-        if not self._network.connected(peer):
-            return _SILENT
-        if self._network.newest_rules(peer) < Rules.SHARED_TRIALS:
-            return TrialReply(0, ERROR, "this node runs an older release: upgrade it")
         return None if self._network.send(peer, message) else _SILENT
 
     def receive(self, sender: int, message: TrialRequest | TrialReply, now: float) -> None:

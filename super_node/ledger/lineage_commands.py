@@ -14,11 +14,10 @@ from super_node.ledger.handlers import handler
 from super_node.ledger.lineage import StoredHistory, Successor
 from super_node.ledger.money import own_ids
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 _ID_BYTES = 64
 
-_lineage = partial(handler, kind=WRITE, rules=Rules.SUCCESSORS)
+_lineage = partial(handler, kind=WRITE)
 
 
 def _parse_successor_id(raw: bytes) -> str:
@@ -48,7 +47,6 @@ def supersede(ledger: Ledger, context: Context, successor: SuccessorJson) -> Rep
 @_lineage(
     "~STORED history_json",
     group="internal",
-    rules=Rules.LATER_HISTORY,
     help="A node has read how far MongoDB has this cluster's history",
 )
 def compare_history(ledger: Ledger, context: Context, history: HistoryJson) -> Reply:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Annotated
 
 from super_node.commands import OK, READ, WRITE, RefusedError, Reply
@@ -15,14 +14,11 @@ from super_node.ledger.notification.addressed import notify_staff
 from super_node.ledger.notification.notice_kinds import StaffNews
 from super_node.ledger.sites import parse_site, set_site
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 _FIX = "run `invite-node` on a machine of the cluster for a new token"
 EXPIRED = f"the token has expired: {_FIX}"
 _USED = f"ERR the token was already used: {_FIX}"
 _UNKNOWN = f"ERR the token is unknown to this cluster, or expired long ago: {_FIX}"
-
-_command = partial(handler, rules=Rules.NODE_INVITATIONS)
 
 
 def _parse_validity(raw: bytes) -> int:
@@ -33,7 +29,7 @@ ValidSeconds = Annotated[int, _parse_validity]
 ReplacedNode = Annotated[int, arguments.integer_named("replaces", low=0)]
 
 
-@_command(
+@handler(
     "NODE INVITE hash seconds replaces",
     WRITE,
     admin=True,
@@ -63,14 +59,14 @@ def invite(
     return OK
 
 
-@_command(
+@handler(
     "~NODEINVITATION hash claim", READ, as_json=True, group="internal", help="Returns a valid invitation"
 )
 def read(ledger: Ledger, context: Context, token_hash: SecretHash, claim: SecretHash) -> NodeInvitation:
     return _require_invitation(ledger, context, token_hash, claim)
 
 
-@_command(
+@handler(
     "~NODEJOIN hash claim site highest_id",
     WRITE,
     group="internal",

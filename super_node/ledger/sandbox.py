@@ -20,7 +20,6 @@ from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 _WITH_ID = (b"FLEET CORRECT", b"FLEET EXCUSE", b"FLEET WITHDRAW", b"FLEET REVERT")
 ALLOWED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET", *_WITH_ID)
@@ -113,7 +112,7 @@ class Sandbox:
         description = lookup(command)
         if isinstance(description, Error) or description.name not in ALLOWED:
             raise RefusedError(f"ERR a preview takes {', '.join(name.decode() for name in ALLOWED)}")
-        if (Rules.UNDONE_CHANGES if is_undo(command) else description.rules) > context.rules:
+        if description.rules > context.rules:
             raise RefusedError("ERR the cluster does not know a command yet: upgrade all nodes")
 
         record_id = arguments.lookup_key(command[2])

@@ -27,11 +27,10 @@ from super_node.ledger.settings import (
 )
 from super_node.ledger.settings_replies import DifferingFile, FormerUrlUse, SettingRow, SettingsReply
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 MAX_VALUE_BYTES = MAX_PLAN_BYTES
 
-_settings = partial(handler, group="cluster", rules=Rules.SHARED_SETTINGS, nested=False)
+_settings = partial(handler, group="cluster", nested=False)
 
 
 class Update(msgspec.Struct, frozen=True, kw_only=True):

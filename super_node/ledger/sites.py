@@ -18,12 +18,11 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import handler
 from super_node.ledger.site_replies import SiteNames
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 MAX_SITE_CHARACTERS = 40
 _LINE_BREAK_OR_DIRECTION = re.compile(r"[\u2028-\u202e\u2066-\u2069]")
 
-_node = partial(handler, group="cluster", rules=Rules.SITE_NAMES)
+_node = partial(handler, group="cluster")
 
 
 def parse_site(raw: bytes) -> str:

@@ -10,7 +10,7 @@ from typing import cast
 import msgspec
 
 from super_node.commands import MOST
-from super_node.ledger.money.bank_lines import BankAction, BankLine
+from super_node.ledger.money.bank_lines import BankLine
 from super_node.ledger.money.book_replies import (
     BalancesPage,
     BookedPayout,
@@ -28,9 +28,8 @@ from super_node.ledger.money.journal import ENTRIES_A_PAGE, JournalEntry, Paymen
 from super_node.ledger.money.payments import ResultPage
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.points.payout_replies import PayoutDescription
-from super_node.ledger_client.period import PeriodCommands
 from super_node.ledger_client.section import ClientSection, all_pages
-from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.rules import Rules
 
@@ -157,13 +156,6 @@ class MoneyCommands(ClientSection):
         """Record a bank's bookings for up to ENTRIES_A_PAGE payments. Return how many lines were new."""
         return self._ask(int, "MONEY", "BANK", msgspec.json.encode(lines).decode())
 
-    def reconcile(self, action: BankAction, reason: str, payment_ids: Sequence[str]) -> int:
-        """Record a bank's report without its booking, for rules 10. Return how many payments have changed."""
-        changed = 0
-        for batch in _batches(payment_ids):
-            changed += self._ask(int, "MONEY", "RECONCILE", action, reason, *batch)
-        return changed
-
     # --- Payouts
 
     def owed(self, name: str, plan: Plan, run: str) -> PayoutDescription:
@@ -176,16 +168,13 @@ class MoneyCommands(ClientSection):
 
     def finish_booking(self, progress: Progress = quiet) -> None:
         """Have the ledger book what it has begun, which is faster than waiting for the leader."""
-        with suppress(OldRulesError, NoPermissionError):
+        with suppress(NoPermissionError):
             while self.book():
                 progress("booking", 0, 0)
 
     def payout(self, name: str) -> BookedPayout | None:
-        """Return what the books have of a complete payout; None if they have nothing, or do not exist yet."""
-        try:
-            return self._json(cast("type[BookedPayout]", BookedPayout | None), "MONEY", "PAYOUT", name)
-        except OldRulesError:
-            return None
+        """Return what the books have of a complete payout; None if they have nothing."""
+        return self._json(cast("type[BookedPayout]", BookedPayout | None), "MONEY", "PAYOUT", name)
 
     def page(self, name: str, number: int, *, corrections: bool = False) -> ResultPage:
         """Return a page of a payout's result. The payments are on the last pages."""
@@ -193,11 +182,8 @@ class MoneyCommands(ClientSection):
         return self._json(ResultPage, "MONEY", "PAGE", name, number, *options)
 
     def recorded_page(self, payout: PayoutDescription, number: int) -> ResultPage:
-        """Return a page of a payout's result with all that was recorded, from a node of any release."""
-        try:
-            return self.page(payout.name, number, corrections=payout.rules >= Rules.DRAFT_PERIODS)
-        except OldRulesError:  # the node is not upgraded yet
-            return PeriodCommands(self._cluster).page(payout.name, number)
+        """Return a page of a payout's result with all that was recorded."""
+        return self.page(payout.name, number, corrections=payout.rules >= Rules.DRAFT_PERIODS)
 
     def approve(self, name: str, fingerprint: str) -> None:
         """Approve the amounts and accounts of a payout. fingerprint: of what the user has reviewed."""
@@ -264,12 +250,9 @@ class MoneyCommands(ClientSection):
     def all_doubts(self, payout: str | None = None) -> list[OwnersInDoubt]:
         """Return what a restore could not establish, as of this complete payout or else the next payout."""
         entries: list[JournalEntry] = []
-        try:
-            for page in all_pages("MONEY DOUBTS", partial(self.doubts, payout=payout)):
-                for transaction in page.transactions:
-                    entries += transaction.entries
-        except OldRulesError:
-            return []
+        for page in all_pages("MONEY DOUBTS", partial(self.doubts, payout=payout)):
+            for transaction in page.transactions:
+                entries += transaction.entries
         return doubts_by_kind(entries)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import builtins
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 
 import msgspec
 
@@ -15,7 +14,6 @@ from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client.section import ClientSection, all_pages
-from super_node.runtime.asking import OldRulesError
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -34,23 +32,19 @@ class PeriodCommands(ClientSection):
         """Return all periods that have begun, newest first."""
         page = self.list()
         periods = page.copy()
-        with suppress(OldRulesError):  # a node of 0.9.0 has only the first page
-            while len(page) == MAX_LISTED:
-                page = self.before(page[-1].name)
-                periods += page
+        while len(page) == MAX_LISTED:
+            page = self.before(page[-1].name)
+            periods += page
         return periods
 
     def gaps(self) -> builtins.list[tuple[int, int]]:
-        """Return the latest spans in which no interval ran; none until all nodes are upgraded."""
-        try:
-            return self._json(GapsReply, "PERIOD", "GAPS").gaps
-        except OldRulesError:
-            return []
+        """Return the latest spans in which no interval ran."""
+        return self._json(GapsReply, "PERIOD", "GAPS").gaps
 
     def shares(
         self, period: str, cursor: int = 0, *, outages: bool = False, full: bool = False
     ) -> SharesPage:
-        """Return a page of a period's shares. full: with groups and excused time; it requires the books."""
+        """Return a page of a period's shares. full: with groups and excused time."""
         options = []
         if outages:
             options.append("OUTAGES")
@@ -107,10 +101,6 @@ class PeriodCommands(ClientSection):
     def commit(self, name: str, sha256: str, pages: int, totals: Sums) -> PayoutDescription:
         """Complete a payout whose pages are all recorded."""
         return self._ask(PayoutDescription, "PERIOD", "COMMIT", name, sha256, pages, _as_json(totals))
-
-    def page(self, name: str, number: int) -> ResultPage:
-        """Return a page of a payout's result with the fields of 0.9.0. See MoneyCommands.recorded_page."""
-        return self._json(ResultPage, "PERIOD", "PAGE", name, number)
 
 
 def _as_json(value: object) -> str:

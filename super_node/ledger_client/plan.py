@@ -7,7 +7,6 @@ import msgspec
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import PlanFile
 from super_node.ledger_client.section import ClientSection
-from super_node.runtime.asking import OldRulesError
 
 
 class PlanCommands(ClientSection):
@@ -18,9 +17,6 @@ class PlanCommands(ClientSection):
         condition = [] if changes is None else [changes]
         self._send("PLAN", "SET", period, msgspec.json.encode(file).decode(), *condition)
 
-    def show(self, period: str) -> PeriodPlan | None:
-        """Return a period's plan; None under the rules of 0.9.0, which have neither plans nor books."""
-        try:
-            return self._json(PeriodPlan, "PLAN", "SHOW", period)
-        except OldRulesError:
-            return None
+    def show(self, period: str) -> PeriodPlan:
+        """Return a period's plan."""
+        return self._json(PeriodPlan, "PLAN", "SHOW", period)

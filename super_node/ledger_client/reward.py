@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
@@ -11,7 +10,7 @@ import msgspec
 from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.points.payout_replies import ClaimBatch, PayoutDescription, WaitingClaim
 from super_node.ledger_client.section import ClientSection, CommandWords
-from super_node.runtime.asking import ClusterError, OldRulesError, fields
+from super_node.runtime.asking import ClusterError, fields
 
 if TYPE_CHECKING:
     from super_node.ledger.enrollment.followers import PastOutcome
@@ -106,10 +105,9 @@ class RewardCommands(ClientSection):
         """Return all payouts, newest first."""
         page = self.payouts()
         payouts = list(page)
-        with suppress(OldRulesError):  # a node of 0.9.0 has only the first page
-            while len(page) == MAX_LISTED:
-                page = self.before(page[-1].name)
-                payouts += page
+        while len(page) == MAX_LISTED:
+            page = self.before(page[-1].name)
+            payouts += page
         return payouts
 
     def find_payout(self, name: str) -> PayoutDescription | None:

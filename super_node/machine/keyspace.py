@@ -37,7 +37,6 @@ from super_node.machine.arguments import (
     scan_options,
 )
 from super_node.machine.strings import KeyValue
-from super_node.runtime.rules import Rules
 
 _MAX_CURSOR = 2**64 - 1  # has 20 digits
 # Up to this many keys, FLUSHALL marks the existing keys as changed, one by one. With more keys, it marks
@@ -61,7 +60,6 @@ _server = partial(command, on=KeyValue, group="server")
     WRITE,
     arity=(2, ANY),
     keys=ALL,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Deletes keys, as DEL does",
 )
 @_generic(
@@ -102,7 +100,6 @@ def pexpire(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=(3, ANY),
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's expiry as a Unix time",
 )
 def expireat(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -114,7 +111,6 @@ def expireat(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=(3, ANY),
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's expiry as a Unix time in ms",
 )
 def pexpireat(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -147,7 +143,6 @@ def persist(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=3,
     keys=TWO,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Renames a key and keeps its expiry",
 )
 def rename(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -165,7 +160,6 @@ def rename(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=3,
     keys=TWO,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Renames a key if the new name is unused",
 )
 def renamenx(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -184,7 +178,6 @@ def renamenx(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=(3, ANY),
     keys=TWO,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Copies a value and its expiry to another key",
 )
 def copy(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -210,7 +203,6 @@ def copy(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=(1, ANY),
     admin=True,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Deletes all keys, as FLUSHALL does",
 )
 @_server(
@@ -245,7 +237,6 @@ def flushall(kv: KeyValue, arguments: Arguments) -> Reply:
     READ,
     arity=(2, ANY),
     keys=ALL,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Counts the keys that exist, as EXISTS does",
 )
 @_generic("EXISTS key [key ...]", READ, arity=(2, ANY), keys=ALL, help="Counts the keys that exist")
@@ -278,7 +269,6 @@ def pttl(kv: KeyValue, arguments: Arguments) -> Reply:
     READ,
     arity=2,
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a key's expiry as a Unix time",
 )
 def expiretime(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -291,7 +281,6 @@ def expiretime(kv: KeyValue, arguments: Arguments) -> Reply:
     READ,
     arity=2,
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a key's expiry as a Unix time in ms",
 )
 def pexpiretime(kv: KeyValue, arguments: Arguments) -> Reply:

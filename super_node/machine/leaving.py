@@ -27,7 +27,6 @@ from super_node.ledger.money.payment_states import OPEN_STATES
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.state import Context, Ledger
 from super_node.machine.logins import Directory, revoke
-from super_node.runtime.rules import Rules
 
 # The data that remains after an erasure.
 KEPT = (
@@ -42,7 +41,7 @@ KEPT = (
 
 # These commands are not allowed in MULTI (`nested`). They need every node to support Rules.ERASURE, a version
 # of the state machine's behavior (runtime/rules.py).
-_owner = partial(handler, group="fleet", admin=True, nested=False, rules=Rules.ERASURE)
+_owner = partial(handler, group="fleet", admin=True, nested=False)
 
 
 def _unsettled(ledger: Ledger, context: Context, owner: str) -> Unsettled:

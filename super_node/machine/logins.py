@@ -275,7 +275,7 @@ LinkSeconds = Annotated[int, WithLedger(_parse_link_seconds)]
 
 # No command here is allowed in MULTI (`nested`). `granted_with` names another command whose permission also
 # grants this command.
-_command = partial(handler, on=Directory, nested=False, rules=Rules.LOGINS)
+_command = partial(handler, on=Directory, nested=False)
 _admin = partial(_command, group="fleet", admin=True, granted_with="acl|setuser")
 _internal = partial(_command, group="internal")
 
@@ -571,7 +571,6 @@ def mailed_link(
     "NOTICE INVITE user hash email",
     WRITE,
     group="followers",
-    rules=Rules.LONG_INVITATIONS,
     granted_with="notice|link",
     help="Registers a link as NOTICE LINK does, but for an invitation, which lasts a week",
 )

@@ -81,7 +81,7 @@ from super_node.machine.strings import MAX_VALUE_BYTES, KeyValue
 from super_node.machine.transactions import decode_transaction
 from super_node.machine.users import CHANGED, UserTable
 from super_node.raft.application import ReplicatedMachine
-from super_node.runtime.rules import OtherReleaseError, Rules
+from super_node.runtime.rules import OLDEST_RUNNING, OtherReleaseError, Rules
 from super_node.security.rights import mark_of
 
 # A command's function, its minimum arity, its maximum arity, and whether it writes.
@@ -121,6 +121,7 @@ class Machine(ReplicatedMachine):
 
     def __init__(self, cluster_name: str) -> None:
         super().__init__()
+        self.oldest_rules = OLDEST_RUNNING
         self.cluster_name = cluster_name
         self.kv = KeyValue()
         self.ledger = Ledger()
@@ -460,9 +461,7 @@ def once(machine: Machine, arguments: Arguments) -> Reply:
     return reply
 
 
-_scripting = partial(
-    command, on=Machine, arity=(3, ANY), calls=script_table.calls, group="scripting", rules=Rules.SCRIPTS
-)
+_scripting = partial(command, on=Machine, arity=(3, ANY), calls=script_table.calls, group="scripting")
 
 
 @_scripting("EVAL script numkeys [key ...] [arg ...]", WRITE, help="Runs a supported script")
@@ -496,7 +495,6 @@ def execute(machine: Machine, arguments: Arguments) -> Reply:
     "~AS",
     WRITE,
     arity=(4, ANY),
-    rules=Rules.CLUSTER_USERS,
     help="Carries out a command of one of the cluster's users",
 )
 def as_user(machine: Machine, arguments: Arguments) -> Reply:
@@ -512,7 +510,7 @@ def as_user(machine: Machine, arguments: Arguments) -> Reply:
     return machine.run_inside([arguments[3:]], forwarded=True)[0]
 
 
-@_internal("~BY user role", WRITE, arity=(4, ANY), rules=Rules.OWNERS, help="Carries out a user's command")
+@_internal("~BY user role", WRITE, arity=(4, ANY), help="Carries out a user's command")
 def by_user(machine: Machine, arguments: Arguments) -> Reply:
     """Execute `~BY user role COMMAND ...`, which names the command's user for the ledger.
 
@@ -520,7 +518,7 @@ def by_user(machine: Machine, arguments: Arguments) -> Reply:
     return machine.run_as(arguments, logged=True)
 
 
-@_internal("~FOR user role", READ, arity=(4, ANY), rules=Rules.OWNERS, help="Answers a user's read")
+@_internal("~FOR user role", READ, arity=(4, ANY), help="Answers a user's read")
 def for_user(machine: Machine, arguments: Arguments) -> Reply:
     return machine.run_as(arguments, logged=False)
 

@@ -26,14 +26,12 @@ from super_node.ledger.handlers import handler
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.state import Context
 from super_node.machine.logins import Directory, check_login, restore_user, set_login
-from super_node.runtime.rules import Rules
 
 # The decorator for this module's commands. commands.py explains its options.
 _proposal_command = partial(
     handler,
     on=Directory,
     nested=False,  # not allowed inside MULTI or another command
-    rules=Rules.TWO_PEOPLE,  # the version of the state machine's behavior that added these commands
     group="fleet",
     admin=True,
     granted_with="money|approve",  # an ACL rule that permits MONEY APPROVE also permits these commands

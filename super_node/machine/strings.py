@@ -37,7 +37,6 @@ from super_node.commands import (
 )
 from super_node.machine.arguments import SetOptions, expiry_ms, getex_options, set_options
 from super_node.machine.keys import ExpiryTimes, KeyIndex, KeyVersions
-from super_node.runtime.rules import Rules
 
 # The limit for a value that APPEND builds, for the reply of MGET, and for the bytes that one log entry
 # copies. The value of SET is bounded by the setting limits.max_request_bytes instead.
@@ -288,7 +287,6 @@ def _set_with(kv: KeyValue, key: bytes, value: bytes, options: SetOptions) -> Re
     WRITE,
     arity=4,
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value with an expiry in seconds",
 )
 def setex(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -304,7 +302,6 @@ def setex(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=4,
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value with an expiry in milliseconds",
 )
 def psetex(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -320,7 +317,6 @@ def psetex(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=3,
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key's value and returns the previous value",
 )
 def getset(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -336,7 +332,6 @@ def getset(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=(2, ANY),
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Deletes a key, optionally depending on its value",
 )
 def delex(kv: KeyValue, arguments: Arguments) -> Reply:
@@ -406,7 +401,6 @@ def mset(kv: KeyValue, arguments: Arguments) -> Reply:
     WRITE,
     arity=3,
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Sets a key if it does not exist",
 )
 @_string(
@@ -500,7 +494,6 @@ def strlen(kv: KeyValue, arguments: Arguments) -> Reply:
     READ,
     arity=4,
     keys=ONE,
-    rules=Rules.MORE_KEY_COMMANDS,
     help="Returns a substring of a value",
 )
 def getrange(kv: KeyValue, arguments: Arguments) -> Reply:

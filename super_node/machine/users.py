@@ -15,7 +15,6 @@ from functools import partial
 from typing import Any
 
 from super_node.commands import ANY, OK, WRITE, Arguments, Error, RefusedError, Reply, command
-from super_node.runtime.rules import Rules
 from super_node.security.rights import NAME, Rights, rights_of
 
 MAX_USERS = 1_000_000
@@ -102,7 +101,6 @@ _acl = partial(
     group="server",
     admin=True,
     nested=False,  # not allowed inside MULTI or another command
-    rules=Rules.CLUSTER_USERS,  # not ACL rules: the version of the state machine that added these commands
 )
 
 

@@ -16,7 +16,7 @@ from super_node.notify.addresses import Addresses
 from super_node.notify.marks import Marks
 from super_node.notify.service import NotifierService
 from super_node.operations.notifications import Answer, Ask, LogLine, NodeView, Poll
-from super_node.runtime.asking import ClusterError, OldRulesError
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.sockets import end_with_parent, give_way
 from super_node.runtime.threads import run_program
 
@@ -38,7 +38,7 @@ class _Parent:
     def ask(self, *command: str) -> Any:
         answer = self.request(Ask(command), Answer)
         if answer.error is not None:
-            raise (OldRulesError if answer.is_old_rules else ClusterError)(answer.error)
+            raise ClusterError(answer.error)
         return answer.reply
 
     def log(self, line: str) -> None:

@@ -1,8 +1,8 @@
 """Decides whose an id in a bank's reply is: of the books, of a payout that they lack, or of another cluster.
 
 The bank can have other ids for a payout than the books: see ledger/money/own_ids.py for the two kinds. A
-restore from before the switch books a payout with plain ids, although its file had own ids. A command line
-before 0.12.0 writes plain ids into every file.
+restore from before the switch books a payout with plain ids, although its file had own ids. A file that a
+command line before 0.12.0 has written has plain ids in any case.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from super_node.ledger.money.journal import HASH_DIGITS, ID_LENGTH, MAX_EXPORTS,
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.pay import sepa
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 
 _LONGEST_WHOLE_NAME = ID_LENGTH - HASH_DIGITS - 3  # a longer start of an id may have been cut
 
@@ -31,10 +31,10 @@ class BankIds:
 
     @cached_property
     def scheme(self) -> IdScheme:
-        """The cluster's scheme; plain ids if the cluster is not upgraded yet, or the user may not read it."""
+        """The cluster's scheme; plain ids if the user may not read it."""
         try:
             return self._client.money.ids()
-        except (NoPermissionError, OldRulesError):
+        except NoPermissionError:
             return IdScheme(seed="", is_own=False, set_at=0)
 
     def books_of(self, payout: str) -> BookedPayout | None:

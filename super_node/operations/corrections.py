@@ -28,7 +28,7 @@ from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.previews import CommandsByService, Previewer
-from super_node.runtime.asking import Asker, BatchAsker, ClusterError, OldRulesError
+from super_node.runtime.asking import Asker, BatchAsker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import abridged, period_label
@@ -90,7 +90,7 @@ def span_of(cluster: Asker, correction: CorrectionRequest) -> tuple[int, int]:
 
 
 class Outlook(NamedTuple):
-    """Who gains and loses by a change, and warnings. previews: None if the node cannot compute them.
+    """Who gains and loses by a change, and warnings. previews: None if none was requested.
 
     excused_ms: by service, the downtime that the change excuses in the periods that have a plan."""
 
@@ -110,10 +110,7 @@ def preview_commands(
     change paid periods."""
     previewer = Previewer(cluster, progress)
     previewer.use_roster(roster)
-    try:
-        change = previewer.run(commands, previewer.overlapping(*span) if span else previewer.unpaid())
-    except OldRulesError:
-        return Outlook(None, ["the amounts cannot be previewed until all nodes are upgraded"])
+    change = previewer.run(commands, previewer.overlapping(*span) if span else previewer.unpaid())
 
     previews = with_expected(previewer, change, roster) + later_periods(previewer, roster, change)
     return Outlook(

@@ -54,12 +54,15 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
 class ClusterFacts(msgspec.Struct, frozen=True, kw_only=True):
     """What is known about the cluster. `no_leader` is a reason; the other fields are as in NodeStatus.
 
-    cut_off: running nodes, each with the ids of the running nodes that cannot reach it."""
+    cut_off: running nodes, each with the ids of the running nodes that cannot reach it.
+    is_paused: the nodes in `outdated` keep the upgraded nodes from having a leader."""
 
     nodes: Sequence[NodeFacts]
     cut_off: Sequence[tuple[Member, Sequence[int]]] = ()
     no_leader: str | None
     missing_founders: Sequence[int] = ()
+    outdated: Sequence[int] = ()
+    is_paused: bool = False
     rules: int
     database_state: str
     database_lag: int
@@ -74,7 +77,8 @@ class ClusterFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 def diagnose(cluster: ClusterFacts, now_s: float) -> list[Problem]:
     """Return the problems that follow from the facts."""
-    found = list(_availability(cluster))
+    # During a pause, the upgraded nodes and the others only appear to be unreachable to each other.
+    found = [_pause(cluster)] if cluster.is_paused else list(_availability(cluster))
     for node in cluster.nodes:
         found += _resources(node, node_label(cluster.sites, node.id), now_s)
     found += _differences(cluster)
@@ -144,6 +148,25 @@ def expiring_certificates(settings: Settings, now_s: float) -> list[Problem]:
     ]
 
 
+def _pause(cluster: ClusterFacts) -> Problem:
+    older = node_labels(cluster.sites, cluster.outdated)
+    fix = f"Upgrade {older}, and start the nodes that are down: see docs/operating/upgrade.md"
+    if cluster.no_leader is None:
+        return Problem(
+            code=Code.UPGRADE_PENDING,
+            text="The upgrade is incomplete",
+            detail="the older nodes still run the cluster. An upgraded node is paused until a majority of "
+            "the nodes is upgraded",
+            fix=fix,
+        )
+    return Problem(
+        code=Code.NO_LEADER,
+        text="The cluster is paused for an upgrade",
+        detail="it resumes once a majority of the nodes is upgraded and running",
+        fix=fix,
+    )
+
+
 def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
     sites = cluster.sites
     if cluster.no_leader is not None and any(node.denies_login for node in cluster.nodes):
@@ -171,7 +194,7 @@ def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
         )
     rejections = []
     for node in cluster.nodes:
-        if node.unreachable:
+        if node.unreachable and node.id not in cluster.outdated:
             yield Problem(
                 code=Code.NODE_UNREACHABLE,
                 subject=str(node.id),
@@ -181,7 +204,7 @@ def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
             )
         if node.refusal:
             rejections.append(rejected(sites, node.id, node.refusal))
-        elif node.newest_rules is not None and node.newest_rules < cluster.rules:
+        elif node.id in cluster.outdated:
             why = "rejected by the other nodes, because its release is too old for their rules: upgrade it"
             rejections.append(rejected(sites, node.id, why, "Install the release that the other nodes run"))
     if rejections:  # they explain the broken links
@@ -276,7 +299,7 @@ def _differences(cluster: ClusterFacts) -> Iterator[Problem]:
     known = {node.id: node.newest_rules for node in cluster.nodes if node.newest_rules is not None}
     newest = max(known.values(), default=cluster.rules)
     older = [node for node, rules in known.items() if rules < newest]
-    if older and newest > cluster.rules:
+    if older and newest > cluster.rules and not cluster.is_paused:
         yield Problem(
             code=Code.UPGRADE_PENDING,
             text="The upgrade is incomplete",

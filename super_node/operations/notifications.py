@@ -57,7 +57,6 @@ class Answer(msgspec.Struct):
 
     reply: Any = None
     error: str | None = None
-    is_old_rules: bool = False
 
 
 class NodeView(msgspec.Struct):

@@ -16,7 +16,6 @@ from super_node.runtime.asking import (
     BatchAsker,
     ClusterError,
     NoPermissionError,
-    OldRulesError,
     fields,
 )
 from super_node.runtime.formatting import shown_address
@@ -80,7 +79,7 @@ def read_proposals(cluster: Asker) -> list[Proposal]:
     """Return the staff logins that wait for a second user; none for a user who may not decide them."""
     try:
         return LedgerClient(cluster).login.proposals().proposals
-    except (NoPermissionError, OldRulesError):
+    except NoPermissionError:
         return []
 
 

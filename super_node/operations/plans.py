@@ -22,7 +22,7 @@ from super_node.operations.previews import Previewer
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
-from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
 from super_node.settings import ConfigError, PayoutSettings, settings_from
@@ -151,10 +151,7 @@ def find_plan(cluster: Asker, typed: str | None) -> PeriodPlan:
         periods = client.period.all_periods()
         name = next((period.name for period in periods if period.state == PeriodState.RUNNING), name)
 
-    planned = client.plan.show(name)
-    if planned is None:
-        raise OldRulesError("the cluster keeps a plan only once all nodes are upgraded; `status` lists them")
-    return planned
+    return client.plan.show(name)
 
 
 class PlanUpdate(NamedTuple):

@@ -21,7 +21,7 @@ import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
-from super_node.ledger.money.bank_commands import MAX_HISTORY, counts_without_booking
+from super_node.ledger.money.bank_commands import MAX_HISTORY
 from super_node.ledger.money.bank_lines import BankAction, BankLine
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking, exact, hash_in
@@ -50,7 +50,7 @@ from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
 from super_node.pay.bank_replies import MAX_BYTES
 from super_node.pay.bank_reports import BankOutcome, BankReply, BankReport
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
 
@@ -139,12 +139,9 @@ def reconcile(
         return reconciliation
 
     pages = list(_pages(reconciliation.lines))
-    try:
-        for done, page in enumerate(pages, 1):
-            LedgerClient(cluster).money.bank(page)
-            progress("recording", done, len(pages))
-    except OldRulesError:
-        _record_before_rules_11(cluster, reconciliation.changes)
+    for done, page in enumerate(pages, 1):
+        LedgerClient(cluster).money.bank(page)
+        progress("recording", done, len(pages))
     return reconciliation
 
 
@@ -168,15 +165,6 @@ def _pages(lines: Sequence[BankLine]) -> Iterator[list[BankLine]]:
             size += line_size
     if page:
         yield page
-
-
-def _record_before_rules_11(cluster: Asker, changes: Sequence[PaymentChange]) -> None:
-    """Record the changes in a cluster that still has the rules of 0.10.0, and so stores no bookings."""
-    batches: dict[tuple[JournalAction, str], list[str]] = defaultdict(list)
-    for change in changes:
-        batches[change.action, change.reason].append(change.id)
-    for (action, reason), payment_ids in batches.items():
-        LedgerClient(cluster).money.reconcile(BankAction(action), reason, payment_ids)
 
 
 def _order(report: BankReport) -> tuple[str, int]:
@@ -262,19 +250,16 @@ class _Preview:
             is_late = (
                 payment.state == PaymentState.PAID and late_rejection(payment_id, payment.events) is not None
             )
-            if is_late and (is_new or self._awaited is None or payment_id in self._awaited):
+            if is_late and (is_new or payment_id in self._awaited):
                 why = _why(_ListingCause.LATE, payment)
                 self._result.unmatched.append(Unmatched(report, f"payment {payment_id} {why}"))
             else:
                 self._result.known += 1
 
     @cached_property
-    def _awaited(self) -> set[str] | None:
-        """The ids of the rejected payments that have yet to come back; None under rules 11."""
-        try:
-            return {payment.id for payment in self._money.all_rejections()}
-        except OldRulesError:
-            return None
+    def _awaited(self) -> set[str]:
+        """The ids of the rejected payments that have yet to come back."""
+        return {payment.id for payment in self._money.all_rejections()}
 
     def _listed_since(self, payout: str) -> ListedBookings:
         """Return what was listed and settled since a payout."""
@@ -404,10 +389,6 @@ class _Preview:
             return f"already has {MAX_HISTORY} changes: settle it by hand"
         if _changes_nothing(payment, kind):
             return ""
-        if not payment.takes_bookings and not counts_without_booking(
-            event.action, payment.state, payment.events
-        ):
-            return f"is {payment.state}: read this file again when every node has release 0.11.0"
         if payment.may_be_repaid and (event.action != JournalAction.DEBIT or _lowers_owed(payment, kind)):
             return _why(_ListingCause.RESTORED, payment)
         if _lowers_owed(payment, kind) and self._matcher.is_deducted(payment):

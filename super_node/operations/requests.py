@@ -14,7 +14,7 @@ from super_node.ledger.measurement.check_spelling import url_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.undialable import address_problems
-from super_node.runtime.asking import Asker, ClusterError, OldRulesError
+from super_node.runtime.asking import Asker, ClusterError
 
 
 def read_requests(
@@ -27,10 +27,7 @@ def read_requests(
     limit: int | None = None,
 ) -> RequestListPage:
     """Return a page of at most `limit` matching requests, newest first."""
-    try:
-        page = LedgerClient(cluster).request.list(cursor, is_open=is_open, owner=owner, request_id=request_id)
-    except OldRulesError:  # nobody can have made a request yet
-        return RequestListPage(cursor=None, total=0, requests=[])
+    page = LedgerClient(cluster).request.list(cursor, is_open=is_open, owner=owner, request_id=request_id)
 
     if limit is None or len(page.requests) <= limit:
         return page
@@ -54,10 +51,7 @@ def open_requests(cluster: Asker, owner: str, kind: RequestKind, follower: str =
 
 def all_open_requests(cluster: Asker) -> list[ListedRequest]:
     """Return the undecided requests of all owners, newest first."""
-    try:
-        return LedgerClient(cluster).request.list_all(is_open=True)
-    except OldRulesError:  # nobody can have made a request yet
-        return []
+    return LedgerClient(cluster).request.list_all(is_open=True)
 
 
 def accept(cluster: Asker, request_id: str, reason: str, networks: Iterable[str]) -> None:

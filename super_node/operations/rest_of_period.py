@@ -24,11 +24,11 @@ from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.points.policy import Policy
 from super_node.ledger_client import LedgerClient
-from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.asking import NoPermissionError
 
 Fleet = Mapping[str, PayTerms]
 
-# A cluster in an upgrade may not return its policy. The forecast then adds time, but no points.
+# A user may lack the permission to read the policy. The forecast then adds time, but no points.
 _UNKNOWN_POLICY = Policy(
     interval_ms=60_000,
     reward=0,
@@ -115,7 +115,7 @@ def read_rest(
     at_ms = round(1000 * time.time())
     policy = _UNKNOWN_POLICY
     windows: Sequence[ListedWindow] = ()
-    with suppress(NoPermissionError, OldRulesError):
+    with suppress(NoPermissionError):
         now = client.period.preview([], [], [])
         at_ms = now.at
         policy = now.policy
@@ -124,7 +124,7 @@ def read_rest(
     if fleet is None:
         try:
             fleet = fleet_of(service for page in client.fleet.list_pages() for service in page.followers)
-        except (NoPermissionError, OldRulesError):
+        except NoPermissionError:
             fleet = _fleet_in(so_far)
     return RestOfPeriod(period, at_ms, policy, fleet, windows)
 

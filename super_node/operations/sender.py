@@ -76,9 +76,7 @@ def mail_problems(ledger: Ledger, settings: Settings, now_ms: int) -> list[Probl
     The ledger must be up to date: on a node that is behind, the lease appears to have ended."""
     is_embedded, lease = settings.notify.embedded, ledger.notices.lease
     has_recipients = bool(settings.notify.alerts or settings.notify.heartbeat_url)
-    # Before 0.11.0, stopping `notify` was all that it took to retire it.
-    was_stopped = lease is not None and lease.until < ledger.upgraded_at
-    is_expected = PLACE_MARK in ledger.notices.marks and not was_stopped
+    is_expected = PLACE_MARK in ledger.notices.marks
     if not (is_embedded or has_recipients or is_expected):
         return []
     if lease is None or now_ms >= lease.until + MISSING_AFTER_MS:

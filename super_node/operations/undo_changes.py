@@ -28,7 +28,7 @@ from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected
 from super_node.operations.service_history import ServiceHistory, TermChange, Value, histories_of, term_change
-from super_node.runtime.asking import Asker, BatchAsker, OldRulesError
+from super_node.runtime.asking import Asker, BatchAsker
 from super_node.runtime.formatting import listed
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
@@ -125,9 +125,6 @@ class UndoPlan:
     def preview(self, cluster: Asker, roster: Roster, progress: Progress = quiet) -> Outlook:
         """Return who gains and loses. The warnings name the periods in which a change stays."""
         outlook = preview_commands(cluster, roster, self.commands("preview", "preview"), None, progress)
-        if outlook.previews is None:
-            raise OldRulesError("Undo requires that all nodes are upgraded. Until then, correct the period")
-
         if self._paid_periods:
             periods = listed([period_label(name) for name in sorted(self._paid_periods)])
             fix = "a bonus or deduction can make up for it"

@@ -31,7 +31,7 @@ from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected
 from super_node.operations.service_history import SAME_ACT_MS, histories_of, term_change
 from super_node.operations.undo_changes import UndoPlan
-from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import short_duration
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
@@ -151,25 +151,15 @@ def find_correction(cluster: Asker, record_id: str, services: Collection[str] = 
     def selected(rows: list[FollowerCorrection]) -> list[FollowerCorrection]:
         return [row for row in rows if not services or row.follower in services]
 
-    rows = selected(_records(cluster, record_id))
+    rows = selected(list(LedgerClient(cluster).fleet.all_records(record_id)))
     if all(row.record.points for row in rows):
-        with suppress(OldRulesError, NoPermissionError):
+        with suppress(NoPermissionError):
             rows += selected(_adjustments(cluster, record_id))
     if not rows:
         raise NotFoundError(
             f"there is no excuse or correction {record_id!r}, or a payout already includes it"
         )
     return _combined(rows)
-
-
-def _records(cluster: Asker, record_id: str) -> list[FollowerCorrection]:
-    fleet = LedgerClient(cluster).fleet
-    with suppress(OldRulesError):
-        rows = list(fleet.all_records(record_id))
-        if all(row.final is not None for row in rows):
-            return rows
-    # Before rules 12, only the list of unpaid records tells which can be withdrawn.
-    return [row for row in fleet.all_corrections() if row.record.id == record_id]
 
 
 def _adjustments(cluster: Asker, record_id: str) -> list[FollowerCorrection]:

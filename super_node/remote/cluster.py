@@ -16,10 +16,11 @@ from typing import Any, TypeVar
 from super_node.remote.link import REPLY_TIMEOUT_S, Address, Link, LinkLost, client_address, error_text
 from super_node.remote.link import TryNextNode as TryNextNode
 from super_node.remote.nearest import nearest
-from super_node.remote.reports import NodeReport, open_if
-from super_node.runtime.asking import TRY_AGAIN, cluster_error
+from super_node.remote.reports import NodeReport, is_too_old, open_if
+from super_node.runtime.asking import TRY_AGAIN, UPGRADE_NEEDED, cluster_error, parse_info
 from super_node.runtime.asking import ClusterError as ClusterError
 from super_node.runtime.formatting import shown_address
+from super_node.runtime.rules import OLDEST_RELEASE
 from super_node.settings import Member, SecuritySettings, Settings
 
 ROUND_PAUSE_S = 0.2  # after every node has failed once
@@ -69,8 +70,8 @@ class ClusterClient:
     """Keeps a connection to one node, and moves on to the next node when a request fails there.
 
     `retry_s` and `wait_for_nodes` apply to each request; see try_nodes. `link` is an open connection to the
-    first node. A client belongs to one thread. Requests raise ConfigError if a file that `security` names
-    cannot be read.
+    first node. With `checks_release`, nodes that are too old for this release are skipped. A client belongs
+    to one thread. Requests raise ConfigError if a file that `security` names cannot be read.
     """
 
     def __init__(
@@ -81,11 +82,13 @@ class ClusterClient:
         *,
         wait_for_nodes: bool = False,
         link: Link | None = None,
+        checks_release: bool = False,
     ) -> None:
         self._nodes = deque(nodes)  # the current node comes first
         self.security = security
         self._retry_s, self._wait_for_nodes = retry_s, wait_for_nodes
         self._link = link
+        self._checks_release = checks_release
 
     def __enter__(self) -> ClusterClient:
         return self
@@ -102,9 +105,12 @@ class ClusterClient:
         """Call `request` with a connection to each node in turn, as try_nodes does."""
 
         def attempt(node: Address) -> _Result:
+            is_new = self._link is None
             if self._link is None:
                 self._link = Link(node, REPLY_TIMEOUT_S, self.security)
             try:
+                if is_new and self._checks_release and _is_too_old(self._link):
+                    raise TryNextNode(f"runs a release before {OLDEST_RELEASE}, so {UPGRADE_NEEDED}")
                 return request(self._link)
             except (LinkLost, TryNextNode):
                 self.close()
@@ -152,10 +158,18 @@ def _definite(reply: Any) -> Any:
     return reply
 
 
-def _has_leader(report: NodeReport) -> bool:
-    """A user without the permission for RAFT INFO cannot tell, and can use the node all the same."""
+def _is_too_old(link: Link) -> bool:
+    return is_too_old(parse_info(str(link.ask("RAFT", "INFO"))))
+
+
+def _is_usable(report: NodeReport) -> bool:
+    """Return whether the node has a leader, and a release that works with this release.
+
+    A user without the permission for RAFT INFO cannot tell, and can use the node all the same."""
     if (report.problem or "").startswith("NOPERM"):
         return True
+    if is_too_old(report.info):
+        return False
     return bool(report.number("leader_id")) and report.info.get("role") != "removed"
 
 
@@ -174,7 +188,7 @@ def connect(
     reverses that for bulk writes, which are slower if another node forwards them."""
     best, failures = nearest(
         settings.cluster.nodes,
-        partial(open_if, _has_leader, settings.security),
+        partial(open_if, _is_usable, settings.security),
         lambda each: _rank(each.report, settings.cluster.nodes, leader_first),
     )
     first = best and best.report.member
@@ -187,4 +201,5 @@ def connect(
         retry_s,
         wait_for_nodes=wait_for_nodes,
         link=best.link if best else None,
+        checks_release=best is None,  # older nodes have no majority once a current node has a leader
     )

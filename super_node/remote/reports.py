@@ -29,7 +29,7 @@ from super_node.remote.nearest import nearest
 from super_node.runtime.asking import parse_info
 from super_node.runtime.formatting import numbered
 from super_node.runtime.node_names import Sites, node_label
-from super_node.runtime.rules import FIRST
+from super_node.runtime.rules import FIRST, OLDEST_RUNNING
 from super_node.runtime.threads import DaemonThreads
 from super_node.settings import Member, SecuritySettings
 from super_node.settings.managed import ManagedMachine
@@ -55,6 +55,11 @@ def problems_in(info: dict[str, str]) -> list[Problem]:
         return []
 
 
+def is_too_old(info: dict[str, str]) -> bool:
+    """Return whether a node's RAFT INFO is that of a release which cannot work with this release."""
+    return "node_id" in info and (whole_number(info.get("newest_rules", "")) or FIRST) < OLDEST_RUNNING
+
+
 class NodeReport(msgspec.Struct, frozen=True):
     """One node's reply to RAFT INFO (`info`), or why there is none (`problem` in words, and `failure`)."""
 
@@ -74,7 +79,7 @@ class NodeReport(msgspec.Struct, frozen=True):
         return {number for number in listed if number is not None}
 
     def problems(self) -> list[Problem]:
-        """Return the node's own list. Releases before 0.11.0 have none."""
+        """Return the node's own list."""
         return problems_in(self.info)
 
     def sites(self) -> dict[int, str]:
@@ -131,6 +136,29 @@ class ClusterReport(msgspec.Struct, frozen=True):
         return sorted(missing)
 
     @property
+    def rules(self) -> int:
+        """The newest rules version that any node has activated."""
+        return max((each.number("rules") or FIRST for each in self.nodes), default=FIRST)
+
+    @property
+    def outdated(self) -> list[int]:
+        """The members whose release is too old for this release, or for the active rules."""
+        required = max(self.rules, OLDEST_RUNNING)
+        older = {node for report in self.nodes for node in report.ids("outdated")}
+        for report in self.nodes:
+            if report.info and report.newest_rules >= required:  # it may have been upgraded just now
+                older.discard(report.member.id)
+            elif report.info and self.lists(report):
+                older.add(report.member.id)
+        return sorted(older)
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether the upgraded nodes have no leader, while other members are too old to join them."""
+        outdated = self.outdated
+        return bool(outdated) and (self.leader is None or self.leader in outdated)
+
+    @property
     def leader_report(self) -> NodeReport | None:
         """The report of the leader, if it has a quorum."""
         return next((each for each in self.nodes if each.member.id == self.leader), None)
@@ -161,7 +189,7 @@ class ClusterReport(msgspec.Struct, frozen=True):
 
     @property
     def database_state(self) -> str:
-        """How the leader found MongoDB: see Projector. Releases before 0.3.0 say ok."""
+        """How the leader found MongoDB: see Projector."""
         return self.leader_info.get("database_state") or "ok"
 
 
@@ -320,7 +348,9 @@ def _cluster_facts(cluster: ClusterReport, *, managed: ManagedMachine | None) ->
         missing_founders=cluster.missing_founders,
         sites=cluster.sites,
         managed=managed,
-        rules=max((each.number("rules") or FIRST for each in cluster.nodes), default=FIRST),
+        outdated=cluster.outdated,
+        is_paused=cluster.is_paused,
+        rules=cluster.rules,
         database_state=cluster.database_state,
         database_lag=whole_number(info.get("database_lag", "")) or 0,
         unmeasured=info.get("unmeasured", ""),

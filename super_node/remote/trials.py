@@ -10,7 +10,6 @@ from super_node.ledger_client.follower import info_command
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE, TrialResult, as_trial_result
 from super_node.remote.link import Link, LinkLost, client_address, error_text
 from super_node.remote.reports import NodeReport, ask_cluster
-from super_node.runtime.asking import is_unknown_command
 from super_node.settings import SecuritySettings, Settings
 
 REPLY_TIMEOUT_S = 50.0  # a node replies within LIMIT_S of fleet/trials.py plus the longest WITHIN
@@ -50,7 +49,5 @@ def _ask(
     except LinkLost as lost:
         return seen(UNREACHABLE, str(lost))
     if (error := error_text(reply)) is not None:
-        return seen(
-            ERROR, "this node runs an older release: upgrade it" if is_unknown_command(error) else error
-        )
+        return seen(ERROR, error)
     return as_trial_result(report.member.id, report.member.id in voters, reply)

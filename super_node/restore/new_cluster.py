@@ -21,7 +21,7 @@ from super_node.ledger.enrollment.followers import MEMBER
 from super_node.ledger.lineage import Lineage
 from super_node.ledger.measurement import lockouts
 from super_node.ledger.state import Actor, Context, Ledger
-from super_node.machine.machine import Machine
+from super_node.machine.machine import Machine, activate_rules
 from super_node.machine.revocations import after_restore
 from super_node.raft.storage.errors import CorruptLogError, DiskFullError, StorageError
 from super_node.restore import directories
@@ -37,7 +37,7 @@ from super_node.restore.still_running import why_in_use
 from super_node.restore.survivor import ReplayedLog, written_index
 from super_node.restore.verification import LoadedFile
 from super_node.runtime.progress import Advance, Stage
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import OLDEST_RUNNING
 from super_node.settings import Settings
 
 
@@ -86,6 +86,11 @@ def restore(
         index = max(log.last_index if log else header.index, written_index(machine.ledger.outbox))
         refuse_outdated(Source(file, header, former_lineage, index, predecessor), settings, stage, advance)
 
+    # Not earlier: the payment ids that the recovery rebuilds depend on the lost cluster's rules.
+    if machine.rules < OLDEST_RUNNING:
+        machine.applied_index += 1
+        activate_rules(machine, OLDEST_RUNNING)
+
     backup_of = machine.cluster_name
     machine.cluster_name = settings.cluster.name
     configuration = directories.new_configuration(settings, predecessor)
@@ -98,7 +103,6 @@ def restore(
     addresses = len(machine.ledger.notices.addresses)
     push_tokens = tuple(sorted(machine.ledger.pushes.by_key.values()))
     locked_out = _lock_out(machine) if has_new_ca else ()
-    has_lockouts = bool(machine.ledger.lockouts)
 
     try:
         with directories.scratch_directory(data_dir) as scratch:
@@ -136,16 +140,14 @@ def restore(
         services=services,
         owners=owners,
         locked_out=locked_out,
-        excuses_locked_out=has_lockouts,
         left_out=left_out,
     )
 
 
 def _lock_out(machine: Machine) -> tuple[str, ...]:
-    """Return the services that a new CA may lock out, and excuse them if the backup's rules version can."""
+    """Return the services that a new CA may lock out, and excuse them."""
     names = lockouts.affected_services(machine.ledger)
-    if machine.rules >= Rules.LOCKOUTS:
-        machine.ledger.lockouts = dict.fromkeys(names, _now_ms(machine))
+    machine.ledger.lockouts = dict.fromkeys(names, _now_ms(machine))
     return tuple(names)
 
 

@@ -28,7 +28,7 @@ class Restored(msgspec.Struct, frozen=True):
     users, addresses: how many cluster users and FOLLOWER NOTIFY addresses the backup contains.
     push_tokens: the followers whose push token from the backup is valid.
     followers: with the nodes. services: without them.
-    locked_out: the services that a new CA may keep from reporting. excuses_locked_out: they are unmeasured.
+    locked_out: the services that a new CA may keep from reporting. They are unmeasured.
     log: what was read from a data directory; None for a file.
     left_out: what the entries had that were left out of that log.
     """
@@ -53,5 +53,4 @@ class Restored(msgspec.Struct, frozen=True):
     services: int = 0
     owners: int = 0
     locked_out: tuple[str, ...] = ()
-    excuses_locked_out: bool = False
     left_out: LeftOut = LeftOut()

@@ -23,7 +23,7 @@ from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.ledger.versioned import rules_needed
 from super_node.machine import snapshot
-from super_node.machine.machine import Machine, activate_rules
+from super_node.machine.machine import activate_rules
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
 from super_node.restore.from_lists.listed_payouts import ListChanges, MoneyPayoutList, add_payout_from_list
 from super_node.restore.from_lists.paid_lists import ListReference, PaidListError, read_paid_list
@@ -139,7 +139,7 @@ def roll_forward(
     new_transactions = ledger.books.journal[transactions_in_backup:]
     if later is not None or paid or new_transactions:
         machine.applied_index = index
-        _upgrade(machine, max(context.rules, snapshot.rules_needed(machine)), later, followers_in_backup)
+        activate_rules(machine, max(context.rules, snapshot.rules_needed(machine)))
 
     doubted: list[journal.JournalEntry] = []
     money_adjustments = 0
@@ -198,25 +198,6 @@ def _rules_for_replay(in_backup: int, later: LaterRows | None) -> int:
         needed.append(Rules.REOPENED_PAYMENTS)
     needed += [_RULES_OF_ACTION[entry.action] for entry in later.audit if entry.action in _RULES_OF_ACTION]
     return max(needed)
-
-
-def _upgrade(machine: Machine, rules: int, later: LaterRows | None, followers_in_backup: int) -> None:
-    """Activate the rules version of the restored state, as the upgrade of the lost cluster did."""
-    if machine.rules < Rules.NOTICE_DETAILS <= rules:
-        # A cluster that activates version 12 by itself has run 0.12.0, and keeps that release's titles.
-        if later is not None and _has_paid_under(later, Rules.NOTICE_DETAILS):
-            activate_rules(machine, Rules.NOTICE_DETAILS)
-        else:
-            rules = max(rules, Rules.WEBHOOK_TITLES)
-    activate_rules(machine, rules)
-
-    ledger = machine.ledger
-    ledger.followers_of_0_9 = min(ledger.followers_of_0_9, followers_in_backup)
-
-
-def _has_paid_under(later: LaterRows, rules: int) -> bool:
-    """Whether a later payout was made under this rules version. No other document records a version."""
-    return any(record.of_period and record.of_period.rules == rules for record in later.payouts)
 
 
 def _apply(

@@ -9,6 +9,7 @@ import msgspec
 
 # Errors that settle nothing: the command was not executed, or nobody knows. An idempotent one may be resent.
 TRY_AGAIN = ("CLUSTERDOWN", "BUSY", "INDETERMINATE")
+UPGRADE_NEEDED = "this needs the upgrade to finish: upgrade and start all nodes; `status` lists them"
 
 
 class ClusterError(Exception):
@@ -36,8 +37,7 @@ def is_unknown_command(error: str) -> bool:
 def cluster_error(error: str) -> ClusterError:
     """Return the exception for an error reply, which is `CODE text`, or only the text for ERR."""
     if is_unknown_command(error):
-        fix = "start and upgrade all nodes; `status` lists them"
-        return OldRulesError(f"the cluster still has the rules of an older release: {fix}")
+        return OldRulesError(UPGRADE_NEEDED)
     return (NoPermissionError if error.startswith("NOPERM") else ClusterError)(error)
 
 

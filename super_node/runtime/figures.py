@@ -57,7 +57,7 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     applied_index: int = 0
     certificate_expires: int = 0  # epoch s; 0: no certificate
     users_digest: str = ""  # of the users file; "" without one
-    newest_rules: int = 0  # that its release knows; 0 before release 0.11.0
+    newest_rules: int = 0  # that its release knows
     database_state: str = "ok"  # of its projector
     backup_at: int = 0  # epoch s of its newest automatic backup; 0: none
     problems: tuple[Problem, ...] = ()  # those that only this node can find

@@ -1,8 +1,11 @@
 """The versions of the state machine's rules, and the features that each version introduced.
 
-The version in force is recorded in the log, so every node applies every entry in the same way. A cluster
-starts with version 1. Once all members have announced that they support version n, the leader proposes
-`~RULES n`. Entries before that one keep their old meaning in every later release.
+The version in force is recorded in the log, so every node applies every entry in the same way. An empty log
+has version 1, and the entry `~RULES n` raises it. Entries before that one keep their old meaning in every
+later release. A leader proposes `~RULES n` once all members have announced that they support version n.
+
+No cluster runs below OLDEST_RUNNING, the version of the previous release. A node rejects older peers, and a
+new leader's first entry activates at least that version. The older versions remain only to read stored data.
 
 To change a rule, add a name below and compare `Context.rules` or `Machine.rules` with it. A version that has
 been released never gains a feature.
@@ -174,8 +177,12 @@ class Rules(IntEnum):
     FREE_OVERCLAIMS = 14  # a claim above the balance costs no penalty
     UNPAID_POINTS = 14  # REWARD CLAIM is refused while the pay plan pays for time
 
+    ALL_NOTICE_KINDS = 14  # a notice is kept whichever release has sent the last notices
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
+OLDEST_RUNNING = 13
+OLDEST_RELEASE = f"0.{OLDEST_RUNNING}.0"  # the oldest release whose nodes work with this release
 
 
 class OtherReleaseError(Exception):

@@ -187,7 +187,9 @@ def _checked_name(name: str) -> str:
     """Return the name that follows + or - in a rule, normalized. Raise ValueError if the name is unknown.
 
     The name is a command (`get`, `client|list`), a container of commands (`client`) or a category."""
-    if name in ONLY_IN_REDIS:
+    # A `granted_with` remains a permission after its command is gone, because stored rules name it.
+    permissions = {command.granted_with for command in COMMANDS.values() if command.granted_with}
+    if name in ONLY_IN_REDIS or name in permissions:
         return name
     if name == "select|0":  # 0 is the only database
         return "select"

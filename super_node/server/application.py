@@ -53,8 +53,7 @@ MESSAGE_TYPES = (Published, Delivered, FindingsReport, Configured, TrialRequest,
 # counts as this many commands. One ~PIECE entry, which scores a part of an interval, then uses up the limit.
 COMMANDS_PER_FOLLOWER: Final = 20
 
-# The most events that one iteration publishes. Under older versions of the ledger's rules, a single entry
-# scores a whole interval, and so produces many events at once.
+# The most events that one iteration publishes. A single entry can produce many events at once.
 MAX_EVENTS_PER_ITERATION = 2000
 
 # An idle leader without peers sends no heartbeats, but still wakes up at least once in this fraction of an
@@ -82,9 +81,8 @@ class ServerApplication(Application):
         # The name of each node's location, by node id, as server/notifier.py has cached it on disk. A node
         # that restarts without a quorum cannot apply its log, so its ledger may lack these names.
         self.saved_sites: dict[int, str] = {}
-        # Returns the commands that a new leader proposes first, given the rules version that all members
-        # support. They come from server/successor_watch.py.
-        self.first_commands: Callable[[int], list[Arguments]] = lambda _rules: []
+        # Returns the commands that a new leader proposes first. They come from server/successor_watch.py.
+        self.first_commands: Callable[[], list[Arguments]] = list
         # Returns the error for a command that pays, while the cluster may have a later history.
         self.why_not_paying: Callable[[], Error | None] = lambda: None
         self._node = node
@@ -246,9 +244,10 @@ class ServerApplication(Application):
         children = (parts.snapshots.child, parts.digests.child)
         self._page_copier.advance([child for child in children if child is not None])
 
-        self.health_checks.advance(now, at_ms)
+        if not parts.router.requests.is_below_floor:
+            self.health_checks.advance(now, at_ms)
+            self._config_files.compare(now)
         self._trials.advance(now)
-        self._config_files.compare(now)
         return self._summary.advance() | self.board.advance()  # `|` instead of `or`, so that both run
 
     def next_deadline(self, now: float, at_ms: int) -> float:
@@ -270,8 +269,7 @@ class ServerApplication(Application):
         precedes every client's command in this term."""
         state = self._state
         if state.role is Role.LEADER:
-            commands = self.first_commands(self._parts.versions.of_all_members())
-            self.intervals.begin_leadership(now, at_ms, commands)
+            self.intervals.begin_leadership(now, at_ms, self.first_commands())
         self._publish("cluster", f"leader {state.leader_id} term {state.term}")
 
     def stepped_down(self) -> None:
@@ -333,12 +331,6 @@ class ServerApplication(Application):
 
         The result is the same object until a setting changes. Any thread may call this."""
         return self._settings.current(self.machine.ledger)
-
-    def known_rules(self) -> int:
-        """Return the newest rules version that this node and all connected members support.
-
-        A rules version defines how log entries are applied. See runtime/rules.py."""
-        return self._parts.versions.of_connected_members()
 
     def rules_in_force(self) -> int:
         """Return the rules version that is in force after the last entry that this node has applied."""

@@ -36,7 +36,7 @@ from super_node.operations.notifications import Answer, Ask, LogLine, NodeView, 
 from super_node.operations.sender import CANNOT_SEND
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
-from super_node.runtime.asking import Asker, ClusterError, OldRulesError
+from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.quiet_log import QuietLog
 from super_node.security.permissions import User
 from super_node.settings import PREFIX, Member, Settings
@@ -266,4 +266,4 @@ class NotifierSupervisor:
         try:
             return Answer(cluster.ask(*request.command))
         except ClusterError as error:
-            return Answer(error=str(error), is_old_rules=isinstance(error, OldRulesError))
+            return Answer(error=str(error))

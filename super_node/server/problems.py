@@ -116,6 +116,8 @@ def _cluster_facts(
         nodes=[_node_facts(status, member.id, metrics_by_node.get(member.id)) for member in status.members],
         no_leader=no_leader,
         missing_founders=status.missing_founders,
+        outdated=status.outdated,
+        is_paused=status.is_paused,
         rules=status.rules,
         database_state=leader_metrics.database_state if settings.database.enabled else "disabled",
         database_lag=status.database_lag,
@@ -139,5 +141,5 @@ def _node_facts(status: NodeStatus, node_id: int, metrics: Figures | None) -> No
         disk_free_bytes=metrics.disk_free_bytes,
         certificate_expires=metrics.certificate_expires,
         users_digest=metrics.users_digest,
-        newest_rules=metrics.newest_rules or status.rules,
+        newest_rules=metrics.newest_rules,
     )

@@ -27,7 +27,6 @@ from super_node.raft.peers.messages import ApplicationMessage
 from super_node.raft.request import NEVER
 from super_node.raft.worker.interfaces import Network
 from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.rules import Rules
 
 WINDOW = 256 * 1024  # the weight of the unconfirmed messages at which sending to a member pauses
 PARCEL = 32 * 1024  # a batch (a *parcel*) takes messages until its weight reaches or exceeds this limit
@@ -39,9 +38,7 @@ MAX_INCOMING = 32 * 1024 * 1024
 
 
 class Published(ApplicationMessage, frozen=True, tag="pu"):
-    """A batch of messages that the sender's clients have published.
-
-    A release before Rules.PUBLISH_RELAY (runtime/rules.py) cannot decode it, and would disconnect."""
+    """A batch of messages that the sender's clients have published."""
 
     position: int  # the end of this batch in the sender's stream; the receiver returns it in Delivered
     messages: list[tuple[bytes, bytes, bool]]  # channel, payload, and whether the channel is sharded
@@ -142,7 +139,7 @@ class Relay:
         """Return whether the peer is connected, and runs a release that can decode Published.
 
         The release is checked here too, because the peer may have connected after PUBLISH was accepted."""
-        return self._network.connected(peer) and self._network.newest_rules(peer) >= Rules.PUBLISH_RELAY
+        return self._network.connected(peer)
 
     def _window(self, peer: int) -> _Window:
         if peer not in self._windows:

@@ -180,15 +180,12 @@ class SuccessorWatch:
                 with suppress(RefusedError):  # the next step retries the command
                     self._cluster.ask(*(argument.decode() for argument in command))
 
-    def due_commands(self, supported_rules: int = FIRST) -> list[Arguments]:
+    def due_commands(self) -> list[Arguments]:
         """Return the commands that record this node's search results in the Raft log.
 
-        A new leader proposes these commands before any client's command. `supported_rules` is the newest
-        rules version that all members support. After a return to a state from before an upgrade, that version
-        is not in force yet, so the commands activate it."""
+        A new leader proposes these commands before any client's command."""
         facts = self._facts()
         successor = self._successor
-        # The leader creates the lineage's secret once all members support ~SUPERSEDED, so test the secret.
         if successor is not None and facts.lineage.secret:
             if successor.place == LATER_BACKUP and facts.rules < Rules.LATER_BACKUPS:
                 return []  # why_not_paying() refuses payouts until the upgrade is complete
@@ -198,12 +195,7 @@ class SuccessorWatch:
         if history is None or not self._may_be_later(history, facts):
             return []
 
-        stored = [b"~STORED", msgspec.json.encode(history)]
-        if facts.rules >= Rules.LATER_HISTORY:
-            return [stored]
-        if supported_rules >= Rules.LATER_HISTORY:
-            return [[b"~RULES", b"%d" % supported_rules], stored]
-        return []
+        return [[b"~STORED", msgspec.json.encode(history)]]
 
     def _may_be_later(self, history: StoredHistory, facts: _Facts) -> bool:
         """Return whether to report this history to the ledger, because it appears to be ahead of the log."""

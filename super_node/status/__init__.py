@@ -8,6 +8,7 @@ from math import nan
 from super_node.raft.status import NodeStatus as NodeStatus
 from super_node.raft.status import is_recovering
 from super_node.runtime.figures import Figures as Figures
+from super_node.runtime.node_names import node_labels
 
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
 LOW_DISK_BYTES = 10**9  # likewise, if less is free
@@ -59,6 +60,11 @@ def why_not_ready(status: NodeStatus) -> str | None:
 
 def why_no_quorum(status: NodeStatus) -> str | None:
     """Why this node knows of no leader that a quorum answers; None: it does."""
+    if status.is_paused:
+        return (
+            f"{status.label(status.node_id)} is paused for an upgrade, until a majority of the nodes runs "
+            f"its release: upgrade {node_labels(status.sites, status.outdated)}"
+        )
     if status.leader_id is None:
         return f"{status.label(status.node_id)} knows of no leader in term {status.term}"
     if not status.has_quorum:

@@ -23,7 +23,7 @@ from super_node.operations import effects
 from super_node.operations.repayments import PAID_AGAIN
 from super_node.pay.currency_units import display
 from super_node.raft.failures import BUSY
-from super_node.runtime.asking import ClusterError, OldRulesError
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.bidi import isolated_html
 from super_node.runtime.formatting import capitalized, counted, figure, short_duration
 from super_node.runtime.program import PROGRAM
@@ -214,8 +214,6 @@ class Application:
 def _refused(error: Exception) -> Page:
     if isinstance(error, PageError):
         return error.page
-    if isinstance(error, OldRulesError) and visit.is_person:
-        return refusal("ERR this page requires the current release on every node: finish the upgrade")
     if isinstance(error, RefusedError | ClusterError):
         return refusal(str(error))
     if isinstance(error, HTTPException):

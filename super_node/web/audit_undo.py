@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from typing import NamedTuple
 
 from flask import url_for
@@ -16,7 +15,6 @@ from super_node.operations.corrections import unpaid_periods
 from super_node.operations.service_changes import can_be_corrected, uncorrected_batches
 from super_node.operations.undo_entries import can_be_undone
 from super_node.operations.withdrawals import list_corrections
-from super_node.runtime.asking import OldRulesError
 from super_node.web.visit import visit
 
 
@@ -31,13 +29,12 @@ class Undo(NamedTuple):
 def undo_actions(entries: Sequence[ListedAuditEntry], may: Callable[[str], bool]) -> dict[int, Undo]:
     """Return the ways back by serial number. may(endpoint): see web/navigation.py. Raises ClusterError."""
     actions: dict[int, Undo] = {}
-    with suppress(OldRulesError):
-        if may("books.undo"):
-            actions.update(_of_bonuses(entries))
-        if may("corrections.withdraw"):
-            actions.update(_of_corrections(entries))
-        if may("corrections.new") and any(map(can_be_corrected, entries)):
-            actions.update(_of_changes(entries, may_upload=may("sheet.upload")))
+    if may("books.undo"):
+        actions.update(_of_bonuses(entries))
+    if may("corrections.withdraw"):
+        actions.update(_of_corrections(entries))
+    if may("corrections.new") and any(map(can_be_corrected, entries)):
+        actions.update(_of_changes(entries, may_upload=may("sheet.upload")))
     return actions
 
 

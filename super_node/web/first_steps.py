@@ -9,7 +9,6 @@ from super_node.ledger.enrollment.login_replies import LoginState
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.settings import PERIOD, TIMEZONE
 from super_node.ledger.views.board import Board
-from super_node.runtime.rules import Rules
 from super_node.web.site import Site
 
 NEW_MS = 7 * DAY_MS  # after the first service; a network may do without a plan or without invitations
@@ -79,8 +78,6 @@ def _has_backups_elsewhere(site: Site) -> bool | None:
 
 
 def _has_calendar(site: Site) -> bool:
-    """Whether somebody has chosen the time zone or the period. Under older rules, only config.yaml can."""
-    if site.status().rules < Rules.SHARED_SETTINGS:
-        return True
+    """Whether somebody has chosen the time zone or the period."""
     shared = site.reader.client(_PATIENCE_S).settings.show()
     return any(row.key in (TIMEZONE, PERIOD) for row in shared.settings)

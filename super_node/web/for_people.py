@@ -41,6 +41,8 @@ def explained(response: Response) -> BaseResponse:
         advice = (
             "Its payout may have been undone, or restored without statements. Your page has your payments."
         )
+    if code == 503 and visit.site.status().is_paused:
+        advice = "This node is paused for an upgrade, until a majority of the nodes is upgraded."
     if code == 503 and request.method != "POST":
         response.headers["Refresh"] = str(_RELOAD_S)
     response.data = render_template("refused.html", code=code, heading=title, advice=advice)

@@ -22,7 +22,6 @@ from super_node.ledger.measurement.pushes import Pushes
 from super_node.ledger_client import LedgerClient
 from super_node.operations.people import site_needs_ca
 from super_node.runtime.formatting import short_duration, utc_minute
-from super_node.runtime.rules import Rules
 from super_node.security.pem import for_openssl
 from super_node.settings import Settings
 from super_node.status import ENDS_SOON_DAYS, NodeStatus, why_not_ready
@@ -170,13 +169,10 @@ class IngressWatch:
 
     def _must_pass(self) -> bool:
         """Whether a failure counts. In an upgraded cluster, the site may work for everyone but the nodes."""
-        if self._site.settings.cluster.managed:
-            return True
-        is_upgraded = self._site.status().rules >= Rules.PUSH_OUTAGES
-        return is_upgraded and not self._pushes().ingress.may_be_unreachable
+        return self._site.settings.cluster.managed or not self._pushes().ingress.may_be_unreachable
 
     def _has_pushes(self) -> bool:
-        return self._site.status().rules >= Rules.PUSH_OUTAGES and bool(self._pushes().jobs)
+        return bool(self._pushes().jobs)
 
     def _report(self, fault: UrlFault | None) -> None:
         known = self._pushes().ingress

@@ -26,7 +26,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout, require_in_force
 from super_node.operations.service_changes import ChangeBatch, recent_batches
 from super_node.pay.compute import PlanError
-from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.formatting import capitalized
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import owner_label
@@ -181,7 +181,7 @@ def books_of(description: PayoutDescription) -> BookedPayout:
 
 def _required(books: BookedPayout | None) -> BookedPayout:
     if books is None:
-        raise OldRulesError("the books require release 0.10.0 on every node")
+        raise ClusterError("the payout is not complete yet: run it again to finish it")
     return books
 
 
@@ -198,5 +198,5 @@ def undoable_batches() -> list[ChangeBatch]:
     """Return the latest changes of services; none if the user may not read the audit trail."""
     try:
         return recent_batches(visit.cluster, unpaid_periods(visit.cluster))[:_LISTED_BATCHES]
-    except (NoPermissionError, OldRulesError):
+    except NoPermissionError:
         return []

@@ -18,7 +18,6 @@ from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.state import OWNER
 from super_node.ledger_client import LedgerClient
 from super_node.operations.repayments import Repayments
-from super_node.runtime.asking import OldRulesError
 from super_node.settings import Settings
 from super_node.web.boards import Boards
 from super_node.web.computations import PATIENCE_S, Computations
@@ -86,11 +85,8 @@ class OwnerPages:
     def books(self, owner: str) -> tuple[list[ListedBalance], list[ListedPayment]]:
         """Return an owner's balances and latest payments. They are read for each request."""
         money = LedgerClient(self._cluster).money
-        try:
-            balances = money.balances(owner=owner).balances
-            payments = money.payments(owner=owner, latest=True).payments
-        except OldRulesError:  # until all nodes are upgraded, the cluster has no books
-            return [], []
+        balances = money.balances(owner=owner).balances
+        payments = money.payments(owner=owner, latest=True).payments
         return balances, payments
 
     def repaid(self, payments: Iterable[ListedPayment]) -> dict[str, int]:

@@ -15,7 +15,6 @@ from super_node.ledger_client import LedgerClient
 from super_node.machine.logins import FROM_PAGES
 from super_node.raft.failures import BUSY
 from super_node.raft.request import Request
-from super_node.runtime.asking import OldRulesError, is_unknown_command
 from super_node.web.lanes import aside
 
 PATIENCE_S = 8.0  # longer than a read takes between continents, with retransmissions
@@ -23,10 +22,6 @@ LATE = Error("CLUSTERDOWN this node's worker does not respond")
 # The scans of the ledger, which only count as writes, and the commands of web/sessions.py.
 _OWN_WRITES = (b"~BOARD", b"~LEDGER", *FROM_PAGES)
 _NEEDS_USER = Error("NOPERM a page can run this command only as a user")
-
-
-class _TooOldError(RefusedError, OldRulesError):
-    """A refusal that LedgerClient can do without, as it does on a client's connection."""
 
 
 class WorkerAsker:
@@ -54,7 +49,7 @@ class WorkerAsker:
         reader = hiredis.Reader(encoding="utf-8", errors="backslashreplace", replyError=Error)  # type: ignore[arg-type]
         reader.feed(encoded)
         if isinstance(reply := reader.gets(), Error):
-            raise (_TooOldError if is_unknown_command(reply.removeprefix("ERR ")) else RefusedError)(reply)
+            raise RefusedError(reply)
         return reply
 
     def client(self, patience_s: float = PATIENCE_S) -> LedgerClient:

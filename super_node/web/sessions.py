@@ -24,7 +24,7 @@ from wtforms import ValidationError
 
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.logins import TicketKind
-from super_node.runtime.asking import TRY_AGAIN, OldRulesError
+from super_node.runtime.asking import TRY_AGAIN
 from super_node.security.permissions import User
 from super_node.security.rights import NAME, hash_of, mark_of
 from super_node.security.users import WRONG_PASS
@@ -195,10 +195,7 @@ def _session_user() -> User | None:
     name = visit.token.rpartition(":")[0]
     if not name:
         return None
-    try:
-        mark = client.login.ticket(name, TicketKind.SESSION, hash_of(visit.token))
-    except OldRulesError:
-        return None
+    mark = client.login.ticket(name, TicketKind.SESSION, hash_of(visit.token))
     if not mark:
         return None
     user = visit.site.users.named(name, for_pages=True)

@@ -12,7 +12,7 @@ import time_machine
 from super_node.checks.content import Body, judge
 from super_node.checks.result import Result, combine
 from super_node.ledger.measurement.check_types import TYPES
-from super_node.ledger.measurement.findings import Fault, FindingCode, Findings, pack, split_position
+from super_node.ledger.measurement.findings import Fault, FindingCode, Findings, pack
 from tests.checks.support import parsed, saw
 from tests.support.ports import free_port
 from tests.support.services import page, service
@@ -93,12 +93,6 @@ def test_a_node_without_sockets_abstains_from_every_type(monkeypatch: pytest.Mon
 
     monkeypatch.setattr(socket.socket, "__init__", refuse)
     assert set(saw(*checks)) == {"busy"}
-
-
-def test_under_rules_10_a_node_that_cannot_probe_one_check_abstains() -> None:
-    for other in (Result(FindingCode.STATUS, 200), Result(FindingCode.REFUSED)):
-        code, number = combine([other, Result(FindingCode.UNUSABLE)], 10).for_finding()
-        assert (code, split_position(code, number)) == (FindingCode.UNUSABLE, (2, 0))
 
 
 def test_a_node_that_reaches_one_check_of_a_service_is_not_cut_off() -> None:

@@ -342,7 +342,6 @@ def test_an_expiring_certificate_is_in_the_finding(authority: Authority) -> None
         found = results(*(Check(url, certificate_days=days) for days in (None, 1, 14)), ca=files.ca)
     assert [each.certificate_days for each in found] == [14, 13, 0]
     assert [split_status(each.for_finding()[1]) for each in found] == [(200, None), (200, 13), (200, 0)]
-    assert {each.for_version_8() for each in found} == {UP}
 
 
 def test_the_certificate_of_a_redirect_expires_too(authority: Authority) -> None:

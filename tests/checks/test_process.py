@@ -48,7 +48,7 @@ def running() -> Iterator[ChildTester]:
 
 def one_round(tester: ChildTester, checks: dict[str, Check], passed_ms: int = 0) -> set[FindingCode]:
     interval, found = next(INTERVALS), {}
-    tester.begin(Round(interval, 300, passed_ms, checks))
+    tester.begin(Round(interval, 300, passed_ms, checks, b"seed"))
 
     def all_found() -> bool:
         while tester.found:
@@ -123,7 +123,7 @@ def test_a_child_that_dies_or_hangs_is_replaced(
         if number == signal.SIGSTOP:
             with monkeypatch.context() as patch:
                 patch.setattr(process, "PATIENCE_S", 0)
-                tester.begin(Round(0, 100, 0, {"a": Check(it.url("tcp"))}))
+                tester.begin(Round(0, 100, 0, {"a": Check(it.url("tcp"))}, b"seed"))
                 eventually(lambda: words in caplog.text)
         eventually(lambda: words in caplog.text)
         passes(tester, it.url("tcp"))
@@ -142,7 +142,7 @@ def test_the_log_tells_why_a_child_does_not_start(
 ) -> None:
     monkeypatch.setattr(process, "COMMAND", command)
     with running() as tester:
-        tester.begin(Round(1, 300, 0, {}))
+        tester.begin(Round(1, 300, 0, {}, b"seed"))
         eventually(lambda: words in caplog.text)
 
 

@@ -30,7 +30,6 @@ from super_node.ledger.measurement.descriptions import describe
 from super_node.ledger.measurement.findings import (
     FINDING,
     REFERENCE_ANSWERED,
-    Fault,
     FindingCode,
     join_position,
 )
@@ -133,7 +132,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
         monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: it.now))
     it.start()
     yield it
-    it.run(Round(0, 1000, 0, {}), seconds=1)  # cancels the probes that are left
+    it.run(Round(0, 1000, 0, {}, b"seed"), seconds=1)  # cancels the probes that are left
     it.loop.close()
 
 
@@ -196,7 +195,7 @@ def test_nodes_probe_at_the_same_moments_which_the_seed_decides(world: World) ->
         return all(abs(a - b) <= 100 for a, b in zip(one, other, strict=True))
 
     assert same(node(b"a", 0), node(b"a", 0.04))
-    assert not same(node(b"a", 0), node(b"b", 0)) and not same(node(b"", 0), node(b"", 0))
+    assert not same(node(b"a", 0), node(b"b", 0))
 
 
 def moments_of(tests: Round) -> dict[str, float]:
@@ -219,11 +218,9 @@ def test_shared_moments_follow_no_grid_and_no_service_announces_another() -> Non
     assert 0 < sum(each["0"] == each["1"] for each in drawn) < 0.05 * len(drawn)
 
 
-@pytest.mark.parametrize(("rules", "within_ms", "count"), [(11, None, 61), (10, None, 600), (11, 100, 600)])
-def test_moments_are_not_shared_beside_older_nodes_or_with_a_strict_limit(
-    rules: int, within_ms: int | None, count: int
-) -> None:
-    tests = replace(steady(1, named([taking(0, within_ms=within_ms)] * 600)), rules=rules)
+@pytest.mark.parametrize(("within_ms", "count"), [(None, 61), (100, 600)])
+def test_moments_are_not_shared_with_a_strict_limit(within_ms: int | None, count: int) -> None:
+    tests = steady(1, named([taking(0, within_ms=within_ms)] * 600))
     assert len(set(moments_of(tests).values())) == count
 
 
@@ -239,37 +236,15 @@ def test_probes_in_the_tail_survive_the_next_round_s_arrival(world: World) -> No
     assert set(saws([*found])) == {FindingCode.STATUS} and any(-4000 < each.after_ms < 0 for each in found)
 
 
-@pytest.mark.parametrize("change", ["interval", "check", "length", "pause", "seed"])
+@pytest.mark.parametrize("change", ["interval", "check", "length", "pause"])
 def test_a_probe_in_the_tail_is_discarded_if_the_next_round_differs(world: World, change: str) -> None:
     checks = named([taking(0.01)] * 100)
     first = steady(1, checks)
-    world.run(
-        replace(first, seed=b"") if change == "seed" else first, seconds=200 if change == "pause" else 60
-    )
-    assert (len(world.probed) > 100) == (change != "seed")
+    world.run(first, seconds=200 if change == "pause" else 60)
+    assert len(world.probed) > 100
     checks = named([taking(0.02)] * 100) if change == "check" else checks
     found = world.run(steady(2 + (change == "interval"), checks, 60 + (change == "length")))
     assert min(each.after_ms for each in found.values()) >= 0
-
-
-def test_without_a_seed_the_findings_are_those_of_version_8(world: World) -> None:
-    new = [
-        (FindingCode.UNDIALABLE, 0),
-        (FindingCode.OFFLINE, 0),
-        (FindingCode.UNUSABLE, 0),
-        (FindingCode.GARBLED, Fault.TLS),
-        (FindingCode.REFUSED, 1),
-    ]
-    world.answer = lambda check: Result(*new[check.status])
-    found = world.run(Round(1, 60_000, 0, named([taking(0, status=n) for n in range(5)])))
-    old = [
-        FindingCode.FORBIDDEN,
-        FindingCode.BUSY,
-        FindingCode.BUSY,
-        FindingCode.GARBLED,
-        FindingCode.REFUSED,
-    ]
-    assert [found[str(n)][:2] for n in range(5)] == [(saw, 0) for saw in old]
 
 
 def test_within_and_the_finding_use_the_service_s_own_time(world: World) -> None:
@@ -403,8 +378,8 @@ def test_a_mistake_of_ours_is_no_miss_and_ends_no_round(world: World) -> None:
 
 @pytest.mark.usefixtures("_at_once")
 def test_a_round_that_is_given_up_does_not_keep_only_its_quick_results(world: World) -> None:
-    assert not world.run(Round(1, 60_000, 0, named([taking(0.01), taking(99)])), seconds=4)
-    world.run(Round(2, 60_000, 0, {}), seconds=60)
+    assert not world.run(Round(1, 60_000, 0, named([taking(0.01), taking(99)]), b"seed"), seconds=4)
+    world.run(Round(2, 60_000, 0, {}, b"seed"), seconds=60)
     told = [(it.interval, [each[0] for each in it.findings.values()]) for _, it in world.reports]
     assert told == [(1, [FindingCode.BUSY] * 2), (2, [])]
 
@@ -431,7 +406,7 @@ def test_whether_a_probe_counts_does_not_depend_on_its_result(
 ) -> None:
     def history(takes_s: float) -> list[FindingCode]:
         """The same moments and stalls, with other services."""
-        world.run(Round(0, 1000, 0, {}), seconds=100)
+        world.run(Round(0, 1000, 0, {}, b"seed"), seconds=100)
         draw, at = random.Random(1), world.now
         while (at := at + stall_s * draw.uniform(1, 8)) < world.now + 12 * length_s:
             world.stand_still(at, stall_s)
@@ -481,7 +456,7 @@ def measured_turns(
         world.now += 10 / (share * len(checks))
         return Result(FindingCode.STATUS, 200)
 
-    world.run(Round(0, 1000, 0, {}), seconds=1)
+    world.run(Round(0, 1000, 0, {}, b"seed"), seconds=1)
     world.probe = costly
     world.start()
     turns = []
@@ -598,12 +573,6 @@ def test_a_host_gets_at_most_twice_its_average_rate(world: World, kind: str) -> 
     }
 
 
-@pytest.mark.parametrize("length_s", [1, 10, 20])
-def test_a_crowded_host_is_measured_without_a_seed(world: World, length_s: int) -> None:
-    found = world.run(Round(1, 1000 * length_s, 0, named([taking(0.01, connect="one")] * 96)))
-    assert set(saws([*found.values()])) == {FindingCode.STATUS}
-
-
 def test_a_large_round_parses_each_url_once() -> None:
     urls = [[Check(f"tcp://{n}.test:{port}") for port in range(1, 9)] for n in range(5001)]
     checks = {first.url: replace(first, also=tuple(others)) for first, *others in urls}
@@ -653,7 +622,7 @@ def test_trials_cannot_keep_a_service_from_being_measured(world: World) -> None:
     for at in range(500):
         world.loop.call_at(at * 0.12, world.schedule.probe_now, Trial(at, "", dead, 60_000, 100))
     assert saws(world.round([dead] * 5, 60)) == [FindingCode.TIMEOUT] * 5
-    world.run(Round(8, 60_000, 0, {}))
+    world.run(Round(8, 60_000, 0, {}, b"seed"))
     assert least_gap_s(world) > 0.124
 
 
@@ -739,13 +708,10 @@ def test_several_checks_make_one_finding_in_rounds_and_trials(world: World) -> N
         assert [(each.saw, each.number, each.took_ms) for each in found] == expected
 
 
-@pytest.mark.parametrize(("rules", "saw"), [(10, FindingCode.UNUSABLE), (11, FindingCode.PARTLY_PASSED)])
-def test_a_check_is_skipped_only_once_all_nodes_know_that_finding(
-    world: World, rules: int, saw: FindingCode
-) -> None:
+def test_a_check_that_cannot_run_is_skipped(world: World) -> None:
     world.answer = lambda check: Result(FindingCode(check.status))
     checks = named([taking(0, status=FindingCode.STATUS, also=(taking(0, status=FindingCode.UNUSABLE),))])
-    assert world.run(replace(steady(1, checks), rules=rules))["0"].saw == saw
+    assert world.run(steady(1, checks))["0"].saw == FindingCode.PARTLY_PASSED
 
 
 def test_a_service_s_checks_start_together_and_each_takes_a_slot(world: World) -> None:
@@ -783,7 +749,7 @@ def test_slow_names_make_no_miss_of_others_and_then_keep_out_of_their_way(
         schedule = Schedule(prober, 9, reports.append)
         for _ in range(2):
             reports.clear()
-            schedule.begin(Order(Round(1, 1000, 0, checks), time.monotonic()))
+            schedule.begin(Order(Round(1, 1000, 0, checks, b"seed"), time.monotonic()))
             while not any(each.last for each in reports):
                 await asyncio.sleep(0.01)
             found += [each.findings[last][0] for each in reports if last in each.findings]

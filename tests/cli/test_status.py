@@ -19,6 +19,7 @@ from super_node.notify.alerts import alerts_of
 from super_node.remote.link import Failure
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge
 from super_node.runtime.asking import parse_info
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from super_node.settings import Member, Settings, load_settings, settings_from
 from super_node.settings.managed import ManagedMachine
 from super_node.status.problems import Code, Problem
@@ -42,6 +43,7 @@ def info(
             f"voters:{voters}",
             "database_lag:7",
             "uptime_s:3725",
+            f"newest_rules:{OLDEST_RUNNING}",
         ]
     )
 
@@ -64,22 +66,41 @@ def test_notes_tell_of_certificates_that_end_soon_and_of_users_files_that_differ
     assert to_tree(judge(reports(info(1), info(2), None)))["notes"] == []
 
 
+@pytest.mark.parametrize("role", ["leader", "candidate"])
+def test_the_pause_of_an_upgrade_is_the_only_problem(role: str) -> None:
+    """The old nodes report that the upgraded node is silent, which would call for its replacement."""
+    old = f"\r\nnewest_rules:{OLDEST_RUNNING - 1}\r\nsilent:3"
+    upgraded = f"{info(3, leader='')}\r\noutdated:1,2\r\nsilent:1,2"
+    second = info(2) + old if role == "leader" else None
+    cluster = judge(reports(info(1, role) + old, second, upgraded))
+    (problem,) = cluster.problems
+    assert problem.code == (Code.UPGRADE_PENDING if role == "leader" else Code.NO_LEADER)
+    assert "Upgrade nodes 1 and 2" in problem.sentence() and "paused" in problem.sentence()
+    assert missing(cluster, Settings(), Path("config.yaml")) == []
+
+
 def test_new_rules_wait_for_a_node_of_the_release_before_and_then_keep_it_out() -> None:
-    """Release 0.1.0 tells of no rules."""
-    leader, newer = info(1, "leader"), "\r\nnewest_rules:2\r\nrules:"
-    for second in (None, f"{info(2)}{newer}1"):  # away, or updated a moment ago
-        assert to_tree(judge(reports(f"{leader}{newer}1", second, f"{info(3)}{newer}1")))["notes"] == []
-    waiting = judge(reports(f"{leader}{newer}1", info(2), f"{info(3)}{newer}1"))
+    leader, newer = info(1, "leader"), f"\r\nnewest_rules:{NEWEST}\r\nrules:"
+    for second in (None, f"{info(2)}{newer}{OLDEST_RUNNING}"):  # away, or updated a moment ago
+        assert (
+            to_tree(
+                judge(
+                    reports(f"{leader}{newer}{OLDEST_RUNNING}", second, f"{info(3)}{newer}{OLDEST_RUNNING}")
+                )
+            )["notes"]
+            == []
+        )
+    waiting = judge(reports(f"{leader}{newer}{OLDEST_RUNNING}", info(2), f"{info(3)}{newer}{OLDEST_RUNNING}"))
     assert waiting.sound
     assert [each.endswith("once you upgrade node 2") for each in to_tree(waiting)["notes"]] == [True]
-    raised = judge(reports(f"{leader}{newer}2", info(2), f"{info(3)}{newer}2"))
+    raised = judge(reports(f"{leader}{newer}{NEWEST}", info(2), f"{info(3)}{newer}{NEWEST}"))
     assert not raised.sound
     assert to_tree(raised)["notes"] == []
     (refusal,) = to_tree(raised)["refusals"]
     assert refusal.startswith("node 2: rejected by the other nodes") and "upgrade" in refusal
     assert refusal in shown(raised, 200)
     removed = info(1, "leader", voters="1,3")
-    assert judge(reports(f"{removed}{newer}2", info(2), f"{info(3)}{newer}2")).sound
+    assert judge(reports(f"{removed}{newer}{NEWEST}", info(2), f"{info(3)}{newer}{NEWEST}")).sound
 
 
 @pytest.mark.parametrize(

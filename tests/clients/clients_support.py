@@ -66,7 +66,7 @@ class Backend:
         self.now_ms = START_MS
         self.current = make_status()
         self.mailbox = Mailbox()  # nobody empties it
-        self.newest_known = NEWEST
+        self.rules = NEWEST
         self.member = True
         self.full = False
         self.gate = threading.Event()
@@ -96,10 +96,7 @@ class Backend:
         return None
 
     def rules_in_force(self) -> int:
-        return self.known_rules()
-
-    def known_rules(self) -> int:
-        return self.newest_known
+        return self.rules
 
     def is_member(self) -> bool:
         return self.member

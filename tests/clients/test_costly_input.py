@@ -39,9 +39,7 @@ IN_TRANSACTIONS = [
 
 
 def fill(backend: Backend, keys: int, followers: int = 0) -> None:
-    backend.apply(
-        [[b"~RULES", b"%d" % backend.newest_known], [b"~TERM", b"1", policy_json(), members_json()]]
-    )
+    backend.apply([[b"~RULES", b"%d" % backend.rules], [b"~TERM", b"1", policy_json(), members_json()]])
     backend.apply([[b"SET", b"tenant:%d:a" % n, b"1"] for n in range(keys)])
     backend.apply([[b"FOLLOWER", b"JOIN", b"f%d" % n, b"1.0"] for n in range(followers)])
 

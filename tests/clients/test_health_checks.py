@@ -10,7 +10,7 @@ import hiredis
 import pytest
 
 import super_node.server.raft_commands  # noqa: F401  # describes RAFT BACKUP
-from super_node.runtime.rules import NEWEST, Rules
+from super_node.runtime.rules import NEWEST
 from super_node.security.users import Users
 from tests.clients.clients_support import Harness, Wire, resp
 from tests.support.policy import members_json, policy_json
@@ -103,23 +103,11 @@ def test_an_invalid_path_does_not_reach_the_log(harness: Harness, option: str) -
     assert executed.startswith("EXECABORT") and len(harness.backend.logged) == logged
 
 
-def test_a_new_option_asks_for_the_upgrade_while_an_older_node_runs(harness: Harness) -> None:
+def test_a_repeated_option_is_not_logged(harness: Harness) -> None:
     wire = with_ledger(harness).connect()
-    harness.backend.newest_known = Rules.HEALTH_CHECKS
-    new, old = ask(wire, CHECKS[0], "FOLLOWER CHECK web http://a TEXT b")
-    assert "upgrade" in str(new) and old == "OK"
     logged = len(harness.backend.logged)
     assert "twice" in str(ask(wire, "FOLLOWER CHECK web http://a" + " TEXT b" * 5))
     assert len(harness.backend.logged) == logged
-
-
-@pytest.mark.parametrize("check", ["icmp://a", "http://a STATUS 2xx", "http://a AND http://b"])
-def test_a_new_type_asks_for_the_upgrade_while_a_node_of_0_9_runs(harness: Harness, check: str) -> None:
-    wire = with_ledger(harness).connect()
-    harness.backend.newest_known, logged = Rules.CHECK_OPTIONS, len(harness.backend.logged)
-    replies = ask(wire, f"FOLLOWER CHECK web {check}", f"FOLLOWER SET web CHECK {check}")
-    assert all("0.10.0" in str(each) for each in replies) and len(harness.backend.logged) == logged
-    assert ask(wire, CHECKS[0], "FOLLOWER SET web CHECK OFF") == ["OK", "OK"]
 
 
 def test_no_error_or_log_repeats_a_secret(

@@ -11,7 +11,6 @@ import pytest
 from super_node.clients.mailbox import MAX_OUTGOING, MAX_PAYLOAD_BYTES, Message, Parcel
 from super_node.commands import Error
 from super_node.ledger.events import Events, is_own_channel
-from super_node.runtime.rules import Rules
 from super_node.security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
 from tests.machine.machine_support import RealRedis
@@ -119,8 +118,6 @@ def test_what_nobody_may_publish(make_harness: Callable[..., Harness], name: byt
     assert_refused(backend, wire, [name, b"c", bytes(MAX_PAYLOAD_BYTES + 1)], b"-ERR a message may")
     backend.member = False
     assert_refused(backend, wire, [name, b"c", b"x"], b"-CLUSTERDOWN")
-    backend.member, backend.newest_known = True, Rules.PUBLISH_RELAY - 1
-    assert_refused(backend, wire, [name, b"c", b"x"], b"-ERR the cluster cannot pass messages on yet")
 
 
 def test_every_channel_of_the_ledger_is_guarded() -> None:
@@ -130,14 +127,6 @@ def test_every_channel_of_the_ledger_is_guarded() -> None:
     events.cluster("news")
     assert [is_own_channel(channel.encode()) for channel, _ in events.take()] == [True] * 3
     assert not any(map(is_own_channel, [b"Turns", b"clusters", b"rewards", b""]))
-
-
-def test_nothing_is_published_while_an_older_node_would_miss_it(backend: Backend, wire: Wire) -> None:
-    backend.newest_known = Rules.PUBLISH_RELAY - 1
-    assert_refused(backend, wire, [b"PUBLISH", b"c", b"x"], b"-ERR the cluster cannot pass messages on yet")
-    backend.newest_known = Rules.PUBLISH_RELAY
-    wire.talk(("PUBLISH c y", b":0\r\n"))
-    assert not backend.batches
 
 
 def test_rights_are_to_the_channel_and_not_to_the_message(

@@ -61,7 +61,7 @@ def test_a_period_is_not_paid_again_wherever_the_projection_is_cut_short(
         [found], [was] = (each.read("REWARD PAYOUTS", "x") for each in (restored, book))
         assert (found["plan"], found["totals"]) == (was["plan"], TOTALS.decode())
         assert found["rules"] == was["rules"]
-        assert restored.read("PERIOD PAGE", "x", 0) == page()
+        assert restored.read("MONEY PAGE", "x", 0) == page()
     else:
         assert chunks < 100
 

@@ -18,7 +18,7 @@ from super_node.settings import PayoutSettings
 from tests.fleet.test_intervals import run_interval, system
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.periods_support import plan, shares
-from tests.server.product_bench import leading
+from tests.server.product_bench import ProductBench
 
 
 @pytest.fixture
@@ -130,8 +130,9 @@ def test_closing_waits_while_turns_are_scored_but_not_while_they_are_assigned(bo
 
 
 def test_the_leader_plans_the_majoritys_calendar_once_in_each_period_and_closes_what_has_ended() -> None:
-    bench = leading(newest_rules=NEWEST)
+    bench = ProductBench()
     bench.network.releases = {2: NEWEST, 3: NEWEST}
+    bench.lead()
     for peer in (2, 3):
         with pytest.raises(AssertionError, match="not closed"):  # nothing is scored before the first period
             run_interval(bench)
@@ -145,5 +146,5 @@ def test_the_leader_plans_the_majoritys_calendar_once_in_each_period_and_closes_
             bench.clock.wall_offset_ms += bench.machine.ledger.periods.ends[0] - bench.at_ms
         for _ in range(8 if jump else 3):  # log time follows a jump after some seconds
             run_interval(bench)
-    proposed = [each for each in system(bench) if each[0] in (b"~PERIODS", b"~FINISH")]
+    proposed = [each for each in system(bench, ignored=()) if each[0] in (b"~PERIODS", b"~FINISH")]
     assert proposed == [(b"~PERIODS", b"0"), (b"~PERIODS", b"1"), (b"~FINISH", b"0")]

@@ -17,12 +17,13 @@ from super_node.raft.batch import encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.peers.messages import Ping, Pong
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import NEWEST
 from tests.fleet.test_intervals import open_interval, run_interval, system
 from tests.server.product_bench import INTERVAL_MS, ProductBench, following
 from tests.support.policy import members_json, policy_json
 
 UP, DOWN = pack(FindingCode.STATUS, 200, 10, 84), pack(FindingCode.WRONG_STATUS, 500, 10, 84)
+SEED = b"5" * 32
 CHECK = [b"FOLLOWER", b"CHECK", b"web", b"http://web.example/"]
 
 
@@ -37,10 +38,10 @@ class Rounds:
         self.begun.append(tests)
 
 
-def leader(rounds: Rounds, rules: Rules = Rules.HEALTH_CHECKS) -> ProductBench:
+def leader(rounds: Rounds) -> ProductBench:
     """Its open interval has a turn for `web`."""
-    bench = ProductBench(newest_rules=rules, tester=rounds)
-    bench.network.releases = {2: rules, 3: rules}
+    bench = ProductBench(tester=rounds)
+    bench.network.releases = {2: NEWEST, 3: NEWEST}
     bench.lead()
     bench.turn()
     bench.settle()
@@ -54,10 +55,10 @@ def leader(rounds: Rounds, rules: Rules = Rules.HEALTH_CHECKS) -> ProductBench:
 
 def follower(rounds: Rounds, **options: object) -> ProductBench:
     """Node 2 leads, and has opened interval 1 with a turn for `web`."""
-    bench = following(newest_rules=Rules.HEALTH_CHECKS, tester=rounds, **options)
+    bench = following(tester=rounds, **options)
     policy, members = bench.policy.encode(), members_json("node-1", "node-2", "node-3")
-    bench.replicate([b"~RULES", b"%d" % Rules.HEALTH_CHECKS], [b"~TERM", b"2", policy, members], CHECK)
-    bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy])
+    bench.replicate([b"~TERM", b"2", policy, members], CHECK)
+    bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy, SEED])
     return bench
 
 
@@ -84,7 +85,7 @@ def test_a_node_that_stays_behind_the_commit_index_still_probes() -> None:
     rounds = Rounds()
     bench = follower(rounds)
     large_batch = [[b"FOLLOWER", b"JOIN", b"w", b"1.0"]] * 300
-    opening = [b"~OPEN", b"2", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", bench.policy.encode()]
+    opening = [b"~OPEN", b"2", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", bench.policy.encode(), SEED]
     bench.replicate([b"~CLOSE", b"1", b"2", b"0"], opening, *large_batch)
     bench.replicate(*large_batch)
     assert [begun.interval for begun in rounds.begun] == [1]
@@ -140,11 +141,11 @@ def test_a_node_that_comes_late_knows_it_but_takes_no_small_error_of_its_clock_f
     age_ms: int, passed_ms: int
 ) -> None:
     rounds = Rounds()
-    bench = following(newest_rules=Rules.HEALTH_CHECKS, tester=rounds)
+    bench = following(tester=rounds)
     policy, opened_at = policy_json(interval_ms=60_000), bench.at_ms + 1 - age_ms
     commands = [
-        *([b"~RULES", b"%d" % Rules.HEALTH_CHECKS], [b"~TERM", b"2", policy, members_json()], CHECK),
-        [b"~OPEN", b"1", b"%d" % (opened_at + 60_000), b"2", policy],
+        *([b"~TERM", b"2", policy, members_json()], CHECK),
+        [b"~OPEN", b"1", b"%d" % (opened_at + 60_000), b"2", policy, SEED],
     ]
     bench.turn((2, bench.heartbeat(2, 1, Entry(1, 1, EntryKind.COMMANDS, encode_batch(opened_at, commands)))))
     assert [each.passed_ms for each in rounds.begun] == [passed_ms]
@@ -233,7 +234,7 @@ def test_a_new_leader_holds_the_close_for_a_bounded_time() -> None:
 
 def test_every_interval_has_a_new_seed_for_the_probes() -> None:
     rounds = Rounds()
-    bench = leader(rounds, Rules.CURL_PROBES)
+    bench = leader(rounds)
     run_interval(bench)
     pass_time(bench, 100)
     first, second = rounds.begun[-2:]
@@ -268,10 +269,11 @@ def test_the_leader_puts_its_budget_for_maintenance_into_the_log_with_the_rules_
     assert system(bench).count((b"~BUDGET",)) == 1
 
 
-def test_under_older_rules_no_node_sends_findings() -> None:
-    bench = following(newest_rules=Rules.HEALTH_CHECKS)
+def test_below_the_floor_no_node_sends_findings() -> None:
+    bench = ProductBench()
+    bench.follow(2, term=1)
     policy = bench.policy.encode()
-    bench.replicate([b"~RULES", b"7"], [b"~TERM", b"2", policy, members_json("node-1", "node-2", "node-3")])
+    bench.replicate([b"~RULES", b"12"], [b"~TERM", b"2", policy, members_json("node-1", "node-2", "node-3")])
     bench.replicate([b"~OPEN", b"1", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", policy])
     bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PING_TIMEOUT)
     assert (open_interval(bench), bench.network.take(FindingsReport)) == (1, [])

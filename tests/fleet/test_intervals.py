@@ -3,34 +3,54 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Container
+from itertools import takewhile
 
 import pytest
 
+from super_node.fleet.messages import FindingsReport
+from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.ledger.measurement.intervals import PIECE
+from super_node.ledger.turns.interval_commands import FOUND
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.peers.messages import Pong
 from super_node.raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from tests.raft.worker.runtime_support import TIMEOUT_MIN, passed_on
 from tests.server.product_bench import INTERVAL_MS, ProductBench, leading
 
+SETTINGS = (b"~LINEAGE", b"~PERIODS", b"~SETTINGS")
+FIRST_ENTRY = [b"~RULES", b"~BUDGET", b"~TERM"]  # of a new cluster
 
-def system(bench: ProductBench) -> list[tuple[bytes, ...]]:
-    """The leader's own commands in the log, without JSON."""
+
+def system(bench: ProductBench, ignored: Container[bytes] = SETTINGS) -> list[tuple[bytes, ...]]:
+    """The leader's own commands in the log, without JSON and findings."""
     return [
-        tuple(word for word in command if not word.startswith((b"{", b"[")))
+        tuple(word for word in takewhile(FOUND.__ne__, command) if not word.startswith((b"{", b"[")))
         for commands in bench.logged()
         for command in commands
-        if command[0].startswith(b"~")
+        if command[0].startswith(b"~") and command[0] not in ignored
     ]
 
 
-def run_interval(bench: ProductBench, *, pongs: tuple[int, ...] = (2, 3), step_ms: float = 50) -> None:
-    """Time passes until an interval is closed; the peers acknowledge, and answer pings if named."""
+def outcomes(bench: ProductBench) -> list[str]:
+    """The outcomes of the latest turns of nodes 1, 2 and 3."""
+    return [bench.machine.ledger.known(f"node-{node}").latest_outcomes(1)[0].outcome for node in (1, 2, 3)]
+
+
+def run_interval(
+    bench: ProductBench, *, pongs: tuple[int, ...] = (2, 3), step_ms: float = 50, silent_for_2: bool = False
+) -> None:
+    """Time passes until an interval is closed; the peers acknowledge, and answer pings if named.
+
+    silent_for_2: node 2 reports that it does not reach node 3."""
     before = len(closes(bench))
     for _ in range(int(INTERVAL_MS / step_ms) + 5):
         bench.clock.now += step_ms
+        if silent_for_2 and (number := open_interval(bench)):
+            bench.turn((2, FindingsReport(number, {"node-3": pack(FindingCode.NO_PONG, 0, 0, 0)})))
         for peer in (2, 3):
             bench.ack(peer, pongs=peer in pongs)
             if len(closes(bench)) > before:
@@ -48,11 +68,11 @@ def closes(bench: ProductBench) -> list[tuple[bytes, ...]]:
     return [command for command in system(bench) if command[0] == b"~CLOSE"]
 
 
-def test_term_is_the_first_command_of_every_leadership() -> None:
+def test_term_is_in_the_first_entry_of_every_leadership() -> None:
     bench = ProductBench()
     bench.submit([b"SET", b"a", b"1"])
     bench.win()
-    assert bench.logged()[0][0][0] == b"~TERM"
+    assert [command[0] for command in bench.logged()[0]] == FIRST_ENTRY
     bench.settle()
     bench.follow(2, term=bench.state.term + 1)
     before = len(bench.logged())
@@ -66,7 +86,7 @@ def test_term_comes_before_a_command_forwarded_in_the_turn_of_the_election(size:
     bench.win((3, passed_on(7, [b"SET", b"a", b"v" * size])))
     bench.turn(after_ms=GATHER_MS)
     names = [command[0] for commands in bench.written() for command in commands]
-    assert names == [b"~TERM", b"SET"]
+    assert names == [*FIRST_ENTRY, b"SET"]
     bench.settle()
     assert bench.machine.kv.values[b"a"] == b"v" * size
 
@@ -76,29 +96,26 @@ def test_nothing_is_opened_before_term_is_applied() -> None:
     bench.win()
     for _ in range(5):
         bench.turn()
-    assert [command[0] for command in system(bench)] == [b"~TERM"]
+    assert [command[0] for command in system(bench)] == FIRST_ENTRY
     bench.ack()
     bench.turn()
-    assert [command[0] for command in system(bench)] == [b"~TERM", b"~OPEN"]
+    assert [command[0] for command in system(bench)] == [*FIRST_ENTRY, b"~OPEN"]
 
 
 def test_intervals_follow_each_other_and_name_who_answered() -> None:
     bench = ProductBench()
     bench.lead()
     run_interval(bench)
-    run_interval(bench, pongs=(2,))
-    assert closes(bench)[:2] == [
-        (b"~CLOSE", b"1", b"1", b"0", b"node-1", b"node-2", b"node-3"),
-        (b"~CLOSE", b"2", b"1", b"0", b"node-1", b"node-2"),
-    ]
+    assert outcomes(bench) == ["hit", "hit", "hit"]
+    run_interval(bench, pongs=(2,), silent_for_2=True)
+    assert outcomes(bench) == ["hit", "hit", "missed"]
     numbers = [command[1] for command in system(bench) if command[0] == b"~OPEN"]
-    assert numbers == [b"1", b"2"]
+    assert numbers[:2] == [b"1", b"2"]
     assert ("rewards:node-3", "2 missed -5 5") in bench.published
 
 
 def test_clients_are_served_between_the_pieces_of_a_large_interval() -> None:
-    bench = leading(newest_rules=5, max_pending=10 * PIECE)
-    bench.network.releases = {2: 5, 3: 5}
+    bench = leading(max_pending=10 * PIECE)
     bench.ask(*[[b"FOLLOWER", b"JOIN", b"w%d" % n, b"1.0"] for n in range(2 * PIECE)])
     while open_interval(bench) != 3:
         bench.submit([b"INCR", b"n"])
@@ -120,8 +137,8 @@ def test_an_answer_to_a_ping_of_the_former_interval_does_not_count() -> None:
     bench.settle()
     assert open_interval(bench) == 2
     bench.turn((3, Pong(late, 0)))
-    run_interval(bench, pongs=(2,))
-    assert closes(bench)[1] == (b"~CLOSE", b"2", b"1", b"0", b"node-1", b"node-2")
+    run_interval(bench, pongs=(2,), silent_for_2=True)
+    assert outcomes(bench) == ["hit", "hit", "missed"]
 
 
 @pytest.mark.parametrize(("pause_ms", "excused"), [(TIMEOUT_MIN - 100, b"0"), (TIMEOUT_MIN + 1, b"1")])
@@ -246,7 +263,7 @@ def test_members_that_change_while_something_is_in_flight_wait() -> None:
     bench.application.intervals.members_changed(MORE)
     for _ in range(3):
         bench.turn()
-    assert [command[0] for command in system(bench)] == [b"~TERM"]
+    assert [command[0] for command in system(bench)] == FIRST_ENTRY
     bench.ack()
     bench.turn()
     assert members_of(bench, b"~MEMBERS") == ["node-1", "node-2", "node-4"]
@@ -282,16 +299,22 @@ def raised(bench: ProductBench) -> list[tuple[bytes, ...]]:
     return [command for command in system(bench) if command[0] == b"~RULES"]
 
 
-def test_the_rules_are_raised_once_every_member_is_there_and_knows_them() -> None:
-    bench = leading(newest_rules=2)
-    for releases in ({2: 2}, {2: 2, 3: 1}, {3: 2}):
+def test_the_rules_rise_above_the_floor_once_every_member_is_there_and_knows_them() -> None:
+    bench = leading()
+    floor = (b"~RULES", b"%d" % OLDEST_RUNNING)
+    for releases in ({2: NEWEST}, {2: NEWEST, 3: OLDEST_RUNNING}, {3: NEWEST}):
         bench.network.releases = releases
         run_interval(bench)
-        assert (raised(bench), bench.machine.rules) == ([], 1)
-    bench.network.releases = {2: 2, 3: 3}
+        assert (raised(bench), bench.machine.rules) == ([floor], OLDEST_RUNNING)
+    bench.network.releases = {2: NEWEST, 3: NEWEST + 1}
     run_interval(bench)
-    assert (raised(bench), bench.machine.rules) == ([(b"~RULES", b"2")], 2)
+    assert (raised(bench), bench.machine.rules) == ([floor, (b"~RULES", b"%d" % NEWEST)], NEWEST)
 
 
-def test_a_node_alone_raises_them_at_once() -> None:
-    assert leading(voters=1, newest_rules=2).machine.rules == 2
+@pytest.mark.parametrize("voters", [1, 3])
+def test_a_new_cluster_has_the_newest_rules_from_its_first_command(voters: int) -> None:
+    bench = ProductBench(voters=voters)
+    bench.network.releases = {2: NEWEST, 3: NEWEST}  # every founder has voted, and so is connected
+    bench.submit([b"SET", b"a", b"1"])
+    bench.win()
+    assert bench.logged()[0][0] == [b"~RULES", b"%d" % NEWEST]

@@ -418,7 +418,7 @@ def test_a_file_that_has_yet_to_arrive_after_an_upgrade_is_not_said_to_differ() 
         file = with_cluster_keys(settings_file(settings, "first"), settings)
         update = due_update(members.ledger, {node: file}, members.identities, members.at_ms)
         members.ok("~SETTINGS", msgspec.json.encode(update))
-        return confirmed_differences(members.ledger, members.rules)
+        return confirmed_differences(members.ledger)
 
     assert differences_after_the_file_of("node-1", 5) == {}
     assert differences_after_the_file_of("node-2", 5) == {}

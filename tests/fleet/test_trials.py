@@ -11,7 +11,6 @@ from super_node.commands import COMMANDS
 from super_node.fleet.messages import TrialReply, TrialRequest
 from super_node.fleet.trials import LIMIT_S
 from super_node.ledger.measurement.findings import FindingCode, pack
-from super_node.runtime.rules import NEWEST
 from tests.fleet.test_health_checks import Rounds, leader
 from tests.raft.worker.runtime_support import is_error
 from tests.server.product_bench import INTERVAL_MS, ProductBench
@@ -30,7 +29,7 @@ class Trying(Rounds):
 
 
 def test_a_follower_is_probed_with_its_secrets_and_nothing_is_logged() -> None:
-    bench = leader(tester := Trying(), NEWEST)
+    bench = leader(tester := Trying())
     bench.ask([b"FOLLOWER", b"CHECK", b"web", URL, b"HEADER", b"X-Key", b"s3cret"])
     bench.settle()
     logged = bench.logged()
@@ -72,13 +71,13 @@ def test_trials_are_limited_in_number_and_time_and_need_no_leader() -> None:
     ],
 )
 def test_a_refusal_probes_nothing_and_repeats_no_secret(arguments: bytes, code: str) -> None:
-    bench = leader(tester := Trying(), NEWEST)
+    bench = leader(tester := Trying())
     answer = bench.ask([b"FLEET", b"TEST", *arguments.split()]).answer
     assert is_error(answer, code) and b"s3cret" not in answer and not tester.trials
 
 
 def test_all_nodes_are_asked_and_a_silent_node_is_reported() -> None:
-    bench = leader(tester := Trying(), NEWEST)
+    bench = leader(tester := Trying())
     waiter = bench.submit([b"FLEET", b"TESTALL", b"web"])
     bench.turn()
     (asked,), ((trial, result),) = bench.network.take(TrialRequest, 2), tester.trials
@@ -92,15 +91,8 @@ def test_all_nodes_are_asked_and_a_silent_node_is_reported() -> None:
     )
 
 
-def test_an_older_node_gets_no_message_that_it_does_not_know() -> None:
-    bench = leader(Trying())
-    bench.submit([b"FLEET", b"TESTALL", b"web"])
-    bench.turn()
-    assert not bench.network.take(TrialRequest)
-
-
 def test_a_peer_gets_stored_secrets_probed_only_at_their_origin() -> None:
-    bench = leader(tester := Trying(), NEWEST)
+    bench = leader(tester := Trying())
     bench.ask([b"FOLLOWER", b"CHECK", b"web", URL, b"HEADER", b"X-Key", b"s3cret"])
     bench.settle()
     for number, url in enumerate((b"http://other.example/", URL + b"new")):

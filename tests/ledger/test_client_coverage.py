@@ -20,7 +20,7 @@ NAMES = sorted(name.decode() for name, command in COMMANDS.items() if command.on
 SECTIONS = {name.split()[0] for name in NAMES}
 
 
-@for_each(NAMES)
+@for_each([name for name in NAMES if name != "MONEY RECONCILE"])  # only old logs have that command
 def test_a_command_has_a_handler_and_a_method(name: str) -> None:
     assert isinstance(COMMANDS[name.encode()].function.__self__, BoundHandler)
 

@@ -335,12 +335,12 @@ def test_of_two_runs_only_one_result_is_committed(fleet: Driver) -> None:
     ):
         fleet.ok("PERIOD RECORD", "x", sha256, number, content)
     assert all(refused(fleet, "PERIOD COMMIT", "x", each, 2, TOTALS) for each in (SHA256, other))
-    assert refused(fleet, "PERIOD PAGE", "x", 0)
+    assert refused(fleet, "MONEY PAGE", "x", 0)
     fleet.ok("PERIOD RECORD", "x", SHA256, 0, "{}")
     assert fleet.do("PERIOD COMMIT", "x", SHA256, 2, TOTALS)["sha256"] == SHA256
     fleet.ok("PERIOD RECORD", "x", other, 0, page("2"))
     assert fleet.do("PERIOD COMMIT", "x", other, 1, TOTALS)["sha256"] == SHA256
-    assert [restored(fleet).json("PERIOD PAGE", "x", n)["lines"] for n in (0, 1)] == [
+    assert [restored(fleet).json("MONEY PAGE", "x", n)["lines"] for n in (0, 1)] == [
         [],
         json.loads(page())["lines"],
     ]
@@ -359,7 +359,7 @@ def test_periods_beyond_the_bound_expire_on_record_unless_their_payout_is_in_pro
     assert [old["period"] for action, _, old, _ in fleet.audited() if action == "period.expire"] == ["1"]
     assert pay(fleet, "begun", 2) == {"a": 3}
     assert refused(fleet, "PERIOD SHARES", 1, 0) and refused(fleet, "PERIOD START", "x", 1, "{}", "run")
-    assert fleet.read("PERIOD PAGE", "paid", 0) == page()
+    assert fleet.read("MONEY PAGE", "paid", 0) == page()
     assert fleet.do("REWARD PAYOUT", "rest", 0)[2] == [["a", 2 + 4 + 5 + 6]]
 
 

@@ -113,11 +113,10 @@ def test_a_command_counts_only_while_its_user_is_the_same(run: Driver) -> None:
     assert run("GET", "n") == b"2"
 
 
-def test_no_leader_takes_these_before_all_members_know_them() -> None:
+def test_a_leader_logs_only_a_clients_command_as_a_user() -> None:
     as_ann = [b"~AS", b"ann", b"mark"]
     for words in ([b"ACL", b"SETUSER", b"ann"], [b"ACL", b"DELUSER", b"ann"], [*as_ann, b"GET", b"a"]):
-        assert may_be_logged(words, 6)
-        assert not may_be_logged(words, 5)
+        assert may_be_logged(words)
     for inner in ([], [b"~VERSION"], [b"~RULES", b"9"], [*as_ann, b"GET", b"a"], [b"RAFT", b"DIGEST"]):
         assert not may_be_logged([*as_ann, *inner])
 

@@ -18,6 +18,7 @@ from super_node.notify.marks import LeaseLost, Marks
 from super_node.notify.notifier import Notifier
 from super_node.notify.server_check import try_mail_server
 from super_node.operations.sender import SENDER_MARK, can_send_mail, mail_problems
+from super_node.runtime.rules import NEWEST, Rules
 from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.settings import NotifySettings
 from super_node.status.problems import Code, Problem
@@ -341,7 +342,9 @@ def test_a_mail_server_is_tested_without_a_mail() -> None:
 def test_the_heartbeat_stops_at_a_fault(post: Post, fault: str, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("INFO")
     with inbox(Webhook) as hook:
-        status = SimpleNamespace(role="leader", leader_id=1, has_quorum=True, node_id=1, term=1, label=str)
+        status = SimpleNamespace(
+            role="leader", leader_id=1, has_quorum=True, is_paused=False, node_id=1, term=1, label=str
+        )
         settings = SimpleNamespace(notify=NotifySettings(heartbeat_url=f"http://{hook.at}/token"))
         node: Any = SimpleNamespace(
             machine=post.machine, status=lambda: status, current_settings=lambda: settings
@@ -393,11 +396,15 @@ def test_a_transfer_names_the_owners_of_a_shared_mailbox(post: Post) -> None:
     assert "Kim: roof was transferred from you" in mail and "Lee: roof was transferred to you" in mail
 
 
-def test_a_notifier_of_0_10_gets_no_kind_that_it_does_not_know(post: Post) -> None:
+@pytest.mark.parametrize(("rules", "is_kept"), [(Rules.ALL_NOTICE_KINDS - 1, False), (NEWEST, True)])
+def test_a_lease_of_0_10_suppresses_newer_kinds_only_in_old_logs(
+    post: Post, rules: int, is_kept: bool
+) -> None:
+    post.machine.rules = rules
     post.ask("NOTICE", "LEASE", "old", "15000")
     before = post.machine.ledger.notices.newest
     transfer(post)
-    assert post.machine.ledger.notices.newest == before
+    assert (post.machine.ledger.notices.newest > before) == is_kept
 
 
 def test_a_corrected_password_is_not_followed_by_a_mail_that_mail_fails(post: Post) -> None:

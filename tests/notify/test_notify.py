@@ -22,6 +22,7 @@ from super_node.notify.messages import of_events
 from super_node.notify.network import NetworkFacts
 from super_node.remote.reports import NodeReport, judge
 from super_node.runtime.asking import parse_info
+from super_node.runtime.rules import NEWEST
 from super_node.settings import Member
 from tests.support.cluster import Cluster
 from tests.support.inboxes import MailServer, Webhook, inbox
@@ -263,7 +264,7 @@ def alerts(*said: str | None, known: Sequence[Alert] = ()) -> list[Alert]:
     reports = []
     for n, lines in enumerate(said, 1):
         member, role = Member(n, "127.0.0.1", 1, 2, 3), "leader" if n == 1 else "follower"
-        info = parse_info(f"role:{role}\nterm:2\nleader_id:1\nvoters:1,2,3\n{lines}")
+        info = parse_info(f"role:{role}\nterm:2\nleader_id:1\nvoters:1,2,3\nnewest_rules:{NEWEST}\n{lines}")
         reports.append(
             NodeReport(member, {}, "connection refused") if lines is None else NodeReport(member, info)
         )

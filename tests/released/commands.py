@@ -1,15 +1,15 @@
-"""The commands and scripts that each released rules version accepts in the log.
+"""The commands and scripts that the latest release accepts in the log.
 
-A node stops at a log entry with a command that it does not know. A new read or write that claimed a released
-version would therefore stop every older node during a rolling upgrade. commands.yaml records each version
-once, when it is released:
+A node stops at a log entry with a command that it does not know. A new read or write that claimed the latest
+release's rules version would therefore stop its nodes during a rolling upgrade. And a command that was ever
+logged must stay, or old logs could not be replayed. commands.yaml is recorded at each release:
 
     .venv/bin/python -m tests.released.commands
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
 import yaml
@@ -17,7 +17,7 @@ import yaml
 import super_node.server.assembly  # noqa: F401  # registers all commands
 from super_node.commands import COMMANDS, INTERNAL, READ, WRITE
 from super_node.machine.script_table import KNOWN
-from super_node.runtime.rules import FIRST, NEWEST
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 
 FILE = Path(__file__).with_name("commands.yaml")
 
@@ -29,30 +29,27 @@ def claimed() -> dict[str, int]:
     return {each.name.decode(): int(each.rules) for each in commands} | scripts
 
 
-def recorded() -> dict[int, list[str]]:
-    """Return the names that each released version introduced."""
+def recorded() -> list[str]:
+    """Return the names that the latest release knows."""
     return yaml.safe_load(FILE.read_text(encoding="utf-8"))
 
 
-def problems(released: Mapping[int, list[str]], claims: Mapping[str, int]) -> Iterator[str]:
-    """Describe each command whose claim contradicts a release."""
-    introduced = {name: version for version, names in released.items() for name in names}
-    for name, version in introduced.items():
-        if claims.get(name) != version:
-            yield f"{name} was released with rules version {version} and must keep it"
+def problems(released: Collection[str], claims: Mapping[str, int]) -> Iterator[str]:
+    """Describe each command whose claim contradicts the latest release."""
+    for name in released:
+        if claims.get(name, NEWEST + 1) > OLDEST_RUNNING:
+            yield f"{name} was released, so it must stay available under rules version {OLDEST_RUNNING}"
     for name, version in claims.items():
-        if name not in introduced and version in released:
+        if name not in released and version <= OLDEST_RUNNING:
             yield (
                 f"{name} claims rules version {version}, whose release does not know it and would stop: "
-                f"give it `rules=` with a name for version {max(released) + 1} from runtime/rules.py"
+                f"give it `rules=` with a name for version {OLDEST_RUNNING + 1} from runtime/rules.py"
             )
 
 
 def main() -> None:
-    """Record the versions that are not in the file yet."""
-    claims = claimed()
-    versions = {n: sorted(name for name in claims if claims[name] == n) for n in range(FIRST, NEWEST + 1)}
-    FILE.write_text(yaml.safe_dump(versions | recorded()), encoding="utf-8")
+    """Record today's commands. The next release raises OLDEST_RUNNING to today's version."""
+    FILE.write_text(yaml.safe_dump(sorted(claimed())), encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -8,11 +8,11 @@ import pytest
 
 from super_node.commands import COMMANDS, OK, PLAIN, READ, WRITE, Kind, command
 from super_node.machine.strings import KeyValue
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import OLDEST_RUNNING, Rules
 from tests.released.commands import claimed, problems, recorded
 
 
-def test_every_logged_command_claims_the_version_that_introduced_it() -> None:
+def test_only_released_commands_claim_a_released_version() -> None:
     assert [*problems(recorded(), claimed())] == []
 
 
@@ -26,9 +26,9 @@ def test_a_new_command_with_a_released_version_is_reported(kind: Kind, rules: di
 
 
 def test_a_new_command_may_claim_an_unreleased_version() -> None:
-    assert [*problems({1: ["SET"], 2: []}, {"SET": 1, "NEW": 3})] == []
+    assert [*problems(["SET"], {"SET": OLDEST_RUNNING, "NEW": OLDEST_RUNNING + 1})] == []
 
 
-@pytest.mark.parametrize("claims", [{}, {"SET": 2}, {"SET": 3}])
-def test_a_released_command_keeps_its_version(claims: dict[str, int]) -> None:
-    assert len([*problems({1: ["SET"], 2: []}, claims)]) == 1
+@pytest.mark.parametrize("claims", [{}, {"SET": OLDEST_RUNNING + 1}])
+def test_a_released_command_stays(claims: dict[str, int]) -> None:
+    assert len([*problems(["SET"], claims)]) == 1

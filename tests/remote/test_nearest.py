@@ -9,10 +9,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from super_node.remote.cluster import connect
+from super_node.remote.cluster import UnavailableError, connect
 from super_node.remote.link import NO_REPLY, LinkLost
 from super_node.remote.nearest import nearest
 from super_node.remote.reports import ask_cluster
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from super_node.settings import load_settings
 from tests.support.fake_nodes import FakeCluster, fake_cluster
 from tests.support.waiting import eventually
@@ -46,6 +47,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeCluster]:
         for node in made.nodes:
             role = "leader" if node.node_id == 1 else "follower"
             node.info = f"node_id:{node.node_id}\r\nrole:{role}\r\nleader_id:1\r\nterm:1\r\nsilent:3"
+            node.info += f"\r\nnewest_rules:{NEWEST}"
         made.script = lambda node, _words: node.node_id
         yield made
 
@@ -61,8 +63,21 @@ def test_a_client_needs_one_connection_and_one_command_and_waits_for_no_other_no
     assert cluster.nodes[expected - 1].conversations == [[("RAFT", "INFO"), ("WORK",)]]
 
 
+def test_nodes_that_are_too_old_get_no_command_until_they_are_upgraded(
+    cluster: FakeCluster, tmp_path: Path
+) -> None:
+    current = [node.info for node in cluster.nodes]
+    for node in cluster.nodes:
+        node.info += f"\r\nnewest_rules:{OLDEST_RUNNING - 1}"
+    with connect(load_settings(cluster.config(tmp_path)), 0, wait_for_nodes=False) as client:
+        with pytest.raises(UnavailableError, match="needs the upgrade to finish"):
+            client.ask("WORK")
+        cluster.nodes[1].info = current[1]
+        assert client.ask("WORK") == 2
+
+
 def test_a_node_without_a_leader_is_passed_over(cluster: FakeCluster, tmp_path: Path) -> None:
-    cluster.nodes[1].info = "node_id:2\r\nrole:follower\r\nleader_id:0"
+    cluster.nodes[1].info = f"node_id:2\r\nrole:follower\r\nleader_id:0\r\nnewest_rules:{NEWEST}"
     cluster.nodes[2].kill()
     with connect(load_settings(cluster.config(tmp_path)), 0) as client:
         assert client.ask("WORK") == 1

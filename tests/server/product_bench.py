@@ -7,7 +7,9 @@ from typing import Any
 
 from super_node.clients.request import ClientRequest
 from super_node.fleet.intervals import policy
+from super_node.machine.machine import activate_rules
 from super_node.raft.request import OnDone, Request
+from super_node.runtime.rules import NEWEST
 from super_node.server.application import ServerApplication
 from super_node.settings import RewardSettings
 from tests.raft.worker.runtime_support import Bench
@@ -21,6 +23,7 @@ class ProductBench(Bench):
 
     def __init__(self, *, tester: Any = None, interval_ms: int = INTERVAL_MS, **options: Any) -> None:
         self.published: list[tuple[str, str]] = []
+        options.setdefault("newest_rules", NEWEST)
         super().__init__(
             application=ServerApplication, rewards=RewardSettings(interval_ms=interval_ms), **options
         )
@@ -52,8 +55,9 @@ def leading(**options: Any) -> ProductBench:
 
 
 def following(leader: int = 2, **options: Any) -> ProductBench:
-    """It has just received a heartbeat of its leader, in term 1."""
+    """It has just received a heartbeat of its leader, in term 1. Its newest rules are active."""
     bench = ProductBench(**options)
+    activate_rules(bench.machine, bench.machine.newest_rules)
     bench.follow(leader, term=1)
     return bench
 

@@ -91,7 +91,7 @@ def test_a_failed_command_of_the_leader_itself_is_loud(caplog: pytest.LogCapture
 
 
 def test_a_node_that_is_behind_alternates_between_one_piece_of_an_interval_and_housekeeping() -> None:
-    bench = following(newest_rules=5)
+    bench = following()
     joins = [[b"FOLLOWER", b"JOIN", b"w%d" % n, b"1.0"] for n in range(3 * PIECE)]
     bench.replicate([b"~TERM", b"2", policy_json(), members_json()], [b"~RULES", b"5"], *joins)
     bench.turn()

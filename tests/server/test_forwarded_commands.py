@@ -12,6 +12,7 @@ from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.forwarded import MAX_COMMANDS
 from super_node.raft.worker.forwarding import RETRY_MS
 from super_node.raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES, MAX_ENTRY_COMMANDS
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, is_error, passed_on
 from tests.raft.worker.test_forwarding import TOO_LARGE
@@ -133,12 +134,12 @@ def test_a_new_command_waits_for_the_rules_that_brought_it(
     words: list[bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In the log it would end every node of the release before."""
-    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
-    bench = ProductBench(newest_rules=2)
+    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=NEWEST))
+    bench = ProductBench()
     bench.lead()
     client = bench.submit([b"SET", b"a", b"1"], words)
     bench.turn((2, passed_on(7, words)))
-    bench.network.releases = {2: 2, 3: 1}
+    bench.network.releases = {2: NEWEST, 3: OLDEST_RUNNING}
     wait(bench, TIMEOUT_MAX)
     assert client.answers is not None
     assert all(is_error(answer, "ERR") and b"update the nodes" in answer for answer in client.answers)
@@ -148,20 +149,20 @@ def test_a_new_command_waits_for_the_rules_that_brought_it(
     assert not bench.machine.kv.values
 
     bench.ask([b"SET", b"a", b"1"])  # all others go on
-    bench.machine.rules = 2
+    bench.machine.rules = NEWEST
     bench.turn((2, passed_on(8, words)))
     bench.settle()
     assert bench.machine.kv.values == {b"a": b"1", b"k": b"v"}
 
 
 def test_a_new_command_is_taken_if_its_rules_come_soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As in the first moments of a new cluster."""
-    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
-    bench = ProductBench(newest_rules=2)
+    """As in the last moments of an upgrade."""
+    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=NEWEST))
+    bench = ProductBench()
     bench.lead()
     client = bench.ask([b"APPEND", b"k", b"v"])
     wait(bench, TIMEOUT_MAX * 0.8)
-    bench.network.releases = {2: 2, 3: 2}
+    bench.network.releases = {2: NEWEST, 3: NEWEST}
     bench.settle()
     wait(bench, 3 * RETRY_MS)
     assert client.answer == b":1\r\n"
@@ -170,8 +171,9 @@ def test_a_new_command_is_taken_if_its_rules_come_soon(monkeypatch: pytest.Monke
 def test_a_new_command_that_was_passed_on_is_not_logged_by_the_next_leader(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=2))
-    bench = following(newest_rules=2)
+    monkeypatch.setitem(COMMANDS, b"APPEND", COMMANDS[b"APPEND"]._replace(rules=NEWEST))
+    bench = following()
+    bench.machine.rules = OLDEST_RUNNING
     client = bench.ask([b"APPEND", b"k", b"v"])
     assert bench.network.take(Forward)
     bench.win()

@@ -99,12 +99,8 @@ def test_a_confirmation_of_what_was_not_sent_makes_no_room(bench: ProductBench) 
     assert not bench.network.take(Published)
 
 
-@pytest.mark.parametrize("why", ["away", "older"])
-def test_who_cannot_be_reached_is_waited_for_only_after_the_start(bench: ProductBench, why: str) -> None:
-    if why == "away":
-        bench.network.away.add(3)
-    else:
-        bench.network.releases[3] = Rules.PUBLISH_RELAY - 1
+def test_who_cannot_be_reached_is_waited_for_only_after_the_start(bench: ProductBench) -> None:
+    bench.network.away.add(3)
     messages = post(bench, 1)
     assert got(bench, 2) == []
     bench.turn(after_ms=PATIENCE_MS)
@@ -144,19 +140,3 @@ def test_a_peer_that_keeps_to_no_window_fills_no_memory(
     bench.turn()
     bench.turn(parcel)
     assert len(mailbox.incoming) == 3
-
-
-@pytest.mark.parametrize(
-    ("releases", "known"),
-    [
-        ({}, Rules.PUBLISH_RELAY),
-        ({2: Rules.PUBLISH_RELAY}, Rules.PUBLISH_RELAY),
-        ({3: Rules.PUBLISH_RELAY - 1}, Rules.PUBLISH_RELAY - 1),
-    ],
-)
-def test_only_an_older_member_that_is_connected_stops_publishers(
-    releases: dict[int, int], known: int
-) -> None:
-    bench = following(newest_rules=Rules.PUBLISH_RELAY)
-    bench.network.releases = releases
-    assert bench.application.known_rules() == known

@@ -70,6 +70,7 @@ class OldNode:
             node_id=1,
             term=1,
             has_quorum=self.has_quorum,
+            is_paused=False,
             label=str,
         )
 
@@ -205,20 +206,6 @@ def test_a_node_that_is_still_applying_its_log_is_not_behind(old: OldNode) -> No
     assert [command[0] for command in old.watch.due_commands()] == [b"~STORED"]
     assert old.look() == []
     assert old.cluster.machine.ledger.lineage.successor is None
-
-
-def test_older_members_never_get_a_later_history_in_their_log(old: OldNode) -> None:
-    old.later_history = StoredHistory(10**6, 0, 1)
-    old.cluster.machine.rules = Rules.LATER_HISTORY - 1
-    assert old.watch.due_commands() == old.watch.due_commands(Rules.LATER_HISTORY - 1) == []
-
-
-def test_a_state_from_before_the_upgrade_stops_paying_with_the_leaders_first_entry(old: OldNode) -> None:
-    old.later_history = StoredHistory(10**6, 0, 1)
-    old.cluster.machine.rules = Rules.LATER_HISTORY - 1
-    for command in old.watch.due_commands(Rules.LATER_HISTORY):
-        old.cluster.ok(*(argument.decode() for argument in command))
-    assert old.cluster.machine.ledger.lineage.is_behind
 
 
 def test_no_other_problem_gives_advice_beside_it(old: OldNode) -> None:

@@ -40,7 +40,7 @@ from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan, set_plan
 from super_node.remote.cluster import ClusterClient, try_nodes
 from super_node.remote.link import OPEN
-from super_node.runtime.rules import NEWEST, Rules
+from super_node.runtime.rules import NEWEST
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings, parse_yaml
 from tests.machine.machine_support import as_bytes
@@ -162,8 +162,6 @@ class LocalCluster(ClusterClient):
         if words == ("RAFT", "INFO"):  # a node answers this, and not its machine
             unmeasured = self.machine.ledger.notices.lasting_unmeasured()
             return f"unmeasured:{unmeasured}\r\nrules:{self.machine.rules:d}\r\nchecks_networks:{NETWORKS}"
-        if words[:2] == ("MONEY", "BANK") and self.machine.rules < Rules.BANK_BOOKINGS:
-            return hiredis.ReplyError("ERR the cluster does not know a command yet")  # as the leader replies
         self.before(words)
 
         if is_read(words):

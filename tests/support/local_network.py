@@ -234,9 +234,6 @@ class _Node:
     def rules_in_force(self) -> int:
         return self.machine.rules
 
-    def known_rules(self) -> int:
-        return self.machine.rules
-
     def is_member(self) -> bool:
         return True
 

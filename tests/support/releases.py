@@ -7,7 +7,11 @@ import subprocess
 import tarfile
 from pathlib import Path
 
+import pytest
+
 from tests.support.cluster import ROOT
+
+COMMITS = {"0.11.0": "6b3d6bf1", "0.13.0": "02189d34"}
 
 
 def unpack(commit: str, place: Path) -> Path:
@@ -17,3 +21,12 @@ def unpack(commit: str, place: Path) -> Path:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not before Python 3.11.4
         archive.extractall(place)
     return place
+
+
+def checkout(release: str, place: Path) -> Path:
+    """Write a release's files into a directory. Skip the test if git lacks that release."""
+    commit = COMMITS[release]
+    try:
+        return unpack(commit, place)
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip(f"release {release} (commit {commit}) is not here: this needs the whole history of git")

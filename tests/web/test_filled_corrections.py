@@ -9,10 +9,9 @@ import pytest
 
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.period_payout import pay_period
-from super_node.runtime.rules import Rules
 from super_node.settings import PayoutSettings
 from tests.support.examples import sample
-from tests.support.local_cluster import SLOW_POLICY, LocalCluster
+from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import LocalNetwork, local_network
 from tests.support.visitors import Visitor
 from tests.web.test_money_pages import BOB, Club, click, club, net, otto  # noqa: F401 - fixtures
@@ -76,18 +75,6 @@ def test_undoing_a_retirement_leaves_a_later_one(club: Club, otto: Visitor) -> N
     assert amounts(club, repaired) == USUAL
     assert amounts(club, last) == before
     assert "o-1" not in amounts(club, club.day())
-
-
-def test_undo_waits_for_the_upgrade_of_all_nodes(tmp_path: Path) -> None:
-    cluster = LocalCluster(Rules.UNDONE_CHANGES - 1, **SLOW_POLICY)
-    cluster.begin_periods()
-    cluster.add_fleet()
-    cluster.run_interval()
-    cluster.ok("FOLLOWER", "WEIGHT", "roof", 11)
-    cluster.run_interval()
-    with local_network(tmp_path, cluster, payouts={"period": "day"}) as network:
-        form = click(network.visitor("operator"), "/corrections", "Undo roof")
-    assert "all nodes are upgraded" in form.text and "Apply the correction" not in form.text
 
 
 @pytest.mark.parametrize("link", ["Undo roof: weight 1000", "Undo the sheet"])

@@ -7,7 +7,6 @@ start, and must not undo what people have changed since.
 from __future__ import annotations
 
 import hashlib
-import time
 from contextlib import closing
 from typing import NamedTuple
 from urllib.parse import urlsplit
@@ -27,7 +26,7 @@ from super_node.operations import people
 from super_node.operations.settings import change, read_shared
 from super_node.operations.sites import read_sites
 from super_node.remote.cluster import connect
-from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.asking import Asker
 from super_node.runtime.threads import DaemonThreads
 from super_node.security.pem import first_in_der
 from super_node.security.tls import files_of
@@ -242,15 +241,8 @@ class FirstStart:
 
 
 def _in_force(cluster: Asker, own: Settings) -> Settings:
-    """Return the settings with their secrets. A new cluster needs a moment to raise its rules version."""
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            return with_values(own, read_shared(cluster, secrets=True).values)
-        except OldRulesError:
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(_POLL_S)
+    """Return the settings with their secrets."""
+    return with_values(own, read_shared(cluster, secrets=True).values)
 
 
 def _mail_route(cluster: Asker, own: Settings) -> _MailRoute | None:

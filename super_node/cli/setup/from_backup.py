@@ -168,11 +168,9 @@ def _next_steps(
 
 
 def _lockout_step(restored: Restored, ca_file: Path) -> str:
-    meanwhile = "Until then they count as down, so excuse that time with `fleet excuse`"
-    if restored.excuses_locked_out:
-        meanwhile = f"Until then they are unmeasured, for {unmeasured.LOCKOUT_DAYS} days at most"
     names = ", ".join(restored.locked_out)
     return (
         f"The CA is new ({ca_file}), so these services cannot report unless they push through a reverse "
-        f"proxy: {names}. {NEW_CA_FIX}. {meanwhile}"
+        f"proxy: {names}. {NEW_CA_FIX}. Until then they are unmeasured, for {unmeasured.LOCKOUT_DAYS} days "
+        "at most"
     )

@@ -203,7 +203,6 @@ def _standing(ledger: Ledger, follower: Follower) -> str:
     "FOLLOWER RETIRE name",
     reach=Reach.FOLLOWER,
     admin=True,
-    rules=Rules.UPTIME,
     help="Ends a follower's enrollment; it keeps its balance, and its later time counts for nothing",
 )
 def retire(ledger: Ledger, context: Context, follower: KnownOutsideFollower) -> Reply:

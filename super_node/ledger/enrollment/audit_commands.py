@@ -19,7 +19,6 @@ from super_node.ledger.enrollment.tenure import restricted_owner, tenure_of
 from super_node.ledger.enrollment.tenure_spans import Tenure
 from super_node.ledger.handlers import handler
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 ENTRIES_A_PAGE = 1000
 _MAX_EXAMINED = 50_000
@@ -29,7 +28,7 @@ _HIDDEN = msgspec.json.encode("…")
 _parse_before = arguments.integer_named("before", low=0)
 Before = Annotated[int, _parse_before]
 
-_read = partial(handler, kind=READ, as_json=True, slow=True, nested=False, rules=Rules.OWNERS)
+_read = partial(handler, kind=READ, as_json=True, slow=True, nested=False)
 
 
 @_read(

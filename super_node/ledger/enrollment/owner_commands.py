@@ -37,7 +37,7 @@ _listed_values = attrgetter(
 )
 
 
-_owner = partial(handler, group="fleet", admin=True, rules=Rules.OWNERS)
+_owner = partial(handler, group="fleet", admin=True)
 
 
 def _newer_options() -> str:

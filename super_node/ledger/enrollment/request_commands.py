@@ -44,7 +44,7 @@ _BY_HAND = "an operator must first change the URL in the service's settings"
 _REVOKED = "The login that made this proposal was revoked."
 
 _asked = attrgetter("kind", "owner", "follower", "begins_at", "until", "value", "holder", "note")
-_command = partial(handler, rules=Rules.REQUESTS, nested=False)
+_command = partial(handler, nested=False)
 _by_owner = partial(_command, kind=WRITE, group="followers", reach=Reach.FLEET, bulk=True)
 _by_operator = partial(_command, kind=WRITE, group="fleet", admin=True, bulk=True)
 

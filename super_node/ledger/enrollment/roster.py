@@ -56,7 +56,7 @@ _APPLIED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET", b"FLEET CORRECT")
 
 ServiceId = Annotated[str, services.checked_id]
 
-_admin = partial(handler, group="fleet", admin=True, rules=Rules.OWNERS)
+_admin = partial(handler, group="fleet", admin=True)
 
 
 class FollowerSettings(NamedTuple):
@@ -324,8 +324,6 @@ def apply(ledger: Ledger, context: Context, run: bytes, *inner_command: bytes) -
     inner = _lookup_applied(list(inner_command))
     if isinstance(inner, Error):
         return inner
-    if inner.rules > context.rules:
-        raise RefusedError(f"ERR {inner.name.decode()} requires that all nodes are upgraded")
 
     held = ledger.fleet_lease
     if held is None or held.run.encode() != run or context.actor.owner:

@@ -33,7 +33,6 @@ _admin = partial(
     reach=Reach.FOLLOWER,
     admin=True,
     group="followers",
-    rules=Rules.HEALTH_CHECKS,
 )
 
 

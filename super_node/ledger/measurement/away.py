@@ -22,13 +22,12 @@ from super_node.runtime.rules import Rules
 MAX_ANNOUNCED = 100  # in the budget's month or year, and after it
 _MEAN_MONTH_MS = 2_629_746_000
 
-_follower = partial(handler, kind=WRITE, reach=Reach.FOLLOWER, group="followers", rules=Rules.HEALTH_CHECKS)
+_follower = partial(handler, kind=WRITE, reach=Reach.FOLLOWER, group="followers")
 
 
 @handler(
     "~BUDGET rules_json",
     WRITE,
-    rules=Rules.HEALTH_CHECKS,
     group="internal",
     help="Sets AWAY's rules",
 )

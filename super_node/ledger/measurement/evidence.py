@@ -14,7 +14,6 @@ from super_node.ledger.measurement.evidence_replies import ListedOutage, ProbedT
 from super_node.ledger.measurement.uptime import Outage
 from super_node.ledger.measurement.why import Trail, Why
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 
 @handler(
@@ -23,7 +22,6 @@ from super_node.runtime.rules import Rules
     as_json=True,
     reach=Reach.FOLLOWER,
     group="followers",
-    rules=Rules.REQUESTS,
     slow=True,
     nested=False,
     help="Returns the outages in the current owner's time as JSON, with each node's results",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from copy import copy
-from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -28,10 +27,8 @@ from super_node.runtime.rules import Rules
 
 UNKNOWN_TOKEN = "NOFOLLOWER this push token is unknown or was revoked: ask the operator for a new token"
 
-_command = partial(handler, rules=Rules.PUSHES)
 
-
-@_command(
+@handler(
     "FOLLOWER PUSH name [TOKEN hash] [EVERY period] [GRACE time] [OFF]",
     WRITE,
     arity=(3, ANY),
@@ -158,22 +155,21 @@ JobOfToken = Annotated[Job, WithLedger(_job_of)]
 FailingMs = Annotated[int, arguments.integer_named("failing_ms", low=0)]
 
 
-@_command("~SPACING hash", READ, group="internal", help="Returns the ms between logged pushes")
+@handler("~SPACING hash", READ, group="internal", help="Returns the ms between logged pushes")
 def spacing(_ledger: Ledger, _context: Context, job: JobOfToken) -> int:
     is_first = job.waits_until and not job.steady_from
     return 0 if is_first or job.reported_down else job.spacing_ms
 
 
-@_command("~PUSH hash [host]", WRITE, group="internal", help="Records a push")
+@handler("~PUSH hash [host]", WRITE, group="internal", help="Records a push")
 def push(ledger: Ledger, context: Context, job: JobOfToken, host: LookupKey | None = None) -> Reply:
     _record(ledger, context, job, host, is_down=False)
     return OK
 
 
-@_command(
+@handler(
     "~PUSHDOWN hash [host]",
     WRITE,
-    rules=Rules.PUSHED_FAILURES,
     group="internal",
     help="Records a push which reports that the service is down",
 )
@@ -200,10 +196,9 @@ def _record(ledger: Ledger, context: Context, job: Job, host: str | None, *, is_
     job.reported_down = is_down
 
 
-@_command(
+@handler(
     "~INGRESS url [failing_ms]",
     WRITE,
-    rules=Rules.PUSH_OUTAGES,
     group="internal",
     help="The leader's test of web.url passes, or has been failing for at most this long",
 )
@@ -218,10 +213,9 @@ def ingress_tested(
     return OK
 
 
-@_command(
+@handler(
     "~FORMERURL url [failing_ms]",
     WRITE,
-    rules=Rules.FORMER_DOMAINS,
     group="internal",
     help="The leader's test of a former web.url passes, or has been failing for at most this long",
 )

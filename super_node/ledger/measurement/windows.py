@@ -33,7 +33,7 @@ MAX_WEEKLY_S = 6 * 86_400
 _ZONE = re.compile(rb"[A-Za-z][A-Za-z0-9_+/-]{0,63}")
 
 _request = attrgetter("scope", "seconds", "zone", "reason")  # the same for a retry
-_admin = partial(handler, group="fleet", admin=True, rules=Rules.OWNERS)
+_admin = partial(handler, group="fleet", admin=True)
 
 WindowId = Annotated[str, arguments.id_named("window")]
 Week = Annotated[int, arguments.integer_named("week", 1, 10**6)]
@@ -154,7 +154,6 @@ def cancel(ledger: Ledger, context: Context, window_id: WindowId) -> Reply:
 @handler(
     "~REPEAT id week from",
     WRITE,
-    rules=Rules.OWNERS,
     group="internal",
     help="Adds an occurrence of a weekly window",
 )
@@ -178,7 +177,6 @@ def repeat(
     reach=Reach.EVERYTHING,
     slow=True,
     group="fleet",
-    rules=Rules.OWNERS,
     help="Returns the current and future windows of FLEET ANNOUNCE",
 )
 def list_windows(ledger: Ledger, context: Context) -> list[ListedWindow]:

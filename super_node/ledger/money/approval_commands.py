@@ -38,7 +38,6 @@ class _SafeSettings(msgspec.Struct):
 
 @_approver(
     "MONEY APPROVE name fingerprint",
-    rules=Rules.BOOKS,
     granted_with="period|commit",
     help="Approves the amounts and accounts of a payout",
 )
@@ -110,7 +109,6 @@ def _record_approval(
 
 @_approver(
     "MONEY TOKEN name token",
-    rules=Rules.TWO_PEOPLE,
     granted_with="money|approve",
     help="Approves the token of a payout's Safe file",
 )

@@ -9,7 +9,7 @@ from typing import Annotated
 
 from msgspec.structs import replace
 
-from super_node.commands import ANY, WRITE, RefusedError
+from super_node.commands import ANY, WRITE, Arguments, Error, RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Reason, json_named
 from super_node.ledger.field_types import DAY_MS
@@ -24,7 +24,6 @@ from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, Jo
 from super_node.ledger.money.payment_states import OWED_AGAIN_STATES, STATE_AFTER_ENTRY, PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent, ReportEffect, TransferCount
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 MAX_HISTORY = 50  # transactions of one payment, after which it takes no further report
 _MEAN_YEAR_MS = 146_097 * DAY_MS // 400  # of the Gregorian calendar
@@ -38,7 +37,6 @@ _Effects = list[tuple[BookedPayment, ReportEffect]]
 
 @_bank(
     "MONEY BANK lines",
-    rules=Rules.BANK_BOOKINGS,
     granted_with="money|reconcile",
     help="Records a bank's bookings for up to 500 payments, and returns how many lines were new",
 )
@@ -192,15 +190,19 @@ def _may_span_years(dates: Iterable[int]) -> bool:
     return len(years) > 1
 
 
-# --- Release 0.10.0
+# --- For the logs of release 0.10.0
+
+
+def _refuse_reconcile(_arguments: Arguments) -> Error:
+    return Error("ERR MONEY RECONCILE only replays old logs: use `money reconcile FILE`, or MONEY BANK")
 
 
 @_bank(
     "MONEY RECONCILE DEBIT|REJECT|RETURN reason payment [payment ...]",
     arity=(5, ANY),
-    rules=Rules.BOOKS,
     granted_with="period|commit",
-    help="Records what a bank reports for up to 500 payments, and returns how many have changed",
+    check=_refuse_reconcile,
+    help="Replays a bank's report in an old log. Clients use MONEY BANK",
 )
 def reconcile(ledger: Ledger, context: Context, raw_action: bytes, reason: Reason, *raw_ids: bytes) -> int:
     action = JournalAction(arguments.lookup_key(raw_action.lower()))

@@ -51,7 +51,7 @@ _AMOUNT = re.compile(rb"[+-]?[0-9]{1,50}(\.[0-9]{1,36})?")
 _CURRENCY = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._-]{0,15}")
 _RETRY_ENTRIES = 100  # of the audit trail, in which MONEY REPEAT looks for its first attempt
 
-_admin = partial(handler, kind=WRITE, group="rewards", admin=True, rules=Rules.BOOKS)
+_admin = partial(handler, kind=WRITE, group="rewards", admin=True)
 _cashier = partial(_admin, granted_with="period|commit")
 
 
@@ -247,7 +247,6 @@ def confirm(ledger: Ledger, context: Context, payment: KnownPayment, reason: Rea
 
 @_admin(
     "MONEY SENT payment date [reason]",
-    rules=Rules.PAYMENT_DATES,
     granted_with="money|confirm",
     help="Marks a payment as paid on a given day",
 )
@@ -320,7 +319,6 @@ def return_payment(ledger: Ledger, context: Context, payment: KnownPayment, reas
 
 @_admin(
     "MONEY REOPEN payment reason",
-    rules=Rules.REOPENED_PAYMENTS,
     granted_with="money|return",
     help="Puts back a payment that was marked as paid by mistake, so that it is pending again",
 )
@@ -531,7 +529,6 @@ def export(
 
 @_cashier(
     "MONEY REPEAT name run format",
-    rules=Rules.REPEATED_FILES,
     help="Records in the audit trail that a payment file was downloaded again",
 )
 def repeat(ledger: Ledger, context: Context, book: LiveBook, run: RunId, raw_format: bytes) -> Reply:

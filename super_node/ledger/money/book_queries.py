@@ -53,7 +53,6 @@ _read = partial(
     group="rewards",
     admin=True,
     granted_with="period|page",
-    rules=Rules.BOOKS,
     slow=True,
     nested=False,
 )
@@ -170,7 +169,6 @@ def _listed_by_plain_id(ledger: Ledger, payment: BookedPayment) -> ListedPayment
 
 @_read(
     "MONEY REJECTIONS cursor",
-    rules=Rules.KEPT_STATES,
     granted_with="money|find",
     help="Returns the debited payments that the bank has rejected and not yet returned, as JSON",
 )
@@ -235,7 +233,6 @@ def _page(
 
 @_read(
     "MONEY IDS",
-    rules=Rules.OWN_IDS,
     granted_with="money|find",
     help="Returns how the ids of payments and files are made, as JSON",
 )
@@ -313,7 +310,6 @@ def list_entries(ledger: Ledger, context: Context, cursor: Cursor, owner: Lookup
 
 @_read(
     "MONEY DOUBTS cursor [payout]",
-    rules=Rules.RESTORE_DOUBTS,
     help="Returns up to 500 owners whose books a restore could not establish, as JSON",
 )
 def list_doubts(

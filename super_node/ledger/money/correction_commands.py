@@ -46,7 +46,7 @@ from super_node.runtime.rules import Rules
 WORK = 10  # of a command in each period, in followers of an interval
 _UNDONE_SPAN = re.compile(rb"(?P<begin>\d{1,15})(?:-(?P<end>\d{1,15}))?")
 
-correcting = partial(handler, kind=WRITE, group="fleet", admin=True, nested=False, rules=Rules.DRAFT_PERIODS)
+correcting = partial(handler, kind=WRITE, group="fleet", admin=True, nested=False)
 
 
 @correcting(

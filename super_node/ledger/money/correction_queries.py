@@ -25,7 +25,6 @@ from super_node.ledger.money.period_commands import ReadablePeriod
 from super_node.ledger.money.shares import PeriodReader, adjustments_in
 from super_node.ledger.money.withdrawal_commands import adjustment_record
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 _RECORDS_A_PAGE = 500
 _FOLLOWERS_A_PAGE = 20_000  # that have no records
@@ -41,7 +40,6 @@ _RecordCursor = Annotated[int, arguments.integer_named("cursor", low=0, high=2**
 @_read(
     "FLEET CORRECTIONS cursor",
     group="fleet",
-    rules=Rules.DRAFT_PERIODS,
     help="Returns the next followers' corrections and excuses that no payout includes yet, as JSON",
 )
 def list_corrections(ledger: Ledger, context: Context, cursor: _RecordCursor) -> CorrectionsPage:
@@ -51,7 +49,6 @@ def list_corrections(ledger: Ledger, context: Context, cursor: _RecordCursor) ->
 @_read(
     "FLEET RECORDS id cursor",
     group="fleet",
-    rules=Rules.FULL_WITHDRAWALS,
     granted_with="fleet|corrections",
     help="Returns the next followers' records of one correction or excuse, paid or not, as JSON",
 )
@@ -84,7 +81,6 @@ def _records_page(ledger: Ledger, context: Context, cursor: int, record_id: str 
 @_read(
     "PERIOD EDITS period cursor",
     group="rewards",
-    rules=Rules.PERIOD_PREVIEWS,
     help="Returns the next followers with corrections or adjusted points in a period, as JSON",
 )
 def list_edits(ledger: Ledger, context: Context, period: ReadablePeriod, cursor: Cursor) -> EditsPage:

@@ -66,7 +66,6 @@ CorrectionId = Annotated[str, arguments.id_named("correction")]  # excuses and c
     arity=(6, 8),
     admin=True,
     group="fleet",
-    rules=Rules.OWNERS,
     bulk=True,
     help="Turns past downtime into maintenance, once per id; repeat it until done equals total",
 )

@@ -42,8 +42,8 @@ _WORK = 10_000
 _HEAVY = 25
 _OUTAGE = 5  # for each listed outage
 
-_internal = partial(handler, kind=WRITE, group="internal", rules=Rules.PERIODS)
-_read = partial(handler, kind=READ, group="rewards", rules=Rules.PERIODS, nested=False, slow=True)
+_internal = partial(handler, kind=WRITE, group="internal")
+_read = partial(handler, kind=READ, group="rewards", nested=False, slow=True)
 
 
 class PlannedPeriod(msgspec.Struct, frozen=True, gc=False):
@@ -244,7 +244,6 @@ def list_periods(ledger: Ledger, context: Context) -> PeriodsPage:
     "PERIOD BEFORE period",
     as_json=True,
     reach=Reach.FLEET,
-    rules=Rules.OLD_PERIODS,
     granted_with="period|list",
     help="Continues PERIOD LIST with the 1000 periods before this one",
 )
@@ -255,7 +254,6 @@ def list_earlier_periods(ledger: Ledger, context: Context, period: _BegunPeriod)
 @_read(
     "PERIOD GAPS",
     as_json=True,
-    rules=Rules.LATER_HISTORY,
     admin=True,
     granted_with="period|page",
     help="Returns the latest spans in which the cluster ran no interval as JSON, oldest first",

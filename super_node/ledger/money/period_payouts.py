@@ -18,9 +18,8 @@ from super_node.ledger import arguments, versioned
 from super_node.ledger.arguments import PayoutName, RunId, integer, integer_named, json_named
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.money import approval, back_pay, booking, budget
-from super_node.ledger.money.book_arguments import book_of
-from super_node.ledger.money.books import CheckedPage, PayoutBook
+from super_node.ledger.money import back_pay, booking, budget
+from super_node.ledger.money.books import CheckedPage
 from super_node.ledger.money.payments import PageRow, ResultPage, Sums
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
@@ -35,7 +34,7 @@ from super_node.runtime.rules import Rules
 MAX_PAGES = 20_000
 _SHA256 = re.compile(rb"[0-9a-f]{64}")
 
-_admin = partial(handler, kind=WRITE, group="rewards", admin=True, rules=Rules.PERIODS)
+_admin = partial(handler, kind=WRITE, group="rewards", admin=True)
 
 
 class _MoneyPayout(NamedTuple):
@@ -111,7 +110,6 @@ def start(
 
 @_admin(
     "PERIOD OVERRIDE name period plan run",
-    rules=Rules.OVERRIDDEN_PLANS,
     granted_with="period|start",
     help="Begins a payout as PERIOD START does, but under the given plan instead of the period's",
 )
@@ -173,7 +171,6 @@ def _other_pool(period_plan: Plan, requested: Plan | None) -> str | None:
 
 @_admin(
     "MONEY OWED name plan run",
-    rules=Rules.BOOKS,
     granted_with="period|start",
     help="Begins a payout of what is owed unless the name exists, and returns the payout's state",
 )
@@ -290,47 +287,17 @@ def has_pages(ledger: Ledger, name: str, sha256: str, pages: int) -> bool:
 
 
 @_admin(
-    "PERIOD PAGE name page",
-    kind=READ,
-    slow=True,
-    nested=False,
-    help="Returns a page of the recorded result of a period's payout as JSON, with the fields of 0.9.0",
-)
-def read_older_page(ledger: Ledger, context: Context, raw_name: bytes, raw_number: bytes) -> bytes:
-    """A client of 0.9.0 writes its payment files from these pages, and knows nothing of an approval."""
-    record, page = _recorded_page(ledger, raw_name, raw_number)
-    if ledger.requires_approval(context.at_ms) and record.paid_at is None and record.undone is None:
-        approval.require_approval(ledger, context, book_of(ledger, raw_name))
-
-    book = ledger.books.payouts.get(record.name)
-    if book is not None:
-        page = _with_current_accounts(ledger, book, page)
-    return msgspec.json.encode(versioned.without_newer(_for_0_10(page), Rules.PERIODS))
-
-
-def _with_current_accounts(ledger: Ledger, book: PayoutBook, page: ResultPage) -> ResultPage:
-    """Return a page with the accounts of the books, so that no file gets a replaced account."""
-    rows = []
-    for row in page.payments:
-        payment = book.payments.get(row.owner)
-        account = approval.account_of(ledger, payment) if payment else row.account
-        rows.append(msgspec.structs.replace(row, account=account))
-    return msgspec.structs.replace(page, payments=tuple(rows))
-
-
-@_admin(
     "MONEY PAGE name page [CORRECTIONS]",
     kind=READ,
     slow=True,
     nested=False,
-    rules=Rules.BOOKS,
     granted_with="period|page",
     help="Returns a page of the recorded result of a payout of money as JSON",
 )
 def read_page(
     ledger: Ledger, _context: Context, raw_name: bytes, raw_number: bytes, *, corrections: bool = False
 ) -> bytes:
-    _, page = _recorded_page(ledger, raw_name, raw_number)
+    page = _recorded_page(ledger, raw_name, raw_number)
     if not corrections:
         page = _for_0_10(page)
     return msgspec.json.encode(page)  # not as_json: CORRECTIONS selects a line's fields, and the rules do not
@@ -340,10 +307,10 @@ def _for_0_10(page: ResultPage) -> ResultPage:
     return msgspec.structs.replace(page, lines=tuple(line.for_0_10() for line in page.lines))
 
 
-def _recorded_page(ledger: Ledger, raw_name: bytes, raw_number: bytes) -> tuple[PayoutRecord, ResultPage]:
+def _recorded_page(ledger: Ledger, raw_name: bytes, raw_number: bytes) -> ResultPage:
     name = arguments.claim_id(raw_name, "payout")
     number = integer(raw_number, "page", low=0)
     record = ledger.payout_records.get(name)
     if record is None or record.of_period is None or number >= record.of_period.pages:
         raise RefusedError(f"ERR payout '{name}' has no recorded page {number}")
-    return record, ResultPage.unpack(ledger.pay_pages[key(str(number), name)].content)
+    return ResultPage.unpack(ledger.pay_pages[key(str(number), name)].content)

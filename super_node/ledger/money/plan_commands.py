@@ -25,7 +25,7 @@ from super_node.runtime.rules import Rules
 
 MAX_CHANGES = 10_000  # by PLAN SET
 
-_plan = partial(handler, group="rewards", rules=Rules.BOOKS)
+_plan = partial(handler, group="rewards")
 
 
 def _planned_period(ledger: Ledger, _context: Context, raw: bytes) -> Period:

@@ -28,7 +28,6 @@ from super_node.ledger.money.periods import Period
 from super_node.ledger.money.shares import PeriodReader
 from super_node.ledger.sandbox import Sandbox, is_undo
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 _Command = Annotated[list[str], Meta(min_length=2, max_length=16)]
 _Commands = Annotated[list[_Command], Meta(max_length=3 * MAX_PREVIEWED)]
@@ -100,7 +99,6 @@ class _Comparison:
     "PERIOD PREVIEW periods followers commands",
     group="rewards",
     reach=Reach.EVERYTHING,
-    rules=Rules.PERIOD_PREVIEWS,
     granted_with="period|shares",
     help="Returns how commands would change some followers' shares, terms and balances, as JSON",
 )
@@ -160,7 +158,6 @@ def _encoded(command: Sequence[str]) -> Arguments:
     "FLEET PREVIEW period commands",
     group="fleet",
     admin=True,
-    rules=Rules.DRAFT_PERIODS,
     granted_with="period|page",
     help="Returns followers' shares before and after corrections, excuses or withdrawals, as JSON",
 )

@@ -225,7 +225,6 @@ def _is_steady_without(ledger: Ledger, follower: Follower, correction: Correctio
 
 @correcting(
     "FLEET REVERT id name reason",
-    rules=Rules.FULL_WITHDRAWALS,
     granted_with="fleet|correct",
     help="Withdraws the values that a correction has set from its moment on, except in paid periods",
 )

@@ -12,12 +12,11 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import handler
 from super_node.ledger.notification.announcements import Announcement, Posts
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 MAX_TEXT_BYTES = 4000
 _ID = re.compile(rb"[A-Za-z0-9_-]{1,64}")
 
-_admin = partial(handler, group="fleet", admin=True, rules=Rules.ANNOUNCEMENTS)
+_admin = partial(handler, group="fleet", admin=True)
 
 
 def parse_title(raw: bytes) -> str:

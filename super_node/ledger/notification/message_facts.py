@@ -31,7 +31,6 @@ _read = partial(
     admin=True,
     slow=True,
     nested=False,
-    rules=Rules.NOTICE_DETAILS,
     granted_with="notice|list",
 )
 

@@ -36,7 +36,6 @@ from super_node.ledger.money.payments import ResultPage
 from super_node.ledger.notification.leases import LeaseLength, acquire_lease, parse_lease_length
 from super_node.ledger.notification.notice_kinds import (
     OF_FOLLOWER,
-    BanWarningNotice,
     NoticeKind,
     OutageNotice,
 )
@@ -60,7 +59,6 @@ from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import key
 from super_node.ledger.sites import site_of
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 _URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")
 MAX_ADDRESS_LENGTH = 1024
@@ -71,13 +69,10 @@ NOTICES_A_PAGE = 200
 FOLLOWERS_A_PAGE = 1000
 MARKS_A_PAGE = 500
 
-# An old notifier would report an erased notice as a gap or an unknown kind, but skips a warning about nobody.
-_ERASED_FOR_OLD_SENDER = BanWarningNotice(follower="", misses_in_row=0, ban_threshold=0, in_outage=True)
-
 AfterSerial = Annotated[int, arguments.integer_named("after", low=0)]
 Rank = Annotated[int, arguments.integer_named("rank", low=0)]
 
-_command = partial(handler, group="followers", admin=True, rules=Rules.NOTICES)
+_command = partial(handler, group="followers", admin=True)
 
 
 @_command(
@@ -156,15 +151,7 @@ def list_notices(ledger: Ledger, context: Context, after: AfterSerial) -> Notice
     unread = max(0, notices.newest - after)
     skipped = max(0, len(notices.kept) - unread)
     page = list(islice(notices.kept, skipped, skipped + NOTICES_A_PAGE))
-    if notices.has_old_sender:
-        page = [_for_old_sender(notice) for notice in page]
     return NoticePage(newest=notices.newest, notices=[_row(ledger, context, notice) for notice in page])
-
-
-def _for_old_sender(notice: Notice) -> Notice:
-    if notice.kind == NoticeKind.ERASED:
-        return Notice.with_content(notice.serial, notice.at, _ERASED_FOR_OLD_SENDER)
-    return notice
 
 
 def _row(ledger: Ledger, context: Context, notice: Notice) -> NoticeRow:
@@ -252,7 +239,6 @@ def list_followers(
     READ,
     requires=lambda ledger, _context: ledger.policy_in_force(),
     slow=True,
-    rules=Rules.OUTAGE_NOTICES,
     help="Returns up to 1000 followers that failed their latest turn, with their notification addresses",
 )
 def list_failing(ledger: Ledger, _context: Context, cursor: Cursor) -> FailingPage:
@@ -283,7 +269,6 @@ def list_failing(ledger: Ledger, _context: Context, cursor: Cursor) -> FailingPa
     "NOTICE PAYMENTS cursor payout",
     READ,
     slow=True,
-    rules=Rules.OUTAGE_NOTICES,
     help="Returns a page of the amounts in a period's payout, with the addresses to notify",
 )
 def list_payments(
@@ -336,7 +321,6 @@ def list_payments(
     READ,
     slow=True,
     nested=False,
-    rules=Rules.REQUESTS,
     granted_with="notice|list",
     help="Returns the time zone, the operators' addresses, and the display names of up to 200 followers",
 )
@@ -366,7 +350,6 @@ def lease(ledger: Ledger, context: Context, run: RunId, length_ms: LeaseLength) 
 @_command(
     "NOTICE OFFER run milliseconds rank",
     WRITE,
-    rules=Rules.SENDER_RANKS,
     granted_with="notice|lease",
     help="Acquires or renews the lease for sending notifications, until a lower rank requests it",
 )

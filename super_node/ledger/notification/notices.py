@@ -144,12 +144,11 @@ class Notices:
     def announce(
         self, when: When, content: NoticeContent, *, to: str = "", details: NoticeDetails | None = None
     ) -> None:
-        """Add a notice, unless the notifier is too old for its kind. to: the recipient's email address, if
-        the notice is for one person."""
+        """Add a notice. to: the recipient's email address, if the notice is for one person."""
         if when.rules < Rules.NOTICES:
             return
         notice = Notice.with_content(self.newest + 1, when.at_ms, content, to)
-        if notice.kind in _SINCE_0_11 and self.has_old_sender:
+        if when.rules < Rules.ALL_NOTICE_KINDS and notice.kind in _SINCE_0_11 and self.has_old_sender:
             return
         if details and when.rules >= Rules.NOTICE_DETAILS:
             notice = msgspec.structs.replace(notice, details=details)

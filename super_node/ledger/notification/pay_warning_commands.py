@@ -19,13 +19,12 @@ from super_node.ledger.money.shares import PeriodReader
 from super_node.ledger.notification.notice_kinds import PayAtRiskNotice
 from super_node.ledger.notification.pay_warning_replies import DowntimePage, PayWarning, ServiceDowntime
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 SERVICES_A_PAGE = 200
 _EXAMINED = 10_000  # followers in one command
 _MAX_PERCENT_BYTES = 32
 
-_command = partial(handler, group="followers", admin=True, nested=False, rules=Rules.PAY_WARNINGS)
+_command = partial(handler, group="followers", admin=True, nested=False)
 
 
 @_command(

@@ -49,7 +49,6 @@ _ACCOUNTS_BY_FORMAT = {"sepa": IBAN, "safe": ETHEREUM, "paypal": MAIL}
     admin=True,
     slow=True,
     nested=False,
-    rules=Rules.PENDING_WORK,
     granted_with="notice|list",
     help="Returns the periods, payouts, owners and requests that wait for the staff as JSON",
 )

@@ -26,7 +26,7 @@ from super_node.runtime.rules import Rules
 
 CLAIMS_A_PAGE = 1000
 
-_command = partial(handler, group="rewards", rules=Rules.PERIODS)
+_command = partial(handler, group="rewards")
 
 
 def _parse_amount(_ledger: Ledger, context: Context, raw: bytes) -> int:

@@ -75,7 +75,6 @@ BatchStart = Annotated[int, arguments.integer_named("from", low=0)]
 @_payout(
     "REWARD START name min all|outside run",
     kind=WRITE,
-    rules=Rules.PAYOUT_RECORDS,
     help="Begins a payout unless it already exists, and returns its state",
 )
 def start(
@@ -129,7 +128,6 @@ def claim_batch(
 @_payout(
     "REWARD DUE name from [min [all|outside]]",
     kind=READ,
-    rules=Rules.PAYOUT_RECORDS,
     slow=True,
     help="Returns what REWARD PAYOUT would claim, without changing anything",
 )
@@ -168,7 +166,6 @@ def due(
 @_payout(
     "REWARD UNDO name from",
     kind=WRITE,
-    rules=Rules.PAYOUT_RECORDS,
     bulk=True,
     help="Refunds the claims of an unpaid payout to the next 1000 followers",
 )
@@ -221,7 +218,6 @@ def _check_may_undo(ledger: Ledger, context: Context, record: PayoutRecord) -> N
 @_payout(
     "REWARD PAID name",
     kind=WRITE,
-    rules=Rules.PAYOUT_RECORDS,
     help="Marks a payout as paid, after which it cannot be undone",
 )
 def paid(ledger: Ledger, context: Context, name: PayoutName) -> Reply:
@@ -235,7 +231,6 @@ def paid(ledger: Ledger, context: Context, name: PayoutName) -> Reply:
 @_payout(
     "REWARD SENT name date",
     kind=WRITE,
-    rules=Rules.PAYMENT_DATES,
     granted_with="reward|paid",
     help="Marks a payout of money as paid on a given day",
 )
@@ -280,7 +275,6 @@ def mark_paid(ledger: Ledger, context: Context, record: PayoutRecord, date: int)
 @_payout(
     "REWARD PAYOUTS [name]",
     kind=READ,
-    rules=Rules.PAYOUT_RECORDS,
     bulk=True,
     help="Returns the last 1000 payouts, newest first, or the named payout",
 )
@@ -295,7 +289,6 @@ def latest_payouts(ledger: Ledger, _context: Context, name: PayoutName | None = 
 @_payout(
     "REWARD BEFORE name",
     kind=READ,
-    rules=Rules.OLD_PERIODS,
     slow=True,
     nested=False,
     granted_with="reward|payouts",

@@ -209,7 +209,7 @@ def _parse_results(context: Context, results: tuple[bytes, ...]) -> tuple[frozen
     return frozenset(arguments.follower_id(member) for member in members), findings
 
 
-@_internal("~PIECE n", rules=Rules.PIECES, help="Deals or judges the next turns of a large interval")
+@_internal("~PIECE n", help="Deals or judges the next turns of a large interval")
 def next_piece(ledger: Ledger, context: Context, number: IntervalNumber) -> Reply:
     """The ledger keeps how far it got, so any leader may ask for the next piece."""
     intervals = ledger.intervals

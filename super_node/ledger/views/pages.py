@@ -46,7 +46,6 @@ from super_node.ledger.views.page_replies import (
     FollowerSummary,
 )
 from super_node.ledger.views.queries import ListCursor, RowCount, StateFilter, follower_status, scan_followers
-from super_node.runtime.rules import Rules
 
 _MAX_ROWS = 1000  # of intervals or claims on a page
 _RECENT_DAYS = (1, 7, 30, DAYS)
@@ -210,7 +209,6 @@ def _add_daily_totals(
 @_page(
     "~TENURE name",
     nested=False,
-    rules=Rules.OWN_POINTS,
     help="The part of a follower's history that the user may read from MongoDB",
 )
 def tenure_page(ledger: Ledger, context: Context, name: FollowerId) -> Tenure:

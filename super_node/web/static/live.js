@@ -15,7 +15,7 @@ const COMPLETE_MS = 60_000; // in between, the node may leave out the parts that
 const REFUSALS = {
   401: "You are not logged in: reload this page",
   403: "You do not have permission to view this page",
-  503: "The cluster is unavailable: it has no leader, or is overloaded",
+  503: "The cluster is unavailable: it has no leader, is paused for an upgrade, or is overloaded",
 };
 
 const stale = document.getElementById("stale");

@@ -281,7 +281,7 @@ class BankForm(Form):
     seen = HiddenField()
 
 
-@pages.form("/payouts/bank", Needs(*READ, "MONEY RECONCILE"), slow=True, upload=True)
+@pages.form("/payouts/bank", Needs(*READ, "MONEY BANK"), slow=True, upload=True)
 def bank() -> Response:
     form = BankForm()
     if form.validate_on_submit():

@@ -23,7 +23,7 @@ from super_node.web.wording import page_words
 
 OWN_FLEET = Needs("FOLLOWER LIST", owner=["FLEET LIST"])
 ONE_FOLLOWER = Needs("FOLLOWER INFO", owner=["FOLLOWER INFO"])
-_UNAVAILABLE = "The cluster is unavailable: it has no leader, or is overloaded"
+_UNAVAILABLE = "The cluster is unavailable: it has no leader, is paused for an upgrade, or is overloaded"
 
 pages = Routes("dashboard", dashboard=True)
 

@@ -186,6 +186,4 @@ def _outages(service: FollowerDetails) -> list[ListedOutage]:
 
 
 def _service(follower: str) -> FollowerDetails:
-    service = client_for(visit.read).pages.follower(follower)
-    service.name = service.name or follower  # there are no names before Rules.OWNERS
-    return service
+    return client_for(visit.read).pages.follower(follower)

@@ -15,7 +15,6 @@ from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREF
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.runtime.formatting import counted
-from super_node.runtime.rules import Rules
 from super_node.web.fleet_view import searchable
 from super_node.web.forms import Form, Paged, done, refusals, sentence, show
 from super_node.web.routes import Needs, Routes
@@ -134,8 +133,7 @@ def link(user: str) -> Response:
         _admitted(user),
         people.site_url(visit.settings, visit.settings.member(visit.site.status().node_id)),
     )
-    is_invitation = not person.logged_in_at and visit.site.status().rules >= Rules.LONG_INVITATIONS
-    seconds = INVITATION_S if is_invitation else LINK_S
+    seconds = LINK_S if person.logged_in_at else INVITATION_S
     url = people.make_link(visit.cluster, site, user, seconds)
     return show("person.html", person=person, link=url, validity=people.link_validity(seconds))
 

@@ -12,12 +12,9 @@ from wtforms import HiddenField, StringField
 
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.measurement.push_commands import UNKNOWN_TOKEN
 from super_node.ledger.measurement.pushes import EVERY_S, LONGEST_S
 from super_node.ledger_client import LedgerClient
 from super_node.operations import pushes
-from super_node.runtime.asking import OldRulesError
-from super_node.runtime.rules import Rules
 from super_node.security.rights import hash_of
 from super_node.web import sessions
 from super_node.web.forms import Form, done, refusals, refuse, show
@@ -41,20 +38,15 @@ pages = Routes("push")
 def receive(token: str) -> Page:
     if _PREVIEW.search(request.headers.get("User-Agent", "")):
         return refusal("NOPERM a link preview does not count as a push", 403)
-    try:
-        if _reports_failure():
-            _receive_failure(hash_of(token))
-        else:
-            visit.site.pushes.receive(hash_of(token), sessions.ask, *_host())
-    except OldRulesError:
-        return refusal(UNKNOWN_TOKEN)
+    if _reports_failure():
+        _receive_failure(hash_of(token))
+    else:
+        visit.site.pushes.receive(hash_of(token), sessions.ask, *_host())
     return Page(200, TEXT, b"OK\n")
 
 
 def _host() -> list[str]:
     """Return the argument from which the ledger learns whether the job uses a former web.url."""
-    if visit.site.status().rules < Rules.FORMER_DOMAINS:
-        return []
     return [visit.http.headers.get("host", "")[:_LONGEST_HOST]]
 
 
@@ -71,10 +63,7 @@ def _receive_failure(key: str) -> None:
     client = LedgerClient(sessions)
     client.pages.spacing(key)  # an unknown token must cost only a read
     visit.site.limit.spend(("push", key), FAILURES_A_MINUTE)
-    try:
-        client.pages.push_down(key, *_host())
-    except OldRulesError:
-        raise RefusedError("ERR status=down is not recorded until every node runs release 0.11.0") from None
+    client.pages.push_down(key, *_host())
 
 
 @pages.get(TEST_PATH, PUBLIC, csrf=False)

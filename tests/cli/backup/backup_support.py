@@ -14,6 +14,7 @@ from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.restore.verification import load_file
+from super_node.runtime.rules import NEWEST
 from super_node.server import raft_commands
 from super_node.server.snapshot_streams import SnapshotStreams
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, fake_cluster
@@ -30,6 +31,7 @@ class FilledMachine:
 
     def __init__(self, cluster: str = "old") -> None:
         self.machine = Machine(cluster)
+        self("~RULES", NEWEST)
         self("~TERM", 1, POLICY, MEMBERS)
         for number in range(40):
             self("SET", f"key {number}", f"value {number}")
@@ -100,7 +102,8 @@ class SnapshotNode:
             return len(self.data.machine.kv.values)
         if words == ("RAFT", "INFO"):
             applied = self.data.machine.applied_index
-            return f"node_id:{self.node_id}\r\nrole:{self.role}\r\nleader_id:1\r\napplied_index:{applied}\r\n"
+            role = f"node_id:{self.node_id}\r\nrole:{self.role}\r\nleader_id:1"
+            return f"{role}\r\napplied_index:{applied}\r\nnewest_rules:{NEWEST}\r\n"
         if words == ("RAFT", "SNAPSHOT"):
             write_snapshot(self.store, self.data.machine, self.cluster_id)
             self.store.prune()

@@ -370,7 +370,6 @@ def test_a_second_user_approves_and_a_new_account_needs_approval_again(office: O
         *(office.run("payout", "first", option, "--yes").code for option in ("--paid", "--approve")),
     ] == [1] * 3
     assert office.run("money", "confirm", payments(office, "first", "id")["ann"]).code == 1
-    assert "approved" in office.cluster.machine.read([b"PERIOD", b"PAGE", b"first", b"0"], 0)
     for account in (NEW_IBAN, None):
         with logged_in(office, "treasurer"):
             assert not office.pay("first", "--approve", "--yes")["needs_approval"]
@@ -511,13 +510,6 @@ def test_odd_results_of_0_9_0_migrate_without_harm(office: Office) -> None:
         ("0.00", "150.00"),
         ("75.00", "0.00"),
     ]
-
-
-def test_a_client_of_0_9_0_reads_the_current_account(office: Office) -> None:
-    office.pay("first", "--period", office.day())
-    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", NEW_IBAN)
-    page = json.loads(office.cluster.ask("PERIOD", "PAGE", "first", "1"))
-    assert [each["account"] for each in page["payments"]] == [IBAN, NEW_IBAN]
 
 
 def test_an_undone_payout_of_what_is_owed_names_its_file(office: Office) -> None:

@@ -186,7 +186,16 @@ def test_while_an_update_is_under_way_it_says_what_to_do(
             for words in (["payout", "x"], ["payouts"]):
                 assert super_node.main([*words, "--config", config]) == 1
                 (line,) = capsys.readouterr().err.splitlines()
-                assert "upgrade all nodes" in line
+                assert "needs the upgrade to finish" in line
+
+
+NO_MONEY = {  # by subcommand, the replies of a cluster that has paid only points
+    "LIST": '{"periods": []}',
+    "BALANCES": '{"cursor": null, "decimals": {}, "balances": []}',
+    "PAYMENTS": '{"cursor": null, "payments": []}',
+    "UNPAID": [],
+    "SHOW": FakeError("NOPERM the shared settings"),
+}
 
 
 def test_payouts_of_an_older_release_are_summed_up(
@@ -195,7 +204,7 @@ def test_payouts_of_an_older_release_are_summed_up(
     known = {"name": "old", "begun_at": 0, "members": 1, "min": 1, "done": 2, "total": 2, "run": ""}
     unknown = ("complete_at", "paid_at", "undone_at", "undone", "followers", "points", "applied_index")
     payout = [word for pair in {**known, **dict.fromkeys(unknown)}.items() for word in pair]
-    answers = {"PAYOUTS": [payout], "DUE": [2, 2, [["a", 3], ["b", 4]]]}
+    answers = NO_MONEY | {"PAYOUTS": [payout], "DUE": [2, 2, [["a", 3], ["b", 4]]]}
     with fake_cluster(1) as cluster:
         cluster.script = lambda _node, words: answers.get(words[1], ...)
         assert super_node.main(["payouts", "--json", "--config", str(cluster.config(tmp_path))]) == 0
@@ -211,7 +220,11 @@ def test_a_payout_that_goes_on_after_a_restore_tells_which_claims_are_new(
     known |= {"followers": 1, "points": 5, "applied_index": 9}
     unknown = dict.fromkeys(("complete_at", "paid_at", "undone_at", "undone"))
     payout = [word for pair in {**known, **unknown}.items() for word in pair]
-    answers = {"PAYOUTS": [payout], "START": payout, "PAYOUT": [3, 3, [["a", 5], ["b", 6], ["c", 7]]]}
+    answers = NO_MONEY | {
+        "PAYOUTS": [payout],
+        "START": payout,
+        "PAYOUT": [3, 3, [["a", 5], ["b", 6], ["c", 7]]],
+    }
     with fake_cluster(1) as cluster:
         cluster.script = lambda _node, words: answers.get(words[1], ...)
         assert super_node.main(["payout", "x", "--json", "--config", str(cluster.config(tmp_path))]) == 0

@@ -52,20 +52,6 @@ def test_a_sheet_is_planned_and_applied(cluster: UserAsker) -> None:
     assert plan_sheet(cluster, SETTINGS, SHEET).changes == []
 
 
-def test_under_version_9_only_payee_details_are_rejected() -> None:
-    users = Users()
-    port = Harness(users)
-    port.backend.newest_known = 9
-    port.backend.apply([[b"~RULES", b"%d" % version] for version in range(2, 10)])
-    port.backend.apply([[b"~TERM", b"1", policy_json(), members_json("node-1")]])
-    unused, used = (read_sheet(b"name,owner,sepa holder\na,Ann,%b" % it, "f.csv", {}) for it in (b"", b"X"))
-    with port.server.asker_for(users.default, "page") as cluster:
-        assert len(apply_sheet(cluster, SETTINGS, unused).changes) == 2
-        with pytest.raises(PartlyAppliedError, match="upgrade"):
-            apply_sheet(cluster, SETTINGS, used)
-    port.close()
-
-
 def test_variables_come_only_from_the_caller(cluster: UserAsker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TOKEN", "the node's own")
     plan = apply_sheet(cluster, SETTINGS, read_sheet(UPLOAD, "fleet.csv", {}))

@@ -118,7 +118,7 @@ class Office:
         for name, paid in self.cashier.paid.items():
             added = self.cashier.added[previous["payout"]] if previous else {}
             yield from payroll.check_payout(paid, self.figures[name], previous, added)
-            pages = self._everywhere("PERIOD", "PAGE", name, 1)  # page 0 has the lines
+            pages = self._everywhere("MONEY", "PAGE", name, 1)  # page 0 has the lines
             copies = {where: [*map(_AMOUNTS, page["payments"])] for where, page in pages.items()}
             yield from check_copies(f"payout {name}", [*map(_AMOUNTS, paid["owners"])], copies)
             previous = paid

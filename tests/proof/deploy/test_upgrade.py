@@ -1,4 +1,4 @@
-"""Three machines from an earlier release's `setup` and `join` are upgraded under load, with no other change.
+"""Three machines from the previous release's `setup` and `join` are upgraded under load.
 
 The treasurer has a half-reconciled payout, an approved payout and a corrected period, and keeps using the old
 release. After each restart, she makes a payout and undoes it. One owner has a webhook.
@@ -22,15 +22,15 @@ from typing import Any
 import pytest
 
 from super_node.remote.cluster import ClusterClient
-from super_node.runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST, OLDEST_RELEASE, OLDEST_RUNNING
 from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
 from tests.proof.deploy import steps
 from tests.proof.deploy.internet import GATEWAY, Internet
 from tests.proof.deploy.steps import DOMAIN, OPERATOR, as_anna
 from tests.proof.deploy.test_disaster import QUIET_S, URI, start_mongodb
 from tests.proof.nodes.test_bank import ANN, BOB, CY, PAYER, Bank, running_bank, transfers_in
-from tests.proof.nodes.test_update import checkout
 from tests.support.inboxes import Webhook, inbox
+from tests.support.releases import checkout
 from tests.support.services import service
 from tests.support.waiting import eventually
 from tests.support.zones import write_zone
@@ -50,7 +50,6 @@ mill,URL/mill,Bob,bob@example.org,{BOB},2
 barn,URL/barn,Cy,cy@example.org,{CY},4
 """
 DATE = rf"\d{{4}}-[\d.-]+|\d+ (?:{'|'.join(calendar.month_name[1:])})(?: \d{{4}})?"
-OLD_RULES = {"0.11.0": "11", "0.12.0": "12"}
 RESTARTS = ((1, NEW), (1, OLD), (2, NEW), (1, NEW), (3, NEW))
 WRITERS = 3
 DAY_S = 86_400
@@ -59,15 +58,14 @@ DAY_S = 86_400
 class Network:
     """The three machines. Each has both releases, and its `super-node` is one of them."""
 
-    def __init__(self, internet: Internet, release: str) -> None:
+    def __init__(self, internet: Internet) -> None:
         self.internet = internet
-        self.release = release
         self.webhook = internet.stack.enter_context(inbox(Webhook, GATEWAY))
         self.hosts = [internet.machine(name) for name in ("berlin", "paris", "rome")]
         self.desk = self.hosts[0]  # where the staff type
         self.account_changes = 0
         for host in self.hosts:
-            checkout(release, host.root / "opt/old")
+            checkout(OLDEST_RELEASE, host.root / "opt/old")
             host.type(f"cd /usr/local/bin; cp super-node {NEW}")
             host.type(
                 f"cd /usr/local/bin; sed -i s,/opt/super-node/,/opt/old/, super-node; cp super-node {OLD}"
@@ -272,10 +270,9 @@ def install(network: Network, node_id: int, program: str) -> None:
 
 def upgrade(network: Network, corrected: str) -> None:
     titles = make_and_undo(network, "Trial", corrected)
-    print(f"the titles of {network.release}: {titles}")
     with counting(network):
         for number, (node_id, program) in enumerate(RESTARTS):
-            assert network.info(node_id)["rules"] == OLD_RULES[network.release]
+            assert network.info(node_id)["rules"] == str(OLDEST_RUNNING)
             before = what_must_stay(network, corrected)
             network.desk.type(f"{OLD} cli --node {node_id} RAFT SNAPSHOT")  # which the other release reads
             install(network, node_id, program)
@@ -285,7 +282,7 @@ def upgrade(network: Network, corrected: str) -> None:
         assert {network.info(node_id)["rules"] for node_id in (1, 2, 3)} == {str(NEWEST)}
 
     before = what_must_stay(network, corrected)
-    before["settings"].pop("payouts.own_ids", None)  # a setting of 0.12.0 that is gone
+    before["settings"].pop("payouts.own_ids", None)  # this setting is gone
     assert without_new_fields(what_must_stay(network, corrected, NEW), before) == before
 
 
@@ -303,17 +300,16 @@ def export_and_confirm(network: Network, name: str) -> dict[str | None, Decimal]
 
 
 def assert_each_event_was_mailed_once(network: Network, corrected: str) -> None:
-    """Each pattern has the wording of 0.11.0, and then today's."""
     time.sleep(QUIET_S)
-    changes = network.mailed("dee", r"(?m)^20\d\d-.*account|Your payment account was changed")
+    changes = network.mailed("dee", "Your payment account was changed")
     assert len(changes) == network.account_changes
     paid = ["100.00", "100.00", "100.00", "280.00"]
     undone = ["280.00"] * (1 + len(RESTARTS))
     for pattern, amounts in (
-        (r"will pay (\S+) EUR|(\S+) EUR,? will be sent", paid + undone),
-        (r"has paid (\S+) EUR|(\S+) EUR,? was sent", paid),
+        (r"(\S+) EUR,? will be sent", paid + undone),
+        (r"(\S+) EUR,? was sent", paid),
     ):
-        assert [old or new for old, new in network.mailed("ann", pattern)] == amounts
+        assert network.mailed("ann", pattern) == amounts
     assert len(network.mailed("bob", "did not arrive")) == 1
     to_operator = Counter(text for to, text in network.internet.mails if to == OPERATOR)
     reopened = [text for text in to_operator if text.startswith(f"super-node: Review and pay {corrected}")]
@@ -322,13 +318,12 @@ def assert_each_event_was_mailed_once(network: Network, corrected: str) -> None:
     assert set(to_operator.values()) == {1}
 
 
-@pytest.mark.parametrize("release", OLD_RULES)
 def test_a_rolling_upgrade_changes_no_amount_setting_id_or_title_and_repeats_no_mail(
-    internet: Internet, require_tool: Callable[[str], str], release: str
+    internet: Internet, require_tool: Callable[[str], str]
 ) -> None:
     database = start_mongodb(internet, require_tool("mongod"))
     bank = internet.stack.enter_context(running_bank())
-    network = Network(internet, release)
+    network = Network(internet)
     set_up(network)
     for name in ("Earlier", "First", "Second"):
         with webhook_title(network, name, []):

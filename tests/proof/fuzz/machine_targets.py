@@ -11,7 +11,7 @@ import msgspec
 
 from super_node.clients.loggable import may_be_logged
 from super_node.clients.resp import encode_reply
-from super_node.commands import INTERNAL, Reply
+from super_node.commands import Reply
 from super_node.database.documents import row_document
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.projection import next_batch
@@ -27,6 +27,7 @@ from super_node.raft.batch import (
 )
 from super_node.raft.sessions import pack, unpack
 from super_node.raft.storage.errors import SnapshotFormatError
+from super_node.runtime.rules import OLDEST_RUNNING
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.mutation import WORDS
 from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check
@@ -111,19 +112,14 @@ def _words(feed: Feed) -> list[bytes]:
     return words
 
 
-def _may_come(words: list[bytes], rules: int) -> bool:
-    """Whether a leader lets it into the log under this version of the rules."""
-    if words[0][:1] == b"~":
-        return INTERNAL[words[0].upper()].rules <= rules
-    return may_be_logged(words, rules)
-
-
 def commands(data: bytes) -> None:
     """Entries of any commands on three machines: one live, one that wants no replies, one that is restored
     half-way. Never an exception; the same replies, the same digest."""
     feed = Feed(data)
     live, silent, restored = Machine("test"), Machine("test"), Machine("test")
-    at_ms, index = samples.START_MS, 0
+    at_ms, index = samples.START_MS, 1
+    for machine in (live, silent, restored):
+        machine.apply_commands(index, 1, at_ms, [[b"~RULES", b"%d" % OLDEST_RUNNING]])
     while feed.more and index < 40:
         index += 1
         control = feed.byte()
@@ -131,7 +127,7 @@ def commands(data: bytes) -> None:
         entry = [
             words
             for words in (_words(feed) for _ in range(1 + (control >> 6)))
-            if _may_come(words, live.rules)
+            if words[0][:1] == b"~" or may_be_logged(words)
         ]
         replies = live.apply_commands(index, 1, at_ms, entry)
         check(len(replies) == len(entry), "a command without a reply")

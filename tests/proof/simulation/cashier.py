@@ -15,7 +15,6 @@ from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from super_node.commands import Arguments
-from super_node.runtime.rules import Rules
 from tests.proof.simulation.money import CURRENCY, OPEN, Payout, Row
 from tests.proof.simulation.office import OWNERS
 
@@ -86,9 +85,8 @@ class Cashier:
         return lines[: rng.choice((-2, -1, None, None, None, None))]
 
     def _record(self, rng: random.Random, name: str, *, is_owed: bool) -> list[str]:
-        """Record a page for each of two owners, and commit them. Older rules get no amounts."""
-        has_books = self._periods.times.terms.rules >= Rules.BOOKS
-        rows = [self._row(rng, each, is_owed=is_owed) for each in sorted(self._accounts) if has_books]
+        """Record a page for each of two owners, and commit them."""
+        rows = [self._row(rng, each, is_owed=is_owed) for each in sorted(self._accounts)]
         pages = [_json({"payments": rows[at : at + 1]}) for at in range(2)]
         earned, total = (sum(row[key] for row in rows) + ZERO for key in ("earned", "amount"))
         totals = dict.fromkeys(("carried_in", "back_pay", "carried", "remainder"), ZERO)
@@ -175,16 +173,13 @@ class Cashier:
         if not ids:
             return []
         lines = self._change_state(rng, ids)
-        if self._money.office.terms.rules >= Rules.BANK_BOOKINGS and rng.random() < 0.25:
+        if rng.random() < 0.5:
             lines += [self._booking(rng, rng.choice(ids)) for _ in range(3)]
-        if self._money.office.terms.rules >= Rules.REOPENED_PAYMENTS and rng.random() < 0.4:
+        if rng.random() < 0.4:
             lines += [f"MONEY REOPEN {each} mistake" for each in ids]
         return lines
 
     def _change_state(self, rng: random.Random, ids: list[str]) -> list[str]:
-        if rng.random() < 0.5:
-            some = " ".join(rng.sample(ids, rng.randint(1, len(ids))))
-            return [f"MONEY RECONCILE {rng.choice(('DEBIT', 'REJECT', 'RETURN'))} bank {some}"]
         return [
             f"MONEY {rng.choice(('CONFIRM {}', 'CONFIRM {} late', 'RETURN {} closed'))}".format(
                 rng.choice(ids)

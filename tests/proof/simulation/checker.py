@@ -303,7 +303,7 @@ class Checker:
         if configuration is not None and configuration.is_founded():
             return
         # The product's leader appends its own first commands together with its no-op.
-        if decode_batch(entry.data).commands[0][0] != b"~TERM":
+        if decode_batch(entry.data).commands[0][0] not in (b"~RULES", b"~TERM"):
             violated(f"the commands of entry {entry.index} are committed before the founders' identities")
 
     def _check_quorum_holds(self, entry: Entry, configuration: Configuration, what: str) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from super_node.raft.core.state import Role
-from super_node.runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from tests.proof.simulation import disk_faults
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.hosts import Host
@@ -83,7 +83,7 @@ class FaultEvents(Turns):
         if host.crash_in is not None or (node.newest_rules == NEWEST and rng.random() < 0.6):
             return ""
         node.stepped_back |= node.newest_rules == NEWEST
-        node.newest_rules = self.scenario.old_rules if node.newest_rules == NEWEST else NEWEST
+        node.newest_rules = OLDEST_RUNNING if node.newest_rules == NEWEST else NEWEST
         if host.up:
             host.crash_rng = rng
             self._crash(host)

@@ -12,7 +12,6 @@ from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.core.state import CoreOptions
 from super_node.raft.sessions import Limits
 from super_node.raft.worker.startup import LEAVE_OUT_MS
-from super_node.runtime.rules import FIRST, Rules
 from tests.proof.simulation.sites import Sites, draw_sites
 from tests.proof.simulation.stored import DEFAULT_STORAGE, StorageOptions
 
@@ -120,7 +119,6 @@ class Scenario:
     services: int = 0  # followers that have only a check; 0: nobody has terms
     mongodb: bool = False  # the ledger is projected
     updates: bool = False  # nodes are of two releases; they are updated one by one, and some go back
-    old_rules: int = FIRST  # the newest that the older of the two can apply
     sites: Sites | None = None  # instead of faults.delay_ms
 
 
@@ -379,7 +377,6 @@ def draw_checks(rng: random.Random) -> Scenario:
         clock_starts={node: rng.uniform(0, 1e6) for node in voters},
         clients=1,
         client_every_ms=80.0,
-        old_rules=rng.choice((Rules.UPTIME - 1, Rules.SHARED_SETTINGS - 1)),
     )
 
 

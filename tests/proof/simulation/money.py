@@ -18,7 +18,6 @@ from super_node.commands import Arguments
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.settings import APPROVAL
 from super_node.ledger.state import Ledger
-from super_node.runtime.rules import Rules
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.office import Office
 
@@ -30,12 +29,7 @@ _CHANGES = {
     "revive": (["CONFIRM"], ("returned", "cancelled"), "paid"),
     "take back": (["RETURN"], LIVE, "returned"),
     "reopen": (["REOPEN"], ("paid",), "due"),
-    "debit": (["RECONCILE", "DEBIT"], LIVE, "paid"),
-    "reject": (["RECONCILE", "REJECT"], LIVE, "returned"),
-    "return": (["RECONCILE", "RETURN"], LIVE, "returned"),
 }
-# The actions that must not change a payment after an action.
-_OVERRULED = {"debit": ("debit", "reject", "reopen"), "revive": ("debit", "reject", "return", "reopen")}
 Row = dict[str, Any]  # of a page's payments
 
 
@@ -269,7 +263,7 @@ class Money:
         for entry in transaction.entries():
             payment = self.payments[entry.payment]
             self._command(transaction, *words, payment.id)
-            if payment.state not in before or action in _OVERRULED.get(payment.changed_by, ()):
+            if payment.state not in before:
                 violated(f"{action} changes {payment}")
             payment.changed_by = action
             if payment.extra and action == "take back":
@@ -319,7 +313,7 @@ class Money:
         payments = [(it.id, Decimal(it.amount), it.state) for it in books.payments]
         if payments != [(it.id, it.amount, it.state) for it in self.payments.values()]:
             violated(f"the payments differ: {when} they are {payments}, not {self.payments}")
-        if self.office.terms.rules >= Rules.BOOKS and not books.queue:
+        if not books.queue:
             self._compare_payouts(ledger, when)
 
     def _compare_payouts(self, ledger: Ledger, when: str) -> None:

@@ -36,7 +36,7 @@ from super_node.raft.storage.errors import DiskFullError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker.applier import Applier
 from super_node.raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
-from super_node.runtime.rules import NEWEST, OtherReleaseError
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, OtherReleaseError
 from super_node.settings import (
     ClusterSettings,
     LimitSettings,
@@ -178,7 +178,7 @@ class SimulatedNode:
         self.projector: Any = None  # tests.proof.simulation.projector.Projector, if there is a MongoDB
         self.incarnation = 0
         # That the installed release can apply: with updates every other node begins as the release before.
-        self.newest_rules = scenario.old_rules if scenario.updates and node_id % 2 else NEWEST
+        self.newest_rules = OLDEST_RUNNING if scenario.updates and node_id % 2 else NEWEST
         self.stepped_back = False  # it was once the newer release
         self._sees_events = False  # the checker looks after each of the core's EVENTS
         self.turns = 0
@@ -557,6 +557,7 @@ class Connections:
     """One process' connections to the others (raft.worker.interfaces.Network)."""
 
     cluster_exists = other_identity_expected = reached = False
+    outdated: frozenset[int] = frozenset()
 
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node

@@ -17,7 +17,6 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money.shares import PeriodReader
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
-from super_node.runtime.rules import Rules
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.money import CURRENCY, Money
 from tests.proof.simulation.office import GUEST, OWNERS
@@ -129,8 +128,6 @@ class Reviser:
             return
         pause_ms = rng.uniform(0.3, 0.9) * simulation.scenario.service.policy.interval_ms
         simulation.at(simulation.now + pause_ms, partial(self.act, rng))
-        if self._books.terms.rules < Rules.DRAFT_PERIODS:
-            return
         lines = self._erase(rng) if rng.random() < 0.15 else 2 * (self._withdraw(rng) + self._correct(rng))
         if lines and (node := simulation.any_node(rng)) is not None:
             commands = [line.encode().split() for line in lines]

@@ -45,7 +45,7 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "money: cancel": 10, "money: confirm": 6, "money: return": 8, "money: debit": 8, "money: reject": 8,
     "money: take back": 10, "money: revive": 3, "bookings of the bank": 8, "changes of the plan": 20,
     "settings set": 10, "settings changed by the files": 1.5, "settings restored": 0.4,
-    "upgrades from rules 10": 0.2, "periods: correct": 5, "periods: withdraw": 1.5, "excuses withdrawn": 0.8,
+    "periods: correct": 5, "periods: withdraw": 1.5, "excuses withdrawn": 0.8,
     "owners erased": 1.5, "money: reopen": 0.3,
     "distant clusters that settled": 4, "distant clusters with leases": 1.2,
     "leaders chosen by priority": 0.8, "leaders moved to a better site": 0.2, "retransmissions": 25,

@@ -19,7 +19,6 @@ from super_node.ledger.measurement.findings import (
     join_skipped,
     pack,
 )
-from super_node.runtime.rules import Rules
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.office import typed
 from tests.proof.simulation.process import SimulatedNode
@@ -184,9 +183,9 @@ class SimulatedTester:
             saw = WRONGLY_SEEN.get(fault) or truth(check.url, node_id, tests.interval, dark=dark)
             saw = FindingCode.FORBIDDEN if saw == FindingCode.UNDIALABLE and not tests.seed else saw
             number = REFERENCE_ANSWERED * online if saw in UNHEARD else 200
-            if tests.rules >= Rules.PARTIAL_CHECKS and saw in NOT_DIALED:
+            if saw in NOT_DIALED:
                 number = NOT_MOVED if fault == "undialable" else MOVED
-            elif tests.rules >= Rules.PARTIAL_CHECKS and saw == FindingCode.STATUS and check.url == FLAKY:
+            elif saw == FindingCode.STATUS and check.url == FLAKY:
                 saw, number = FindingCode.PARTLY_PASSED, join_skipped(FindingCode.UNUSABLE, [2])
             findings.append((name, pack(saw, number, tests.passed_ms, rng.randrange(60_000))))
         first = rng.randint(1, len(findings))

@@ -20,7 +20,6 @@ from super_node.fleet.shared_settings import due_update, values_of
 from super_node.ledger.settings import SettingsFile
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
-from super_node.runtime.rules import Rules
 from super_node.settings.shared import shared_values, with_values
 from tests.proof.simulation.checker import violated
 
@@ -41,14 +40,11 @@ class SharedValues:
     edited: defaultdict[tuple[str, str], set[int]] = field(default_factory=lambda: defaultdict(set))
     used: set[str] = field(default_factory=set)
     money: tuple[int, bool] = (0, False)
-    rules: int = 0
     index: int = 0  # of the latest change
 
     def take(self, machine: Machine, commands: list[Arguments], at_ms: int, members: int) -> None:
         """An entry has carried out these commands. members: the size of the Raft configuration."""
-        ledger, rules, index = machine.ledger, machine.rules, machine.applied_index
-        self.cases["upgrades from rules 10"] += self.rules == Rules.BOOKS < rules
-        self.rules = rules
+        ledger, index = machine.ledger, machine.applied_index
         asked = [(it[2].decode(), it[3].decode()) for it in commands if it[:2] == [b"SETTINGS", b"SET"]]
         has_files = any(each[0] == b"~SETTINGS" for each in commands)
         for command in commands:
@@ -144,6 +140,4 @@ class Operator:
         running = [process for each in heard if (process := nodes[each].process)]
         votes = Counter(item for each in running for item in shared_values(each.settings).items())
         wanted = {item for item, number in votes.items() if 2 * number > len(members)}
-        return self._model.rules < Rules.SHARED_SETTINGS or any(
-            wanted <= each.machine.ledger.settings.agreed.items() for each in running
-        )
+        return any(wanted <= each.machine.ledger.settings.agreed.items() for each in running)

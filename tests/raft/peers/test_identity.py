@@ -297,17 +297,13 @@ def test_who_cannot_apply_the_rules_in_force_is_refused_and_told_the_cure(
     one = net.make(1, {1: 0, 2: listener.getsockname()[1]})
     dial_raw(one.address, 2, 1).close()  # as the first release says hello
     one.peers.rules = 2
-    with pytest.raises(
-        RefusedByPeerError, match="install the release of the other nodes on node 2"
-    ) as caught:
+    with pytest.raises(RefusedByPeerError, match="upgrade node 2") as caught:
         dial_raw(one.address, 2, 1)
-    assert caught.value.cause == "rules"
+    assert (caught.value.cause, one.peers.outdated) == ("rules", {2})
     dial_raw(one.address, 2, 1, newest_rules=2).close()
     with accept_raw(listener, 2) as sock:
         assert closed_by_peer(sock)
-    eventually(
-        lambda: lines(caplog, logging.ERROR, "version 1, the cluster judges by version 2", "node 2 at")
-    )
+    eventually(lambda: lines(caplog, logging.ERROR, "version 1, but node 1 requires version 2", "node 2 at"))
 
 
 def test_a_version_to_come_is_refused_by_its_number_whatever_else_it_says(net: Any) -> None:

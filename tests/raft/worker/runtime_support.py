@@ -162,6 +162,7 @@ class FakeNetwork:
         self.wakes = 0
         self.cluster_exists = self.other_identity_expected = self.reached = False
         self.not_member_according_to: frozenset[int] = frozenset()
+        self.outdated: frozenset[int] = frozenset()
         self.members: dict[int, PeerAddress] = {}
         self.cluster_id = ""
         self.events = events
@@ -360,11 +361,11 @@ class Bench:
         self.turn()
         return waiter
 
-    def ack(self, peer: int = 2, *, pongs: bool = True) -> None:
-        """The peer has everything that node 1 has sent so far and says so, in one turn."""
+    def ack(self, peer: int = 2, *, pongs: bool = True, upto: int | None = None) -> None:
+        """The peer acknowledges the entries up to an index, by default all, in one turn."""
         state = self.state
         answers: list[tuple[int, PeerMessage]] = [
-            (peer, AppendEntriesResponse(state.term, True, state.log.last_index, state.round))
+            (peer, AppendEntriesResponse(state.term, True, upto or state.log.last_index, state.round))
         ]
         if pongs:
             pings = self.network.take(Ping, peer)

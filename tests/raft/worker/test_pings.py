@@ -33,7 +33,7 @@ def test_answers_to_nothing_change_nothing() -> None:
     assert not board.responded(2)
     board.record_pong(2, nonce, 5)
     board.record_pong(2, nonce, 500)
-    assert board.replied_since(0) == {2}
+    assert board.last_pong(2) == (0, 5)
 
 
 def test_what_counts_is_when_the_ping_was_sent_not_when_it_was_answered() -> None:
@@ -42,8 +42,7 @@ def test_what_counts_is_when_the_ping_was_sent_not_when_it_was_answered() -> Non
     late = board.record_ping(3, 200)
     board.record_pong(2, early, 300)
     board.record_pong(3, late, 300)
-    assert board.replied_since(200) == {3}
-    assert board.replied_since(100) == {2, 3}
+    assert [board.last_pong(peer)[0] for peer in (2, 3)] == [100, 200]
 
 
 def test_a_new_leader_begins_with_a_clean_sheet() -> None:

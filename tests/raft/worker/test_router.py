@@ -13,7 +13,6 @@ from super_node.raft.core.state import Role
 from super_node.raft.failures import NOT_LEADER, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.worker.forwarding import RETRY_MS
-from super_node.raft.worker.requests import STARTING_MS
 from super_node.raft.worker.writes import MAX_ENTRY_BYTES
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
 from tests.support.examples import examples
@@ -271,7 +270,7 @@ def test_a_new_command_waits_for_the_rules_that_brought_it() -> None:
 
 
 def test_a_new_command_is_taken_if_its_rules_come_soon() -> None:
-    """As in the first moments of a new cluster."""
+    """As in the last moments of an upgrade."""
     bench = Bench(newest_rules=2)
     bench.lead()
     client = bench.ask(NEW)
@@ -284,20 +283,18 @@ def test_a_new_command_is_taken_if_its_rules_come_soon() -> None:
 
 
 @pytest.mark.parametrize(
-    ("releases", "running_ms", "code"),
+    ("releases", "code"),
     [
-        ({2: 2}, 0, "CLUSTERDOWN"),  # node 3 is still starting
-        ({2: 2, 3: 2}, STARTING_MS, "CLUSTERDOWN"),  # the leader is slow to raise the rules
-        ({2: 2}, STARTING_MS, "ERR"),  # node 3 is down
-        ({2: 2, 3: 1}, 0, "ERR"),
+        ({2: 2, 3: 2}, "CLUSTERDOWN"),  # the leader is slow to raise the rules
+        ({2: 2}, "ERR"),  # node 3 is down
+        ({2: 2, 3: 1}, "ERR"),
     ],
 )
 def test_a_client_is_sent_to_the_operator_only_if_waiting_does_not_help(
-    releases: dict[int, int], running_ms: float, code: str
+    releases: dict[int, int], code: str
 ) -> None:
     bench = following(newest_rules=2)
     bench.network.releases = releases
-    bench.turn((2, bench.heartbeat()), after_ms=running_ms)
     client, began = bench.ask(NEW), bench.clock.now
     while client.answer is None:
         refusals = [

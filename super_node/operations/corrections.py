@@ -21,7 +21,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import correct_command, excuse_command
 from super_node.ledger_client.section import CommandWords
 from super_node.operations.correction_warnings import new_first_owners, overridden
-from super_node.operations.effects import Preview, for_programs
+from super_node.operations.effects import Preview
 from super_node.operations.fleet.forecast import later_periods, with_expected
 from super_node.operations.fleet.maintenance import services_of
 from super_node.operations.fleet.regrouping import lost_maintenance
@@ -113,9 +113,7 @@ def preview_commands(
     change = previewer.run(commands, previewer.overlapping(*span) if span else previewer.unpaid())
 
     previews = with_expected(previewer, change, roster) + later_periods(previewer, roster, change)
-    return Outlook(
-        previews, _erased_gainers(roster, for_programs(previews)), _excused_ms(change) if span else {}
-    )
+    return Outlook(previews, _erased_gainers(roster, previews), _excused_ms(change) if span else {})
 
 
 def _excused_ms(change: PreviewedChange) -> dict[str, int]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from enum import StrEnum, auto
 from typing import NamedTuple, assert_never
 
@@ -40,14 +40,10 @@ class Effect(msgspec.Struct, frozen=True):
 
 
 class Basis(StrEnum):
-    """The figures that a preview is computed from.
-
-    For the running period, people read AT_BEST, and programs get SO_FAR or FORECAST."""
+    """The figures that a preview is computed from."""
 
     CLOSED = auto()
-    SO_FAR = auto()
     BACK_PAY = auto()
-    FORECAST = auto()
     NEXT = auto()
     AT_BEST = auto()
     IF_ENROLLED = auto()
@@ -98,8 +94,6 @@ class Preview(msgspec.Struct, frozen=True):
                 return f"Pay for {period}"
             case Basis.BACK_PAY:
                 return f"Back pay for {period}, which a later payout pays"
-            case Basis.SO_FAR | Basis.FORECAST:
-                return f"Pay for {period}, by the figures so far"
             case Basis.NEXT:
                 return f"Expected for {period}, the first whole period, if the changed services are up"
             case Basis.AT_BEST:
@@ -112,16 +106,6 @@ class Preview(msgspec.Struct, frozen=True):
                 return f"Pay without an owner in {period}, which is passed on after its payout"
             case _:
                 assert_never(self.basis)
-
-
-def for_people(previews: Iterable[Preview]) -> list[Preview]:
-    """Return the tables for a page or a terminal."""
-    return [preview for preview in previews if preview.basis not in (Basis.SO_FAR, Basis.FORECAST)]
-
-
-def for_programs(previews: Iterable[Preview]) -> list[Preview]:
-    """Return the tables for JSON, in which a second table of the running period would count twice."""
-    return [preview for preview in previews if preview.basis != Basis.AT_BEST]
 
 
 def compared(

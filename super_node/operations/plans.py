@@ -179,14 +179,12 @@ def set_plan(
     typed: str | None = None,
     *,
     dry_run: bool = False,
-    forecast: bool = False,
     changes: int | None = None,
     progress: Progress = quiet,
 ) -> PlanUpdate:
     """Make the section `payouts` of a YAML file the plan from a period on; by default from the running one.
 
     source: the file's name, for errors. changes: refuse unless PeriodPlan.changes is still this number.
-    forecast: a dry run prices the running period's forecast, and not its figures so far.
     Also raises ConfigError and PlanError."""
     section = tree.get("payouts")
     if not isinstance(section, Mapping):
@@ -222,8 +220,7 @@ def set_plan(
     if dry_run:
         is_coming = all(period.name != before.period for period in periods)
         previewer = Previewer(cluster, progress)
-        if forecast:
-            previewer.use_forecast()
+        previewer.use_forecast()
         return _with_effects(previewer, update, plan, is_coming=is_coming)
     client.plan.set(before.period, file, changes)
     return update

@@ -57,7 +57,7 @@ class Previewer:
         self._plans: dict[str, Plan | None] = {}
         self._earned_now: dict[str, dict[str, int]] = {}
         self._roster: Roster | None = None
-        self._running_basis = Basis.SO_FAR
+        self._uses_forecast = False
 
     # --- The cluster as it is
 
@@ -68,7 +68,7 @@ class Previewer:
 
     def use_forecast(self) -> None:
         """For the preview of a plan: take the running period's shares from its forecast."""
-        self._running_basis = Basis.AT_BEST
+        self._uses_forecast = True
 
     @cached_property
     def names(self) -> dict[str, str]:
@@ -100,14 +100,14 @@ class Previewer:
         """Return a period's shares."""
         if period.name not in self._shares:
             shares = self._settlement.shares(period.name)
-            if self.basis_of(period) == Basis.AT_BEST:
+            if self._uses_forecast and period.state == PeriodState.RUNNING:
                 shares = read_rest(self.client, period, shares).completed(shares)
             self._shares[period.name] = shares
         return self._shares[period.name]
 
     def basis_of(self, period: ListedPeriod) -> Basis:
-        """Return what the shares of a period without a payout stand for."""
-        return self._running_basis if period.state == PeriodState.RUNNING else Basis.CLOSED
+        """Return the basis of the preview of a period without a payout."""
+        return Basis.AT_BEST if period.state == PeriodState.RUNNING else Basis.CLOSED
 
     def shares_without(self, period: ListedPeriod, services: AbstractSet[str]) -> list[Share]:
         """Return a period's shares of all other services. Nothing is read if the roster has no others."""
@@ -195,10 +195,8 @@ class Previewer:
 
     # --- Amounts
 
-    def price(self, change: PreviewedChange, *, so_far: bool = True) -> list[Preview]:
-        """Return who gains and loses in each period, and in the balances.
-
-        so_far: whether to include what the running period has earned so far."""
+    def price(self, change: PreviewedChange) -> list[Preview]:
+        """Return who gains and loses in each closed period, in unowned pay, and in the balances."""
         if not (change.periods or change.heirs or change.balances):
             return []
 
@@ -208,7 +206,7 @@ class Previewer:
         for period in self.periods:
             if self.is_paid(period):
                 may_bear_back_pay = back_pay != self.back_pay
-            if period.state == PeriodState.RUNNING and not (so_far or change.heirs):
+            if period.state == PeriodState.RUNNING and not change.heirs:
                 continue
             is_affected = period.name in change.periods or change.heirs or may_bear_back_pay
             if is_affected and (plan := self.plan_of(period)):
@@ -217,8 +215,6 @@ class Previewer:
                     previews += self._of_period(change, period, plan, back_pay)
 
         previews += self._of_balances(change)
-        if not so_far:
-            previews = [preview for preview in previews if preview.basis != Basis.SO_FAR]
         return [preview for preview in previews if preview.owners]
 
     def under_plan(self, period: ListedPeriod, old: Plan, new: Plan) -> Preview:
@@ -249,11 +245,12 @@ class Previewer:
             before = _back_pay_by_owner(period, plan, self.back_pay[plan.currency])
             after = _back_pay_by_owner(period, plan, back_pay[plan.currency])
         else:
-            basis = self.basis_of(period)
+            basis = Basis.CLOSED
             shares = self.shares_around(change, period)
             before = self._earned_before(period, plan, shares.before)
             after = earned(plan, period.length_ms, shares.after, self.borne_by(period, plan, back_pay))
-        yield compared(period.name, basis, plan, before, after, self.names)
+        if period.state != PeriodState.RUNNING:  # fleet/forecast.py prices that period
+            yield compared(period.name, basis, plan, before, after, self.names)
 
         # A payout credits such pay to the service, and the books then pass it on to an owner.
         passed_before = Counter[str]()

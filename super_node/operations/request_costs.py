@@ -18,7 +18,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import excuse_command
-from super_node.operations.effects import Basis, Preview, for_people
+from super_node.operations.effects import Basis, Preview
 from super_node.operations.fleet.forecast import with_expected
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.previews import Previewer
@@ -100,7 +100,7 @@ def _costs(
     end = dispute.until
     command = excuse_command(excuse_id(dispute), str(begin), str(end), "preview", follower=dispute.follower)
     change = previewer.run({dispute.follower: [command]}, previewer.overlapping(begin, end))
-    previews = for_people(with_expected(previewer, change, roster))
+    previews = with_expected(previewer, change, roster)
     by_period = {preview.period: preview for preview in previews}
     payees = (dispute.owner, UNOWNED + dispute.follower)  # back pay goes to the payee at the payout
 

@@ -126,7 +126,7 @@ def flask_app() -> Flask:
     jinja.globals.update(may=may, navigation=navigation)
     jinja.filters["roughly"] = lambda ms: short_duration(ms // 1000, in_minutes=True)
     jinja.globals["PAID_AGAIN"] = PAID_AGAIN
-    jinja.globals.update(MAX_EFFECTS=effects.MAX_EFFECTS, for_people=effects.for_people)
+    jinja.globals.update(MAX_EFFECTS=effects.MAX_EFFECTS)
     jinja.globals.update(program=PROGRAM, visit=visit, page_url=_page_url, csrf_token=sessions.csrf_token)
     return app
 

@@ -21,7 +21,7 @@ from super_node.ledger.state import Context
 from super_node.ledger_client import LedgerClient
 from super_node.operations import corrections, requests, withdrawals
 from super_node.operations.corrections import CorrectionRequest
-from super_node.operations.effects import Preview, for_people, for_programs
+from super_node.operations.effects import Preview
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.maintenance import announce_window, excuse_downtime, window_warnings
 from super_node.operations.fleet.roster import read_roster
@@ -441,15 +441,14 @@ def test_maintenance_of_one_service_is_paid_even_for_a_whole_period() -> None:
     )
 
 
-@pytest.mark.parametrize("tables", [for_people, for_programs])
 @pytest.mark.parametrize("kind", MISTAKES)
-def test_a_forecast_comes_true(kind: str, tables: Callable[[list[Preview]], list[Preview]]) -> None:
+def test_a_forecast_comes_true(kind: str) -> None:
     fleet = Fleet()
     fleet.live(1)
     previews = forecast.forecast(fleet, read_roster(fleet), {"a": [tuple(MISTAKES[kind][0].split())]})
     fleet.ask(*MISTAKES[kind][0].split())
     fleet.live(5)
-    for number, preview in zip((1, 2), tables(previews), strict=True):
+    for number, preview in zip((1, 2), previews, strict=True):
         shown = dict.fromkeys(("ann", "bob", "cy"), 300.0) | {
             it.owner: float(it.after) for it in preview.owners
         }

@@ -39,10 +39,11 @@ def real_amounts(history: History) -> dict[Table, Amounts]:
     back_pay = []
     for payout in [*history.pay_all(), history.payout(running, dry_run=True)]:
         period = payout.period.name
-        amounts["so_far" if period == running else "closed", period] = earned(payout)
+        if period != running:
+            amounts["closed", period] = earned(payout)
         back_pay += payout.result.back_pay
 
-    for basis in ("forecast", "next"):
+    for basis in ("at_best", "next"):
         period = history.close_period()
         amounts[basis, period] = earned(history.payout(period))
 
@@ -80,6 +81,8 @@ def has_exact_forecast(history: History) -> bool:
     lags = [max(enrolled_ms.values()) - time_ms for time_ms in enrolled_ms.values()]
     if history.pays_points() or any(0 < lag_ms < TURN_MS for lag_ms in lags):
         return False
+    if enrolled(history) - (+enrolled_ms).keys():  # a service awaits its first turn of the period
+        return False
 
     at_end = LedgerClient(history).period.all_shares(history.close_period())
     not_up_ms = [sum(share.enrolled_ms - share.up_ms for share in shares) for shares in (so_far, at_end)]
@@ -88,7 +91,7 @@ def has_exact_forecast(history: History) -> bool:
 
 def inexact_tables(history: History) -> set[str]:
     """If services take turns, the running period's figures end at different moments."""
-    return {"so_far", "forecast"} if history.policy["turn_every"] > 1 else set()
+    return {"at_best"} if history.policy["turn_every"] > 1 else set()
 
 
 def assert_effects(
@@ -109,41 +112,44 @@ def assert_effects(
 
 
 def assert_plan_effects(
-    preview: Any, period: str, before: dict[Table, Amounts], after: dict[Table, Amounts]
+    preview: Any, period: str, before: dict[Table, Amounts], after: dict[Table, Amounts], skipped: set[str]
 ) -> None:
-    (table,) = {("closed", period), ("so_far", period)} & after.keys()
-    assert nonzero({row["owner"]: row["before"] or 0 for row in preview["owners"]}) == before[table]
-    assert nonzero({row["owner"]: row["after"] for row in preview["owners"]}) == after[table]
+    (table,) = {("closed", period), ("at_best", period)} & after.keys()
+    if table[0] not in skipped:
+        assert nonzero({row["owner"]: row["before"] or 0 for row in preview["owners"]}) == before[table]
+        assert nonzero({row["owner"]: row["after"] for row in preview["owners"]}) == after[table]
     for effect in preview["later"]:
         later = effect["basis"], effect["period"]
-        assert_effects([effect], {later: before[later]}, {later: after[later]}, set())
+        assert_effects([effect], {later: before[later]}, {later: after[later]}, skipped)
+
+
+def enrolled(history: History) -> set[str]:
+    return {service.id for service in read_roster(history).followers.values() if not service.retired}
 
 
 def check_preview(history: History, words: list[str]) -> None:
     """Run a command line without and with effect. Raises PlanError if back pay exceeds a pool."""
-    fleet = LedgerClient(history).fleet
     before = real_amounts(history)
-    corrections = len(list(fleet.all_corrections()))
     was_foreseeable = is_foreseeable(history)
+    was_exact = has_exact_forecast(history)
+    enrolled_before = enrolled(history)
 
     preview = history.cli(*words, "--dry-run")
     if preview is None:
         return
     assert history.cli(*words) is not None
     after = real_amounts(history)
-    if words[0] == "plan":
-        assert_plan_effects(preview, words[-1], before, after)
-        return
 
-    # The running period has either the figures so far, or a forecast. The points of a part of a period come
-    # true only to within a turn.
-    is_corrected = words[1] != "apply" or len(list(fleet.all_corrections())) > corrections
-    skipped = {"if_enrolled", "unowned", "forecast" if is_corrected else "so_far"}
+    skipped = {"if_enrolled", "unowned"} | inexact_tables(history)
     if not (was_foreseeable and is_foreseeable(history)):
-        skipped |= {"forecast", "next"}
-    if history.pays_points():
-        skipped.add("forecast")
-    assert_effects(preview["effects"], before, after, skipped | inexact_tables(history))
+        skipped.add("next")
+    # The forecast of a service that joins now comes true only to within a turn.
+    if not (was_exact and has_exact_forecast(history) and enrolled(history) <= enrolled_before):
+        skipped.add("at_best")
+    if words[0] == "plan":
+        assert_plan_effects(preview, words[-1], before, after, skipped)
+    else:
+        assert_effects(preview["effects"], before, after, skipped)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -180,11 +186,8 @@ def test_the_preview_of_an_undo_equals_the_change_in_the_real_payouts(seed: int,
 
             skipped = {"if_enrolled", "unowned", "next"} | inexact_tables(history)
             if not (was_exact and has_exact_forecast(history)):
-                skipped.add("forecast")
-            effects = msgspec.to_builtins(previews)
-            for effect in effects:  # the forecast that people read
-                effect["basis"] = effect["basis"].replace("at_best", "forecast")
-            assert_effects(effects, before, real_amounts(history), skipped)
+                skipped.add("at_best")
+            assert_effects(msgspec.to_builtins(previews), before, real_amounts(history), skipped)
         history.pass_turn(history.outage())
 
 

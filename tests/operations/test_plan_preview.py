@@ -7,11 +7,10 @@ from typing import Any
 
 import pytest
 
-from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import PlanUpdate, find_plan, set_plan
-from super_node.runtime.rules import Rules
+from super_node.runtime.asking import NoPermissionError
 from tests.operations.test_corrections import Fleet
-from tests.support.local_cluster import DAILY, SLOW_POLICY, TURNS, LocalCluster
+from tests.support.local_cluster import TURNS, LocalCluster
 
 
 def preview(cluster: LocalCluster, period: str, **keys: Any) -> PlanUpdate:
@@ -57,16 +56,8 @@ def test_a_paid_period_keeps_the_back_pay_of_its_payout(fleet: Fleet) -> None:
     assert "its plan is fixed" in update.warnings[-1]
 
 
-def test_the_preview_requires_no_other_permission_than_in_0_12(fleet: Fleet) -> None:
-    sent = set()
-
-    def note(words: Sequence[str]) -> None:
-        sent.add(" ".join(words[:2]))
-
-    name = fleet.period(2).name
-    fleet.before = note
-    preview(fleet, name, pool="1200")
-    assert sent <= {
+def test_the_preview_requires_only_the_permissions_of_a_payout(fleet: Fleet) -> None:
+    allowed = {
         "PLAN SHOW",
         "PERIOD LIST",
         "PERIOD SHARES",
@@ -76,15 +67,11 @@ def test_the_preview_requires_no_other_permission_than_in_0_12(fleet: Fleet) -> 
         "OWNER LIST",
     }
 
+    def refuse_others(words: Sequence[str]) -> None:
+        if " ".join(words[:2]) not in allowed:
+            raise NoPermissionError("NOPERM")
 
-def test_maintenance_counts_as_in_a_payout_while_a_node_runs_0_10() -> None:
-    cluster = LocalCluster(Rules.DRAFT_PERIODS - 1, **SLOW_POLICY)
-    cluster.begin_periods()
-    cluster.add_fleet()
-    cluster.close_period()
-    cluster.ok("FLEET", "ANNOUNCE", "works", "now", 16 * 3600, "works")
-    period = cluster.close_period()
-
-    payments = pay_period(cluster, DAILY, "test", period, dry_run=True).result.payments
-    earned = {payment.owner: payment.earned for payment in payments}
-    assert after(preview(cluster, period, pool="300")) == earned == {"ann": "0.00", "bob": "0.00"}
+    name = fleet.period(2).name
+    expected = preview(fleet, name, pool="1200").effects
+    fleet.before = refuse_others
+    assert preview(fleet, name, pool="1200").effects == expected != []

@@ -294,6 +294,7 @@ def test_the_preview_of_a_plan_has_all_unpaid_periods() -> None:
     plan = {"payouts": {"currency": "EUR", "rate": "60"}}
     later = set_plan(fleet, plan, "test", fleet.period(1).name, dry_run=True).later
     set_plan(fleet, plan, "test", fleet.period(1).name)
+    fleet.close_period()
     assert [{row.owner: row.after for row in preview.owners} for preview in later] == [
         fleet.earned(2),
         fleet.earned(3),

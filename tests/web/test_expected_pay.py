@@ -96,14 +96,13 @@ def test_a_step_that_is_out_of_reach_is_named(network: LocalNetwork) -> None:
     assert "(Ann) earns nothing" in network.visitor("treasurer").get(review).text
 
 
-def test_a_preview_has_the_forecast_for_people_and_the_amounts_so_far_in_json(network: LocalNetwork) -> None:
+def test_a_preview_has_the_forecast_for_people_and_in_json(network: LocalNetwork) -> None:
     cluster = network.cluster
     cluster.run_interval(down=["roof"])
     excuse = ["fleet", "excuse", "x", "--all", "--from", "9h ago", "--until", "now", "--reason", "storm"]
 
     assert "No amount changes" in cluster.command(*excuse, "--dry-run").out
-    effects = cluster.command(*excuse, "--dry-run", "--json").json["effects"]
-    assert [(table["basis"], table["owners"][-1]["after"]) for table in effects] == [("so_far", "100.00")]
+    assert cluster.command(*excuse, "--dry-run", "--json").json["effects"] == []
 
 
 @pytest.mark.parametrize("begins_earlier", [False, True])

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from super_node.cli.output import print_json, print_table
 from super_node.operations.corrections import Outlook
-from super_node.operations.effects import Preview, for_people, for_programs
+from super_node.operations.effects import Preview
 from super_node.pay.currency_units import display
 from super_node.runtime.formatting import printable
 
@@ -24,7 +24,7 @@ def add_dry_run(parser: argparse.ArgumentParser) -> None:
 
 def print_previews(previews: Sequence[Preview]) -> None:
     """Print a table for each period."""
-    for preview in for_people(previews):
+    for preview in previews:
         total = display(preview.after, preview.currency)
         print(f"{preview.title}: {total} in all, {display(preview.before)} before")
 
@@ -47,12 +47,12 @@ def print_outcome(options: argparse.Namespace, record_id: str, outlook: Outlook,
             {
                 "id": record_id,
                 "applied": not options.dry_run,
-                "effects": for_programs(previews or []),
+                "effects": previews or [],
                 "warnings": warnings,
             }
         )
         return
     print_previews(previews or [])
-    if previews is not None and not for_people(previews):
+    if previews == []:
         print("No amount changes in any period that has a pay plan, if there is no further downtime.")
     print("Dry run, nothing changed." if options.dry_run else applied)

@@ -10,7 +10,6 @@ from typing import Any, TextIO
 from super_node.cli.fleet.effects import print_previews
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.owner_fields import OwnerField
-from super_node.operations.effects import for_programs
 from super_node.operations.fleet.browser_conflicts import Conflict
 from super_node.operations.fleet.check_change import COUNT
 from super_node.operations.fleet.plan import ChangeAction, FleetChange, FleetPlan
@@ -134,7 +133,7 @@ def as_json(plan: FleetPlan, variables: Iterable[str], *, applied: bool) -> dict
     return {
         "applied": applied,
         "changes": changes,
-        "effects": for_programs(plan.previews),
+        "effects": plan.previews,
         "unchanged": plan.unchanged,
         "missing": [{"id": each.id, "name": each.name} for each in plan.missing],
         "variables": sorted(variables),

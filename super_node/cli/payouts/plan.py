@@ -65,7 +65,6 @@ def run(options: argparse.Namespace) -> int:
                     source,
                     options.period,
                     dry_run=options.dry_run,
-                    forecast=not options.json,
                     progress=progress,
                 )
     except ClusterError as error:

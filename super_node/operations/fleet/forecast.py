@@ -7,7 +7,7 @@ that their new terms always have a price. All functions raise ClusterError.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from fractions import Fraction
 
@@ -50,9 +50,8 @@ def forecast(
         previewer.use_roster(roster)
         change = previewer.run(commands, periods)
         previews = _expected(previewer, change, roster)
-        previews += _at_uptimes_so_far(previewer, roster, change)
         previews += later_periods(previewer, roster, change)
-        previews += previewer.price(change, so_far=False)
+        previews += previewer.price(change)
         if previews or has_plan:
             return previews
     return None
@@ -91,28 +90,12 @@ def _expected(previewer: Previewer, change: PreviewedChange, roster: Roster | No
     rest = read_rest(previewer.client, period, shares.before, fleet)
     before = rest.completed(shares.before)
     after = rest._replace(fleet={**rest.fleet, **change.terms}).completed(shares.after)
-    return _by_end_of(previewer, period, Basis.AT_BEST, before, after, previewer.back_pay_after(change))
-
-
-def _at_uptimes_so_far(previewer: Previewer, roster: Roster, change: PreviewedChange) -> list[Preview]:
-    """Return the table that only programs read, in which each service keeps the uptime that it has had."""
-    period = _running_period(previewer)
-    if period is None:
-        return []
-
-    fleet = fleet_of(roster.followers.values())
-    shares = previewer.shares_around(change, period)
-    left_ms = max(0, period.until - change.at)
-    downtimes = _downtimes(shares.before)
-    before = _with_downtimes(shares.before, fleet, left_ms, downtimes, change.policy)
-    after = _with_downtimes(shares.after, fleet | change.terms, left_ms, downtimes, change.policy)
-    return _by_end_of(previewer, period, Basis.FORECAST, before, after, previewer.back_pay)
+    return _by_end_of(previewer, period, before, after, previewer.back_pay_after(change))
 
 
 def _by_end_of(
     previewer: Previewer,
     period: ListedPeriod,
-    basis: Basis,
     before: list[Share],
     after: list[Share],
     back_pay_after: Mapping[str, list[BackPay]],
@@ -129,7 +112,7 @@ def _by_end_of(
         earned_after = earned(plan, period.length_ms, after, previewer.borne_by(period, plan, back_pay_after))
     except PlanError:  # the back pay exceeds the pool
         return []
-    preview = compared(period.name, basis, plan, earned_before, earned_after, previewer.names)
+    preview = compared(period.name, Basis.AT_BEST, plan, earned_before, earned_after, previewer.names)
     return [preview] if preview.owners else []
 
 
@@ -144,7 +127,7 @@ def later_periods(previewer: Previewer, roster: Roster, change: PreviewedChange)
 
     def amounts(fleet: Fleet, downtimes: Mapping[str, Fraction]) -> dict[str, int]:
         previewer.progress(STEP, 0, 0)
-        shares = _with_downtimes([], fleet, running.length_ms, downtimes, change.policy)
+        shares = _with_downtimes(fleet, running.length_ms, downtimes, change.policy)
         return earned(plan, running.length_ms, shares)
 
     downtimes = _downtimes(previewer.shares_without(running, change.terms.keys()))
@@ -195,7 +178,7 @@ def forecast_maintenance(
         rest = read_rest(previewer.client, period, shares, fleet_of(roster.followers.values()))
         before = rest.completed(shares)
         after = rest._replace(windows=[*rest.windows, window]).completed(shares)
-        return _by_end_of(previewer, period, Basis.AT_BEST, before, after, previewer.back_pay)
+        return _by_end_of(previewer, period, before, after, previewer.back_pay)
     return []
 
 
@@ -210,10 +193,10 @@ def _downtimes(shares: Iterable[Share]) -> dict[str, Fraction]:
 
 
 def _with_downtimes(
-    so_far: Sequence[Share], fleet: Fleet, length_ms: int, downtimes: Mapping[str, Fraction], policy: Policy
+    fleet: Fleet, length_ms: int, downtimes: Mapping[str, Fraction], policy: Policy
 ) -> list[Share]:
-    """Return the shares after so much further time. downtimes: the part of it in which a service is down."""
+    """Return the shares of so much time. downtimes: the part of it in which a service is down."""
     times = dict.fromkeys(fleet, FurtherTime(length_ms))
     for service, downtime in downtimes.items():
         times[service] = FurtherTime(length_ms, down_ms=int(length_ms * downtime))
-    return continued(so_far, fleet, times, policy)
+    return continued([], fleet, times, policy)

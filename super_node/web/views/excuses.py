@@ -19,7 +19,6 @@ from super_node.ledger.measurement.windows import MAX_WEEKLY_S
 from super_node.ledger.times import YEAR_S
 from super_node.ledger_client import LedgerClient
 from super_node.operations.corrections import Outlook, preview_excuse
-from super_node.operations.effects import for_people
 from super_node.operations.fleet.forecast import forecast_maintenance
 from super_node.operations.fleet.maintenance import (
     announce_window,
@@ -169,7 +168,7 @@ def _preview(form: WindowForm, roster: Roster, window: _Window) -> Outlook:
         warnings += window_warnings(
             roster, window.follower, window.group, window.future_s, weekly=form.weekly.data
         )
-        if not for_people(previews):  # otherwise the forecast would count the downtime that is being excused
+        if not previews:  # otherwise the forecast would count the downtime that is being excused
             planned = ListedWindow(
                 id="",
                 group=window.group,

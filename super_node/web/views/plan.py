@@ -188,7 +188,7 @@ def change() -> Response:
                 f"The plan is set from {period_title(planned.period)} on.",
                 url_for("plan.edit", period=planned.period),
             )
-        update = set_plan(*given, dry_run=True, forecast=True, progress=visit.progress)
+        update = set_plan(*given, dry_run=True, progress=visit.progress)
         if is_stale and update.is_change:
             refuse(form, None, _STALE)
         elif "apply" in request.form and update.is_change:

@@ -81,10 +81,14 @@ def has_exact_forecast(history: History) -> bool:
     lags = [max(enrolled_ms.values()) - time_ms for time_ms in enrolled_ms.values()]
     if history.pays_points() or any(0 < lag_ms < TURN_MS for lag_ms in lags):
         return False
-    if enrolled(history) - (+enrolled_ms).keys():  # a service awaits its first turn of the period
-        return False
 
     at_end = LedgerClient(history).period.all_shares(history.close_period())
+    whole_ms = Counter[str]()
+    for share in at_end:
+        whole_ms[share.follower] += share.enrolled_ms
+    if any(whole_ms[service] < period.until - period.begins_at for service in enrolled(history)):
+        return False  # it has joined in this period, and is forecast only to within a turn
+
     not_up_ms = [sum(share.enrolled_ms - share.up_ms for share in shares) for shares in (so_far, at_end)]
     return not_up_ms[0] == not_up_ms[1]
 
@@ -132,7 +136,6 @@ def check_preview(history: History, words: list[str]) -> None:
     before = real_amounts(history)
     was_foreseeable = is_foreseeable(history)
     was_exact = has_exact_forecast(history)
-    enrolled_before = enrolled(history)
 
     preview = history.cli(*words, "--dry-run")
     if preview is None:
@@ -143,8 +146,7 @@ def check_preview(history: History, words: list[str]) -> None:
     skipped = {"if_enrolled", "unowned"} | inexact_tables(history)
     if not (was_foreseeable and is_foreseeable(history)):
         skipped.add("next")
-    # The forecast of a service that joins now comes true only to within a turn.
-    if not (was_exact and has_exact_forecast(history) and enrolled(history) <= enrolled_before):
+    if not (was_exact and has_exact_forecast(history)):
         skipped.add("at_best")
     if words[0] == "plan":
         assert_plan_effects(preview, words[-1], before, after, skipped)

@@ -34,7 +34,9 @@ class FormerUrlUse(msgspec.Struct, frozen=True):
 
 
 class SettingsReply(msgspec.Struct, frozen=True):
-    """The settings that have been set. upgraded: the cluster began before 0.11.0."""
+    """The settings that have been set. upgraded: the cluster began before 0.11.0.
+
+    Only a command line of 0.13.0 reads `upgraded`. Without it, its PayPal files could change unnoticed."""
 
     settings: list[SettingRow] = []
     differing: list[DifferingFile] = []

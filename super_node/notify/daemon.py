@@ -20,7 +20,7 @@ from super_node.notify.notifier import Notifier
 from super_node.notify.service import NotifierService
 from super_node.operations.diagnosis import expiring_certificates
 from super_node.operations.notifications import NotifierSetup
-from super_node.operations.settings import OF_NOTIFIER, read_if_possible, read_shared
+from super_node.operations.settings import read_if_possible, read_shared
 from super_node.remote.cluster import connect
 from super_node.remote.reports import ClusterReport, ask_cluster
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
@@ -38,14 +38,12 @@ DENIED_S = 60.0  # between attempts to read the secret settings, because each re
 class FollowedSettings:
     """The daemon's `own` settings, combined with the shared settings as they were last read.
 
-    is_complete: they include the secrets. problem: why they do not. conflicts: warnings about keys whose
-    values differ."""
+    is_complete: they include the secrets. problem: why they do not."""
 
     def __init__(self, own: Settings) -> None:
         self.own = self._current = own
         self.is_complete = False
         self.problem = ""
-        self.conflicts: list[str] = []
         self._invited: list[str] = []
         self._read_at = 0.0
 
@@ -62,7 +60,6 @@ class FollowedSettings:
                 self._read_at = time.monotonic() + DENIED_S
                 shared = read_if_possible(cluster)
             self._current = with_values(self.own, shared.taken_by(self.own))
-            self.conflicts = [*shared.default_conflicts(self.own, OF_NOTIFIER)]
             if self._current.notify.embedded:
                 self._invited = LedgerClient(cluster).notice.context().operators
         except ClusterError as error:
@@ -111,8 +108,6 @@ def serve(
 def _log_what_is_missing(settings: FollowedSettings, addresses: Addresses) -> None:
     if settings.problem:
         _say(f"the cluster's notify.mail_server and notify.alerts cannot be read: {settings.problem}")
-    for conflict in settings.conflicts:
-        _say(conflict)
     if not addresses.operators:
         _say(f"alerts are not sent: set notify.alerts, or add a row {OPERATOR} to an address file")
     if addresses.mail_server is None:

@@ -1,9 +1,7 @@
 """Shows and changes the shared settings, and combines them with a node's or a command's own config.yaml.
 
-A default in a file usually means "no choice", because the shipped config.yaml writes every key. But up to
-0.10.0, each node and command used only its own file. In a cluster that was upgraded from such a release, a
-written default therefore still applies for the keys in _RESTRICTING and _OF_COMMANDS, until `settings set`
-sets the key. For the other keys, the default is the absence of a value, or the ledger has always decided.
+A default in a file means "no choice", because the shipped config.yaml writes every key. The exceptions are
+the keys that expose the status page: other nodes' files never make a node show more than its own file does.
 
 The operations raise ClusterError.
 """
@@ -19,7 +17,7 @@ import msgspec
 
 from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
-from super_node.ledger.money.plans import PlanFile, PlanSource, read_plan
+from super_node.ledger.money.plans import PlanFile, read_plan
 from super_node.ledger.settings import (
     APPROVAL,
     FROM_EXPORT,
@@ -56,9 +54,7 @@ from super_node.settings.shared import (
     to_json,
     valid_value,
     with_values,
-    written_defaults,
 )
-from super_node.settings.written import is_written
 
 log = logging.getLogger(__name__)
 
@@ -68,19 +64,8 @@ _POLL_S = 0.05
 _CURRENCY = "payouts.currency"
 _TOKEN = "payouts.token"
 _NEVER_LOCAL = (TIMEZONE, "database.enabled")  # a node would contradict the ledger with its own value
-_RESTRICTING = ("web.public", "web.embed")  # the defaults hide the status page
-DECIMAL_COMMA = "payouts.paypal_decimal_comma"
-OF_NOTIFIER = ("notify.down_after", "notify.bans")
-_OF_COMMANDS = (DECIMAL_COMMA, *OF_NOTIFIER)
-# A file with all of these keys is a copy of a config.yaml that was shipped with shared settings.
-_NEW_IN_0_11 = (
-    "notify.embedded",
-    "notify.alerts",
-    "notify.heartbeat_url",
-    "notify.pending_work",
-    "backup.keep",
-    "database.enabled",
-)
+_PUBLIC = "web.public"
+_EMBED = "web.embed"
 
 
 class Shared(SettingsReply, frozen=True):
@@ -104,7 +89,7 @@ class Shared(SettingsReply, frozen=True):
         by_command = self.set_by_command
         values = _usable(self.values, own)
 
-        kept = set(own_values) | self._kept_defaults(own)
+        kept = set(own_values)
         if _CURRENCY in own_values:
             kept.update(PLAN_KEYS)
         if own_iban:
@@ -121,33 +106,12 @@ class Shared(SettingsReply, frozen=True):
         kept.update(keep)
         return {key: value for key, value in values.items() if key not in kept}
 
-    def _contradicted_defaults(self, own: Settings) -> dict[str, str]:
-        """Return the nodes' values that contradict a default which a command used under 0.10.0."""
-        if not self.upgraded:
-            return {}
-        written = written_defaults(own, _OF_COMMANDS)
-        configured = {row.key: to_json(row.value) for row in self.settings if row.source == PlanSource.CONFIG}
-        return {key: value for key, value in configured.items() if key in written and value != DEFAULTS[key]}
-
-    def _kept_defaults(self, own: Settings) -> set[str]:
-        is_shipped_copy = all(is_written(own, key) for key in _NEW_IN_0_11)
-        return set() if is_shipped_copy else set(self._contradicted_defaults(own))
-
-    def default_conflicts(self, own: Settings, keys: Collection[str]) -> Iterator[str]:
-        """Yield a warning for each of these keys for which 0.10.0 and 0.11.0 used different values."""
-        kept = self._kept_defaults(own)
-        for key, value in self._contradicted_defaults(own).items():
-            if key in keys:
-                conflict = _conflict(key, value, DEFAULTS[key], uses_own=key in kept)
-                yield f"{conflict}. To choose one value for all, use `settings set {key}`"
-
     def inherited(self, own: Settings, keep: Collection[str] = ()) -> set[str]:
         """Return the keys whose values for a command nobody has set in order to correct a payment file."""
         by_command = self.set_by_command
         if by_command.intersection(PAYER_KEYS):
             by_command.update(PAYER_KEYS)
-        kept_defaults = self._kept_defaults(own).difference(keep)
-        return (self.taken_by(own, keep).keys() | kept_defaults) - by_command
+        return self.taken_by(own, keep).keys() - by_command
 
     def payer_conflicts(self, own: Settings, taken: Values) -> Iterator[str]:
         """Yield a warning for each detail of the payer that a command's own file contradicts."""
@@ -208,7 +172,6 @@ class NodeSettings:
     def __init__(self, own: Settings) -> None:
         self._own = own
         self._latest: tuple[dict[str, Setting], bool, Settings] = {}, False, own
-        self._restricted = written_defaults(own, _RESTRICTING)
         self._warned: set[str] = set()
 
     def current(self, ledger: Ledger) -> Settings:
@@ -218,32 +181,41 @@ class NodeSettings:
         latest = self._latest
         if latest[:2] != (shared, has_majority):
             values = {key: DEFAULTS[key] for key in _NEVER_LOCAL if has_majority}
-            for key, each in shared.items():
-                if not self._keeps_own(key, each, ledger):
-                    values[key] = each.value
-                elif key in self._restricted and each.value != DEFAULTS[key]:
-                    self._warn_once(key, each.value)
+            for key, setting in shared.items():
+                if setting.source == FROM_EXPORT and self._own.payouts.payer_iban:
+                    continue
+                values[key] = setting.value
+                if key in (_PUBLIC, _EMBED) and setting.source != FROM_SET:
+                    values[key] = self._within_own_file(key, setting.value)
             latest = self._latest = shared, has_majority, with_values(self._own, _usable(values, self._own))
         return latest[2]
 
-    def _keeps_own(self, key: str, shared: Setting, ledger: Ledger) -> bool:
-        if shared.source == FROM_EXPORT:
-            return bool(self._own.payouts.payer_iban)
-        # Under 0.10.0, each node could serve the pages at an address of its own.
-        may_differ = bool(ledger.upgraded_at) and key.startswith("web.") and shared.source != FROM_SET
-        return may_differ and (key in self._restricted or key in shared_values(self._own))
+    def _within_own_file(self, key: str, of_majority: str) -> str:
+        """Return the value that shows only what both the majority's files and this node's file allow."""
+        own = self._own.web
+        wanted = msgspec.json.decode(of_majority)
+        allowed = (wanted and own.public) if key == _PUBLIC else _common_sites(wanted, own.embed)
 
-    def _warn_once(self, key: str, shared: str) -> None:
-        if key not in self._warned:
+        if allowed != wanted and key not in self._warned:
             self._warned.add(key)
             log.warning(
-                "%s is %s in the cluster, but this node keeps the value %s of its own configuration. To use "
-                "the cluster's value, remove the key from this node's config.yaml, or use `settings set %s`",
+                "%s is %s in the nodes' files, but this node shows no more than its own config.yaml allows. "
+                "To set the value for all nodes, use `settings set %s`",
                 key,
-                shared,
-                DEFAULTS[key],
+                of_majority,
                 key,
             )
+        return to_json(allowed)
+
+
+def _common_sites(first: list[str], second: Sequence[str]) -> list[str]:
+    """Return the sites that two values of web.embed both allow."""
+    if "*" in second:
+        return first
+    if "*" in first:
+        return list(second)
+    allowed = {site.rstrip("/") for site in second}
+    return [site for site in first if site.rstrip("/") in allowed]
 
 
 def differing_file(member: str, keys: Sequence[str]) -> str:
@@ -275,9 +247,9 @@ def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[Settin
 
 def _differing_warning(shared: Shared, differing: DifferingFile) -> str:
     warning = differing_file(differing.member, differing.keys)
-    own_keys = [key for key in differing.keys if key.startswith("web.") and key not in shared.set_by_command]
-    if shared.upgraded and own_keys:
-        warning += f", but {differing.member} may serve its pages with its own {', '.join(own_keys)}"
+    for key in (_PUBLIC, _EMBED):
+        if key in differing.keys and key not in shared.set_by_command:
+            warning += f". Until `settings set {key}`, {differing.member} shows no more than its file allows"
     return warning
 
 
@@ -292,8 +264,6 @@ def _effect_on_pushes(before: Shared, after: Shared, own: Settings | None) -> li
     """Return the warnings after a change of web.url."""
     if before.values.get(WEB_URL, "null") in ("null", after.values.get(WEB_URL)):
         return []
-    if after.former_urls is None:
-        return ["until every node is upgraded, a service that pushes to the former URL may count as down"]
     if not after.former_urls:
         return []
     effect = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from operator import attrgetter
 from typing import Any
@@ -18,7 +18,6 @@ from super_node.settings.keys import ConfigError, Settings
 from super_node.settings.loading import PREFIX, parse_value, variable_of
 from super_node.settings.scopes import checked_value, with_keys
 from super_node.settings.values import all_keys, bare, meant_key
-from super_node.settings.written import is_written
 
 SHARED_KEYS = (
     *(key for key in all_keys() if key.startswith(("payouts.", "web.", "notify.")) and key != "web.logo"),
@@ -47,11 +46,6 @@ def shared_values(settings: Settings) -> dict[str, str]:
     """Return the shared values that are not defaults."""
     values = {key: to_json(attrgetter(key)(settings)) for key in SHARED_KEYS}
     return {key: value for key, value in values.items() if value != DEFAULTS[key]}
-
-
-def written_defaults(settings: Settings, keys: Iterable[str]) -> set[str]:
-    """Return those of the shared keys that are written with their default value."""
-    return {key for key in keys if is_written(settings, key)} - shared_values(settings).keys()
 
 
 def with_values(settings: Settings, values: Mapping[str, str]) -> Settings:

@@ -73,7 +73,8 @@ class Visit:
         """Whether the dashboard requires a login whatever the user `default` may do."""
         if self.is_logged_in:
             return False
-        return is_proxied(self.http, self.settings.web.url, self.site.status().members)
+        urls = {self.settings.web.url, self.site.own_settings.web.url}  # the gate admits both hosts
+        return any(is_proxied(self.http, url, self.site.status().members) for url in urls)
 
     @property
     def url(self) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from functools import cache
 from typing import Any
 
 import msgspec
@@ -20,7 +19,7 @@ from super_node.operations.plans import find_plan, set_plan
 from super_node.pay.plan import file_of
 from super_node.runtime.asking import cluster_error
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.settings import ConfigError, Settings, load_settings, settings_from, shipped_file
+from super_node.settings import ConfigError, Settings, settings_from
 from super_node.settings.shared import typed_value
 from tests.ledger.ledger_driver import Driver
 
@@ -323,71 +322,70 @@ def cluster_since(rules: int) -> Members:
     return members
 
 
-@cache
-def shipped() -> Settings:
-    return load_settings(shipped_file(), {})
+AGES = [Rules.BOOKS, NEWEST]
 
 
-@pytest.mark.parametrize(
-    ("rules", "own", "is_private"),
-    [
-        (Rules.BOOKS, settings_from({"web": {"public": False, "embed": [], "url": None}}), True),
-        (Rules.BOOKS, shipped(), True),
-        (Rules.BOOKS, msgspec.structs.replace(shipped()), True),
-        (Rules.BOOKS, settings_from({}), False),
-        (NEWEST, shipped(), False),
-    ],
-)
-def test_an_upgraded_node_keeps_a_written_default_that_hides_the_status_page(
-    rules: int, own: Settings, is_private: bool, caplog: pytest.LogCaptureFixture
-) -> None:
-    members, node = cluster_since(rules), shared.NodeSettings(own)
+@pytest.mark.parametrize("rules", AGES)
+@pytest.mark.parametrize("own", [{"web": {"public": False, "embed": []}}, {}], ids=["written", "omitted"])
+def test_only_settings_set_makes_a_private_node_public(rules: int, own: dict[str, Any]) -> None:
+    members, node = cluster_since(rules), shared.NodeSettings(settings_from(own))
     web = node.current(members.ledger).web
-    assert (web.public, web.embed) == ((False, ()) if is_private else (True, ("*",)))
-    assert web.url == "https://fleet.example.org"
+    assert (web.public, web.embed, web.url) == (False, (), "https://fleet.example.org")
 
     members.set("web.public", "true")
-    assert node.current(members.ledger).web.public
-    warned = sorted(each.getMessage().split()[0] for each in caplog.records if each.levelname == "WARNING")
-    assert warned == (["web.embed", "web.public"] if is_private else [])
+    members.set("web.embed", '["https://a.example"]')
+    web = node.current(members.ledger).web
+    assert (web.public, web.embed) == (True, ("https://a.example",))
 
 
-WRITTEN = {
-    "payouts": {"paypal_decimal_comma": False, "payer_iban": None},
-    "notify": {"down_after": 2, "bans": None},
-}
+A, B = "https://a.example", "https://b.example"
 
 
 @pytest.mark.parametrize(
-    ("rules", "own", "keeps_defaults", "warns"),
+    ("of_majority", "own", "allowed"),
     [
-        (Rules.BOOKS, settings_from(WRITTEN), True, True),
-        (Rules.BOOKS, shipped(), False, True),
-        (Rules.BOOKS, settings_from({}), False, False),
-        (NEWEST, settings_from(WRITTEN), False, False),
-        (NEWEST, shipped(), False, False),
+        (["*"], [A], (A,)),
+        ([A], ["*"], (A,)),
+        ([A, B], [f"{B}/"], (B,)),
+        ([A], [B], ()),
+        (["*"], ["*"], ("*",)),
     ],
 )
-def test_a_command_of_an_upgraded_cluster_keeps_the_defaults_that_its_file_chooses(
-    rules: int, own: Settings, keeps_defaults: bool, warns: bool
+def test_a_site_may_embed_the_page_only_if_both_files_allow_it(
+    of_majority: list[str], own: list[str], allowed: tuple[str, ...]
 ) -> None:
-    members, keys = cluster_since(rules), [shared.DECIMAL_COMMA, *shared.OF_NOTIFIER]
-    used = shared.in_force(members, own)
-    values = used.payouts.paypal_decimal_comma, used.notify.down_after, used.notify.bans
-    assert values == ((False, 2, None) if keeps_defaults else (True, 5, True))
-    assert (used.payouts.payer_iban, used.web.url) == (IBAN, "https://fleet.example.org")
-    reply = shared.read_shared(members)
-    assert {each.split()[0] for each in reply.default_conflicts(own, keys)} == set(keys if warns else ())
-    assert shared.DECIMAL_COMMA in reply.inherited(own)  # a repeated export stays the same file
-
-    members.set(shared.DECIMAL_COMMA, "true")
-    assert shared.in_force(members, own).payouts.paypal_decimal_comma
-    assert not [*shared.read_shared(members).default_conflicts(own, [shared.DECIMAL_COMMA])]
+    members = Members()
+    members.start("123", web={"public": True, "embed": of_majority})
+    node = shared.NodeSettings(settings_from({"web": {"public": True, "embed": own}}))
+    web = node.current(members.ledger).web
+    assert (web.public, web.embed) == (True, allowed)
 
 
-def test_written_and_omitted_defaults_give_equal_settings() -> None:
-    forms = [settings_from(WRITTEN), settings_from({}), shipped(), Settings()]
-    assert len({(each, repr(each), msgspec.json.encode(each)) for each in forms}) == 1
+def test_the_majority_still_makes_a_public_node_private() -> None:
+    members = cluster_since(NEWEST)
+    members.start("12")
+    web = shared.NodeSettings(settings_from(NODES_FILE)).current(members.ledger).web
+    assert (web.public, web.embed) == (False, ())
+
+
+def test_settings_show_names_a_node_that_stays_private() -> None:
+    members = Members()
+    members.start("12", web={"public": True})
+    members.start("3")
+    _, warnings = shared.show(members, ["web.public"])
+    assert any("node-3" in warning and "`settings set web.public`" in warning for warning in warnings)
+
+
+@pytest.mark.parametrize("rules", AGES)
+def test_a_default_in_a_commands_file_counts_as_omitted(rules: int) -> None:
+    own = settings_from(
+        {
+            "payouts": {"paypal_decimal_comma": False},
+            "notify": {"down_after": 2, "bans": None},
+        }
+    )
+    used = shared.in_force(cluster_since(rules), own)
+    assert (used.payouts.paypal_decimal_comma, used.notify.down_after, used.notify.bans) == (True, 5, True)
 
 
 @pytest.mark.parametrize(

@@ -177,6 +177,12 @@ def test_a_proxy_is_told_from_a_direct_request(
     assert app.Application(site).answer(HttpRequest("GET", "/status", headers, version=version)).code == code
 
 
+def test_a_nodes_own_url_requires_a_login_although_the_cluster_has_another() -> None:
+    site = Site(status, current_settings=lambda: Settings(web=WebSettings(url="https://fleet.test")))
+    site.own_settings = Settings(web=WebSettings(url="https://own.test"))
+    assert app.Application(site).answer(HttpRequest("GET", "/status", {"host": "own.test"})).code == 401
+
+
 @pytest.mark.parametrize("default", ["off", "on nopass ~* &* +@all"])
 def test_a_proxys_visitor_is_neither_default_nor_the_user_of_its_certificate(
     tmp_path: Path, default: str

@@ -43,7 +43,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.operations.repayments import PAID_AGAIN, Repayments
-from super_node.operations.settings import DECIMAL_COMMA, Shared, read_if_possible
+from super_node.operations.settings import Shared, read_if_possible
 from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
 from super_node.pay.plan import in_words, thresholds
@@ -199,9 +199,6 @@ def _with_shared(shared: Shared, own: Settings, request: FileRequest) -> tuple[S
     taken = shared.taken_by(own, keep)
     if request.names:
         for warning in shared.payer_conflicts(own, taken):
-            warn(warning)
-    if "paypal" in request.names and DECIMAL_COMMA not in keep:
-        for warning in shared.default_conflicts(own, [DECIMAL_COMMA]):
             warn(warning)
     return with_values(own, taken), request._replace(inherited=shared.inherited(own, keep))
 

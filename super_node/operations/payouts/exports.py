@@ -55,6 +55,7 @@ _KEYS_SINCE_0_10 = {
     "safe": (),
     "paypal": ("paypal_decimal_comma",),
 }
+_DECIMAL_COMMA = "payouts.paypal_decimal_comma"
 MAIN_KEYS = {"sepa": "payer_iban", "safe": "token", "paypal": "paypal_decimal_comma"}
 
 
@@ -121,6 +122,8 @@ def _draft_booked(
         if to_repeat := _to_repeat(payout, request, order, export):
             repeated[format_name] = to_repeat
     payment_files.check(request, order.settings, payout.plan, payout.plan_origin, skip=repeated)
+    if "paypal" in request.names and "paypal" not in repeated and _DECIMAL_COMMA in request.inherited:
+        _check_separator(cluster, order.settings.paypal_decimal_comma)
 
     already_exported: dict[str, tuple[PaymentOrder, Sequence[Transfer]]] = {}
     for format_name in sorted(latest.keys() - repeated):
@@ -250,6 +253,28 @@ def _latest_exports(books: BookedPayout, request: FileRequest) -> dict[str, List
         if export.file and export.file.format in request.names:
             latest[export.file.format] = export
     return latest
+
+
+def _check_separator(cluster: Asker, has_comma: bool) -> None:
+    """Raise PaymentFileError if the nodes' files would give a PayPal file another decimal separator than
+    the previous file had. PayPal could read other amounts, so only the payer may change it."""
+    previous = _latest_paypal_details(cluster)
+    if previous and previous.paypal_decimal_comma != has_comma:
+        old, new = ("point", "comma") if has_comma else ("comma", "point")
+        raise PaymentFileError(
+            f"the previous PayPal file had a decimal {old}, but the nodes' files give a {new}: "
+            f"choose with `settings set {_DECIMAL_COMMA} true` or `false`, and run this again"
+        )
+
+
+def _latest_paypal_details(cluster: Asker) -> PayoutSettings | None:
+    client = LedgerClient(cluster)
+    for payout in client.reward.all_payouts():
+        books = client.money.payout(payout.name) if payout.totals else None
+        for export in reversed(books.exports if books else []):
+            if export.file and export.file.format == "paypal":
+                return recorded_details(export)
+    return None
 
 
 def _earlier_files(

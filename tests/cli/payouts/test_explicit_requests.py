@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from super_node.ledger.money.plans import PlanSource
+from super_node.ledger.settings import Setting
 from super_node.machine.machine import Machine
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST, Rules
@@ -68,10 +70,9 @@ def test_a_variable_that_cannot_apply_stops_the_payout(
         ({"CAP": "null"}, False),
     ],
 )
-def test_after_an_upgrade_too_a_variable_that_repeats_the_file_is_refused(
+def test_a_variable_that_repeats_the_file_is_refused(
     office: Office, monkeypatch: pytest.MonkeyPatch, variables: dict[str, str], is_repetition: bool
 ) -> None:
-    office.ledger.upgraded_at = 1
     set_plan(office, "pool: 200, cap: 150")
     period = office.day()
     for key, typed in variables.items():
@@ -80,10 +81,9 @@ def test_after_an_upgrade_too_a_variable_that_repeats_the_file_is_refused(
     assert (result.code, "first" in office.ledger.payouts) == ((2, False) if is_repetition else (0, True))
 
 
-def test_in_a_newer_cluster_a_variable_that_repeats_the_file_cannot_undo_plan_set(
+def test_a_variable_that_repeats_the_file_cannot_undo_plan_set(
     office: Office, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    office.ledger.upgraded_at = 0
     set_plan(office, "pool: 200")
     period = office.day()
     monkeypatch.setenv("SUPER_NODE_PAYOUTS__POOL", "300")
@@ -91,6 +91,25 @@ def test_in_a_newer_cluster_a_variable_that_repeats_the_file_cannot_undo_plan_se
     assert (refused.code, "SUPER_NODE_PAYOUTS__POOL" in refused.err) == (2, True)
     assert not office.ledger.payouts
     assert office.pay("first", "--period", period, "--pool", "300", "--sepa", "a.xml")["budget"] == "300.00"
+
+
+@pytest.mark.parametrize(("choice", "amount"), [("true", "200,00"), ("false", "200.00")])
+def test_the_nodes_files_do_not_change_the_separator_of_paypal_files(
+    office: Office, choice: str, amount: str
+) -> None:
+    key = "payouts.paypal_decimal_comma"
+    office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "bob@example.org")
+    office.pay("first", "--period", office.day(), "--paypal", "first.csv")
+    office.ledger.settings.values[key] = Setting("true", PlanSource.CONFIG, "", office.cluster.now_ms)
+
+    office.pay("first", "--paypal", "copy.csv")
+    assert Path("copy.csv").read_bytes() == Path("first.csv").read_bytes()
+    refused = office.run("payout", "second", "--period", office.day(), "--paypal", "second.csv")
+    assert refused.code == 1 and f"settings set {key}" in refused.err and not Path("second.csv").exists()
+
+    office.cluster.ok("SETTINGS", "SET", key, choice)
+    office.pay("second", "--paypal", "second.csv")
+    assert amount in Path("second.csv").read_text()
 
 
 def test_approval_prevents_an_override(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,6 +9,7 @@ from super_node.raft.status import NodeStatus as NodeStatus
 from super_node.raft.status import is_recovering
 from super_node.runtime.figures import Figures as Figures
 from super_node.runtime.node_names import node_labels
+from super_node.runtime.rules import OLDEST_RUNNING
 
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
 LOW_DISK_BYTES = 10**9  # likewise, if less is free
@@ -55,6 +56,8 @@ def why_not_ready(status: NodeStatus) -> str | None:
     if is_recovering(status):  # if it came to lead now, all clients would have to wait
         left = status.last_log_index - status.applied_index
         return f"{status.label(status.node_id)} has {left} entries of its log to apply"
+    if status.rules < OLDEST_RUNNING:
+        return f"{status.label(status.node_id)} has yet to apply rules version {OLDEST_RUNNING}"
     return None
 
 

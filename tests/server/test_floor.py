@@ -80,6 +80,8 @@ def assert_equals_a_replay(bench: ProductBench) -> None:
         if entry.kind == EntryKind.COMMANDS:
             batch = decode_batch(entry.data)
             replayed.apply_commands(entry.index, entry.term, batch.at_ms, batch.commands)
+        else:
+            replayed.apply_commands(entry.index, entry.term, replayed.at_ms, [])
     assert replayed.digest() == bench.machine.digest()
 
 
@@ -125,6 +127,7 @@ def test_a_read_waits_for_the_floor_although_its_read_index_is_applied() -> None
     bench.ack(upto=no_op)
     bench.ack(upto=no_op)
     assert (bench.machine.applied_index, read.answer) == (no_op, None)
+    assert why_not_ready(bench.node.parts.board.current)
 
     bench.settle()
     assert read.answer == b"$-1\r\n"

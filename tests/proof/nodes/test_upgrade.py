@@ -229,7 +229,7 @@ def upgrade_without_a_pause(office: Office, check_amounts: Callable[[], None]) -
     check_amounts()
     assert office.rules() == {office.old_rules}
     office.install(last, ROOT)
-    assert not any("paused" in cluster.log_of(node) for node in cluster.ids)
+    assert not any("paused for an upgrade" in cluster.log_of(node) for node in cluster.ids)
 
 
 def upgrade_with_a_pause(office: Office, check_amounts: Callable[[], None]) -> None:
@@ -259,8 +259,8 @@ def upgrade_with_a_pause(office: Office, check_amounts: Callable[[], None]) -> N
         eventually(lambda: cluster.info(leader)["leader_id"], "an election among the upgraded nodes", 60)
         cluster.kill(leader)
     office.start(ROOT, leader)
-    cluster.ready(first, leader)
-    assert {cluster.info(node)["rules"] for node in (first, leader)} == {str(OLDEST_RUNNING)}
+    cluster.ready(leader)
+    eventually(lambda: office.rules() == {office.old_rules, OLDEST_RUNNING}, "the floor", 60)
     eventually(lambda: office.problems() == {"node_rejected"}, "the last old node in the status", 60)
     check_amounts()
     office.install(last, ROOT)

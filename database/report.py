@@ -160,7 +160,7 @@ class FollowerRecord(NamedTuple):
 def lines_as_csv(lines: Iterable[FollowerReport], *, all_columns: bool) -> Iterator[str]:
     """Return the lines of a CSV report.
 
-    Unless `all_columns` is true, the columns end with `closing`, as programs for release 0.1.0 expect."""
+    Unless `all_columns` is true, the columns end with `closing`."""
     width = len(FollowerReport._fields) if all_columns else FollowerReport._fields.index("closing") + 1
     return to_csv(FollowerReport._fields[:width], (line[:width] for line in lines))
 

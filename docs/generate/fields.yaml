@@ -85,7 +85,7 @@ shared:
       figures.applied_index: &applied (integer) The applied index at the time of the measurement
       figures.certificate_expires: &expires (integer) When the node's certificate expires, in Unix seconds; 0 without TLS
       figures.users_digest: &users (string) A hash of the node's users file; empty without a users file
-      figures.newest_rules: &newest_known (integer) The newest rules version that the node knows; 0 before release 0.11.0
+      figures.newest_rules: &newest_known (integer) The newest rules version that the node knows
       figures.database_state: &own_database (string) The node's `database_state`
       figures.backup_at: &backup_at (integer) The time of the node's newest automatic backup, in Unix seconds; 0 if there is none
       figures.problem_starts: &starts (array) When each open problem began. Internal
@@ -421,7 +421,7 @@ groups:
     never changes. An id has 1 to 64 characters from `A-Z a-z 0-9 _ . : -`, and cannot be `.` or `..`. Ids that begin with
     `node-` are reserved for the cluster's own nodes, and `JOIN`, `REPORT`, `LEAVE`, `RETIRE`, `CHECK` and `SET` reject
     them. Weights, amounts and the numbers of check options may be typed as `+120` or `1,000`, and durations as `90s`,
-    `1h30m` or `14d`, once all nodes run release 0.9.0. A reason is one line of up to 256 bytes of
+    `1h30m` or `14d`. A reason is one line of up to 256 bytes of
     UTF-8. [Concepts](../concepts.md) explains turns, outcomes and bans, and the [measurement reference](measurement.md) how
     time is counted.
   FLEET: >-
@@ -625,8 +625,7 @@ commands:
     sent by: users
     reply: map
     reply note: >-
-      The fields from `check` to `last_miss` are absent until all nodes run release 0.8.0 or later, and those from
-      `health` on until all nodes run release 0.9.0 or later. The times from `up_s` on are totals over the follower's
+      The times from `up_s` on are totals over the follower's
       whole enrollment, in whole seconds. Percentages are text, such as `99.95`, because RESP2 has no decimal numbers.
     like: Follower
     fields:
@@ -717,8 +716,7 @@ commands:
     errors:
       NOFOLLOWER: *unknown
       ERR: >-
-        An argument is invalid. Until all nodes are upgraded to 0.10.0, a weight is also rejected if it exceeds 1,000,000,
-        or if its points would be capped.
+        An argument is invalid.
   FOLLOWER AWAY:
     sent by: users
     notes: >-
@@ -1793,7 +1791,7 @@ commands:
       json: >-
         (string) JSON with the `staff`, the latest 12 `unpaid` periods, the latest 100 `payouts`, the `totals` of the books, the number of open
         `requests`, and up to 5 owners each in `returned`, `without_account`, `leaving` and `uninvited`. Other fields are internal.
-        `null` while a payout is being booked, and until every node has 0.11.0
+        `null` while a payout is being booked
   NOTICE MARKS:
     sent by: program
     arguments:
@@ -2301,7 +2299,7 @@ collections:
     for: each follower
     notes: >-
       It holds the follower's current state. The fields from `up_s` on are absent until the cluster has counted time for
-      the follower, which requires release 0.9.0 on all nodes. The times are totals over the whole enrollment.
+      the follower. The times are totals over the whole enrollment.
     like: Follower
     fields:
       _id: &follower (string) The follower's id

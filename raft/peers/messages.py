@@ -77,14 +77,10 @@ class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
 class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=False):
     """The sender's *digest*, a hash of its replicated state, which the members compare to detect divergence.
 
-    A node that runs release 0.1.0 can set `wanted` to request the receiver's digest, and can reply with the
-    digest "" or "?". This release ignores such requests and replies. It sends its digest unasked, together
-    with its replies to pings (raft/worker/digests.py).
-    """
+    A node sends it together with its replies to pings (raft/worker/digests.py)."""
 
     index: int  # The digest covers the state immediately after this entry.
     digest: str  # SHA-256 in hex
-    wanted: bool = False
 
 
 class ApplicationMessage(msgspec.Struct, frozen=True, array_like=True):

@@ -136,7 +136,7 @@ class Placement:
             self._count_failure(former_leader, now)
 
     def note(self, peer: int, standing: Standing | None, fsync_ms: float | None, now: float) -> None:
-        """Record a peer's pong. `standing` is None if the peer is unfit to lead or runs an older release."""
+        """Record a peer's pong. `standing` is None if the peer is unfit to lead."""
         server = self._state.configuration.server(peer)
         if standing is not None and server is not None:
             self._links.note(peer, server.host, now)

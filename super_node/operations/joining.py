@@ -5,7 +5,7 @@
 2. POST /join/offer returns an Offer. Like the next three requests, it carries an Application.
 3. POST /join/dial, on each member, returns the new machine's ports that this member cannot reach.
 4. POST /join/database returns whether the member can read MongoDB. Only a machine that cannot read MongoDB
-   asks. Members before 0.13.0 lack this route.
+   asks.
 5. POST /join uses the token up, and returns a Grant. The CA's key travels only in this reply.
 
 A token is PREFIX and, in base32 without padding, the MessagePack array of Token followed by its CRC-32.

@@ -59,7 +59,7 @@ class Sender(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def current_sender(ledger: Ledger) -> Sender:
-    """Return what the lease's latest holder has reported. Releases before 0.11.0 report nothing."""
+    """Return what the lease's latest holder has reported."""
     lease, sender = ledger.notices.lease, Sender.of(ledger.notices.marks)
     return sender if lease is not None and lease.turn == sender.turn else Sender()
 

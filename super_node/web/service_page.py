@@ -59,7 +59,7 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
 
     tenure = ALWAYS
     stored = StoredHistory("the cluster cannot provide the history now")
-    with suppress(RefusedError):  # as for an owner's login during an upgrade from 0.9.0
+    with suppress(RefusedError):
         tenure = read_tenure(service.id)
         stored = _stored(service, tenure, before, now)
     turns = msgspec.convert(stored.turns, list[ExplainedTurn])

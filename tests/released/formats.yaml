@@ -447,7 +447,6 @@ messages between nodes 2:
   - tag dr
   - index int
   - digest str
-  - wanted bool = False
   Entry:
   - index int
   - term int

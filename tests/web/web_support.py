@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from super_node.commands import Arguments, Reply
 from super_node.raft.request import Request
+from super_node.runtime.rules import NEWEST
 from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.web.app import Application
@@ -34,6 +35,7 @@ def status(**changes: object) -> NodeStatus:
         "members": MEMBERS,
         "voters": (1, 2, 3),
         "match": ((2, 6),),
+        "rules": NEWEST,
         **changes,
     }
     return NodeStatus(**fields)  # type: ignore[arg-type]

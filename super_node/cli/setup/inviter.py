@@ -16,9 +16,10 @@ from super_node.cli.setup.errors import SetupError
 from super_node.ledger.node_invitation_commands import EXPIRED
 from super_node.operations.joining import DIAL_S, Grant, Greeting, JoinApplication, Offer, Token, pin_of
 from super_node.remote.link import Address, reason_of
+from super_node.runtime.asking import UPGRADE_NEEDED
 from super_node.runtime.formatting import printable, short_duration, shown_address
 from super_node.runtime.program import VERSION
-from super_node.runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from super_node.security.unverified import unverified_context
 
 CLOCK_TOLERANCE_S = 2  # beyond this, `status` would report the clock
@@ -111,6 +112,8 @@ def _check_greeting(greeting: Greeting, sent_s: float, received_s: float) -> Non
                 f"this machine's clock is {short_duration(difference_s)} {direction} the cluster's: run "
                 "`sudo timedatectl set-ntp true` on the machine whose clock is wrong"
             )
+    if greeting.rules < OLDEST_RUNNING:
+        raise SetupError(f"the cluster runs release {printable(greeting.version)}, so {UPGRADE_NEEDED}")
     if greeting.rules > NEWEST:
         raise SetupError(
             f"this machine has release {VERSION}: install the cluster's, {printable(greeting.version)}"

@@ -69,7 +69,7 @@ def _check_database(inviter: Inviter, offer: Offer, application: JoinApplication
     except machine_checks.DatabaseFaultError as fault:
         try:
             is_usable_there = inviter.can_read_database(application)
-        except MemberError:  # such as a member with an older release
+        except MemberError:
             raise fault from None
         if is_usable_there:
             raise SetupError(f"{fault}. The member at {inviter.address[0]} can use that MongoDB") from None

@@ -103,8 +103,8 @@ class One:
         self.stub.next = ComputedDigest(index, digest, cost_s)
         self.digests.applied(live)
 
-    def hear(self, sender: int, index: int, digest: str, *, wanted: bool = False) -> None:
-        self.digests.on_report(sender, DigestReport(index, digest, wanted))
+    def hear(self, sender: int, index: int, digest: str) -> None:
+        self.digests.on_report(sender, DigestReport(index, digest))
 
     def diverged(self) -> str:
         with pytest.raises(DivergedError) as caught:
@@ -283,17 +283,6 @@ def test_alone_with_its_digest_nobody_is_blamed(caplog: pytest.LogCaptureFixture
 
 
 # --- what a peer cannot do ----------------------------------------------------------------------------
-
-
-def test_what_the_first_release_asks_and_answers_does_no_harm(caplog: pytest.LogCaptureFixture) -> None:
-    one = One()
-    one.apply(10, A)
-    one.hear(2, 10, "?")
-    one.hear(2, 10, A, wanted=True)
-    one.hear(2, 5, B, wanted=True)  # of an earlier comparison
-    one.hear(2, 20, "")
-    one.poll()
-    assert one.digests.agreed_index == 10 and caplog.records == []
 
 
 @pytest.mark.parametrize("liar", [2, 3])

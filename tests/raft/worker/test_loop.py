@@ -417,7 +417,7 @@ ODD: list[PeerMessage] = [
     Ping(2**63, -1),
     Pong(-1, 2**63),
     Pong(10**15, 0),
-    DigestReport(-1, "a" * 64, wanted=True),
+    DigestReport(-1, "a" * 64),
     Note(-1),
 ]
 

@@ -298,7 +298,7 @@ def _differences(cluster: ClusterFacts) -> Iterator[Problem]:
         )
     known = {node.id: node.newest_rules for node in cluster.nodes if node.newest_rules is not None}
     newest = max(known.values(), default=cluster.rules)
-    older = [node for node, rules in known.items() if rules < newest]
+    older = [node for node, rules in known.items() if rules < newest and node not in cluster.outdated]
     if older and newest > cluster.rules and not cluster.is_paused:
         yield Problem(
             code=Code.UPGRADE_PENDING,

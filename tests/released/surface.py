@@ -2,9 +2,10 @@
 
 A leaf says what a name means: the type of a value, a fixed word, a default. None: there was no value.
 
-surface.yaml keeps what released programs have offered: none of it may go, or get another meaning.
+surface.yaml has what the latest release offers. A name may go or get another meaning only with a line in
+deliberate.txt.
 
-    .venv/bin/python -m tests.released.surface      adds what this release offers
+    .venv/bin/python -m tests.released.surface      records this release, in place of the previous one
 """
 
 from __future__ import annotations
@@ -135,17 +136,6 @@ def lost(before: Any, now: Any, name: str = "") -> Iterator[str]:
 def with_optional_arguments(leaf: Any) -> Any:
     """A command may gain optional arguments, which makes its arity negative."""
     return re.sub(r"^arity (?=\d)", "arity -", leaf) if isinstance(leaf, str) else leaf
-
-
-def merged(before: Any, now: Any) -> Any:
-    """Adds to `before` what only `now` has."""
-    if before in EMPTY:
-        return now
-    if isinstance(before, dict) and isinstance(now, dict):
-        return {key: merged(before.get(key), now.get(key)) for key in before | now}
-    if isinstance(before, list) and isinstance(now, list) and len(before) == len(now):
-        return [merged(each, its) for each, its in zip(before, now, strict=True)]
-    return before
 
 
 def surface(directory: Path, enough: Callable[[Tree], bool]) -> Tree:
@@ -391,14 +381,11 @@ def documents(uri: str) -> Tree:
 
 
 def main() -> None:
-    """Adds to surface.yaml, unless something was lost."""
+    """Write surface.yaml."""
     until = time.monotonic() + 20  # by then everything has happened once
     with tempfile.TemporaryDirectory() as directory:
         now = surface(Path(directory), lambda _: time.monotonic() > until)
-    before = yaml.safe_load(FILE.read_text(encoding="utf-8"))
-    if gone := [*lost(before, now)]:
-        sys.exit("\n".join(gone))
-    FILE.write_text(yaml.safe_dump(merged(before, now), width=110, allow_unicode=True), encoding="utf-8")
+    FILE.write_text(yaml.safe_dump(now, width=110, allow_unicode=True), encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -3130,7 +3130,7 @@ routes:
 settings:
   backup:
     dir: null
-    keep: 14
+    keep: 0
   checks:
     at_once: 1000
     ca: null
@@ -3187,6 +3187,7 @@ settings:
     decimals: null
     min_measured_percent: 50
     minimum: '0'
+    own_ids: null
     payer_bic: null
     payer_building: null
     payer_country: null
@@ -3266,6 +3267,7 @@ shared settings:
   payouts.decimals: shared
   payouts.min_measured_percent: shared
   payouts.minimum: shared
+  payouts.own_ids: shared
   payouts.payer_bic: shared
   payouts.payer_building: shared
   payouts.payer_country: shared

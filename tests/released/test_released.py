@@ -47,6 +47,11 @@ class Then(SystemClock):
         return super().wall_ms() + self._ahead_ms
 
 
+def as_today(question: list[Any]) -> list[Any]:
+    """Return a recorded question with the command that reads the same data today."""
+    return ["MONEY", *question[1:]] if question[:2] == ["PERIOD", "PAGE"] else question
+
+
 class Kept:
     """The data of a release, unpacked where node 1 of `cluster` looks for it."""
 
@@ -64,7 +69,9 @@ class Kept:
             archive.extractall(self.data.parent)
         noted = json.loads((self.data.parent / "answers.json").read_text())
         self.at_ms: int = noted["at_ms"]
-        self.answers: list[tuple[list[Any], Any]] = noted["answers"]
+        self.answers: list[tuple[list[Any], Any]] = [
+            (as_today(words), was) for words, was in noted["answers"]
+        ]
         self.snapshots = sorted(self.data.glob("*.snap"))
 
     @property

@@ -1,4 +1,4 @@
-"""What released programs offered, this one offers: nobody's program breaks with an update."""
+"""This checkout offers what the latest release offers, except for the breaks in deliberate.txt."""
 
 from __future__ import annotations
 
@@ -8,20 +8,24 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.released.surface import FILE, Tree, lost, merged, surface
+from tests.released.deliberate import listed_breaks, problems
+from tests.released.surface import FILE, Tree, lost, surface
 
 
 @pytest.mark.process
 @pytest.mark.stand_in
 def test_nothing_is_gone_that_programs_use(tmp_path: Path) -> None:
     before = yaml.safe_load(FILE.read_text(encoding="utf-8"))
+    listed = listed_breaks()
     until = time.monotonic() + 30
 
     def enough(found: Tree) -> bool:
-        come = all(not [*lost(before[name], found[name])] for name in ("events", "http", "mongodb"))
-        return come or time.monotonic() > until
+        awaited = {name: before[name] for name in ("events", "http", "mongodb")}
+        missing = [f"surface/{difference}" for difference in lost(awaited, found)]
+        has_come = all(any(text in difference for text in listed) for difference in missing)
+        return has_come or time.monotonic() > until
 
-    gone = [*lost(before, surface(tmp_path, enough))]
+    gone = problems("surface/", [*lost(before, surface(tmp_path, enough))], listed)
     assert not gone, "\n".join(gone)
 
 
@@ -51,9 +55,3 @@ def test_a_command_may_gain_only_optional_arguments() -> None:
 def test_each_item_of_a_list_keeps_its_fields() -> None:
     assert not [*lost([{"a": "text"}], [{"a": "text"}, {"a": None}])]
     assert [*lost([{"a": "text"}], [{"a": "text"}, {"b": "text"}])] == ["a: gone"]
-
-
-def test_a_release_adds_what_is_new_and_changes_nothing() -> None:
-    before = {"a": "text", "b": [{"c": None}]}
-    now = {"a": "number", "b": [{"c": 1, "d": 2}], "e": 3}
-    assert merged(before, now) == {"a": "text", "b": [{"c": 1, "d": 2}], "e": 3}

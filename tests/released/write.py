@@ -1,10 +1,9 @@
 """Keeps the data directory of a node as a release writes it, for every later one to open.
 
-    make released                                           the release of this checkout
-    python -m tests.released.write CHECKOUT NAME            another one
+    make released
 
-Writes NAME.tar.gz: node-1/ with two snapshots and the whole log; answers.json with what was asked at the end,
-and when. Also records logs/NAME.json.xz (logs/recorder.py).
+Writes VERSION.tar.gz: node-1/ with two snapshots and the whole log; answers.json with what was asked at the
+end, and when. Also records logs/VERSION.json.xz (logs/recorder.py).
 """
 
 from __future__ import annotations
@@ -29,6 +28,7 @@ from tests.machine.machine_support import SCRIPT_ARGUMENTS
 from tests.released import since_0_11, since_0_12, since_0_13, since_0_14
 from tests.released.kept import CLUSTER, archive_of
 from tests.support.asking import Arguments, connect, pack, read_replies
+from tests.support.cluster import ROOT
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 from tests.support.zones import ZONE, zone_with_midnight
@@ -94,39 +94,34 @@ def closed_period(ask: Any) -> str | None:
     return next((each["period"] for each in periods if each["state"] == "closed"), None)
 
 
-def pay_period(ask: Any, url: str, checkout: Path, directory: Path) -> list[Arguments]:
+def pay_period(ask: Any, url: str, directory: Path) -> list[Arguments]:
     """Correct the closed period and pay it. Return the questions about owners and money."""
 
     def payout(*words: str) -> None:
         command = [sys.executable, "super_node.py", "payout", "--config", str(directory / "config.yaml")]
-        done = subprocess.run([*command, *words], cwd=checkout, check=False, capture_output=True, text=True)
+        done = subprocess.run([*command, *words], cwd=ROOT, check=False, capture_output=True, text=True)
         assert done.returncode == 0, done.stderr
 
     period = closed_period(ask) or ""
-    if has_shared_settings(checkout):
-        since_0_11.before_payout(ask, period)
+    since_0_11.before_payout(ask, period)
     ask([["FLEET", "EXCUSE", "ticket-2", "-10s", "-3s", "our switch", "FOLLOWER", "down"]])
     payout("money", "--period", period, "--pool", str(PLAN["pool"]), "--sepa", str(directory / "money.xml"))
-    questions = keep_books(ask, period) if has_books(checkout) else []
-    if has_shared_settings(checkout):
-        since_0_11.after_payout(ask, url, payout)
-        questions += since_0_11.QUESTIONS
-    if has_own_ids(checkout):
-        questions += since_0_12.after_payout(ask, period)
-    if has_payment_dates(checkout):
-        questions += since_0_13.after_payout(ask, period)
-    if has_secret_urls(checkout):
-        questions += since_0_14.after_payout(ask, url)
+    questions = keep_books(ask, period)
+    since_0_11.after_payout(ask, url, payout)
+    questions += since_0_11.QUESTIONS
+    questions += since_0_12.after_payout(ask, period)
+    questions += since_0_13.after_payout(ask, period)
+    questions += since_0_14.after_payout(ask, url)
     return [
         *questions,
         *(["OWNER", "LIST"], ["FLEET", "AUDIT"], ["FLEET", "WINDOWS"], ["REWARD", "UNPAID"]),
-        *(["PERIOD", "SHARES", period, 0, "OUTAGES"], ["PERIOD", "PAGE", "money", 0]),
+        *(["PERIOD", "SHARES", period, 0, "OUTAGES"], ["MONEY", "PAGE", "money", 0]),
         ["FOLLOWER", "JOIN", CROWD[0], "1.0"],
     ]
 
 
 def keep_books(ask: Any, period: str) -> list[Arguments]:
-    """Store what 0.10.0 has added, and return the questions about it."""
+    """Store entries of the books, requests, logins and further kinds of checks, and return the questions."""
     (payment,) = json.loads(ask([["MONEY", "PAYMENTS", 0]])[0])["payments"]
     replies = ask([
         ["REWARD", "PAID", "money"],
@@ -265,44 +260,9 @@ def answer(words: Arguments, reply: Any) -> Any:
     return reply
 
 
-def has_checks(checkout: Path) -> bool:
-    """From 0.8.0 on."""
-    return (checkout / "checks").is_dir() or has_books(checkout)
-
-
-def has_periods(checkout: Path) -> bool:
-    """From 0.9.0 on."""
-    return (checkout / "pay").is_dir() or has_books(checkout)
-
-
-def has_books(checkout: Path) -> bool:
-    """From 0.10.0 on."""
-    return (checkout / "super_node" / "ledger").is_dir()
-
-
-def has_shared_settings(checkout: Path) -> bool:
-    """From 0.11.0 on."""
-    return (checkout / "super_node" / "ledger" / "settings.py").exists()
-
-
-def has_own_ids(checkout: Path) -> bool:
-    """From 0.12.0 on."""
-    return (checkout / "super_node" / "ledger" / "money" / "own_ids.py").exists()
-
-
-def has_payment_dates(checkout: Path) -> bool:
-    """From 0.13.0 on."""
-    return (checkout / "raft" / "state_machine.py").exists()
-
-
-def has_secret_urls(checkout: Path) -> bool:
-    """From 0.14.0 on."""
-    return (checkout / "super_node" / "clients" / "paying.py").exists()
-
-
 @contextmanager
-def running(checkout: Path, directory: Path, interval_ms: int, plan: dict[str, Any]) -> Iterator[Any]:
-    """One node of the checkout. Gives ask(commands) -> replies, and the URL of a page of the node."""
+def running(directory: Path, interval_ms: int, plan: dict[str, Any]) -> Iterator[Any]:
+    """One node. Gives ask(commands) -> replies, and the URL of a page of the node."""
     ports = free_ports(4)
     member = dict(zip(("raft_port", "client_port", "http_port"), ports, strict=False))
     settings = {
@@ -310,20 +270,16 @@ def running(checkout: Path, directory: Path, interval_ms: int, plan: dict[str, A
         "storage": {"data_dir": str(directory), "segment_bytes": 1 << 20},
         "database": {"uri": f"mongodb://127.0.0.1:{ports[3]}"},  # nobody is there
         "rewards": {"interval_ms": interval_ms, "ban_threshold": 5, "ban_cooldown_s": 10**8, "max_spam": 3},
+        "security": with_users(directory),
+        "checks": {"networks": ["127.0.0.1"]},
+        "payouts": plan,
+        "backup": {"keep": 0},  # a backup would add a snapshot
     }
-    if (checkout / "machine" / "users.py").exists() or has_books(checkout):  # from 0.6.0 on
-        settings["security"] = with_users(directory)
-    if has_checks(checkout):
-        settings["checks"] = {"networks": ["127.0.0.1"]}
-    if has_periods(checkout):
-        settings["payouts"] = plan
-    if has_secret_urls(checkout):
-        settings["backup"] = {"keep": 0}  # a backup would add a snapshot
     config = directory / "config.yaml"
     config.write_text(json.dumps(settings))
     command = [sys.executable, "super_node.py", "--id", "1", "--config", str(config)]
     with (directory / "node.log").open("ab") as log:
-        process = subprocess.Popen(command, cwd=checkout, stdout=log, stderr=log)
+        process = subprocess.Popen(command, cwd=ROOT, stdout=log, stderr=log)
 
     def ask(commands: Sequence[Arguments]) -> list[Any]:
         with connect(member["client_port"]) as sock:
@@ -362,44 +318,34 @@ def let_them_work(ask: Any) -> None:
         time.sleep(0.01)
 
 
-def write(checkout: Path, name: str) -> Path:
-    """Has a node of the checkout make NAME.tar.gz."""
+def write(name: str) -> Path:
+    """Has a node make NAME.tar.gz."""
     made = archive_of(name)
     if made.exists():
         raise SystemExit(f"{made}: is there, and stays as it was released. A new release has a new VERSION")
     with tempfile.TemporaryDirectory() as work:
         directory = Path(work)
         os.environ |= zone_with_midnight(directory, int(time.time()) + MIDNIGHT_S)
-        # From 0.14.0 on, points are claimed and paid only while the plan pays nothing.
-        first_plan = PLAN | {"pool": 0} if has_secret_urls(checkout) else PLAN
-        with running(checkout, directory, 150, first_plan) as (ask, url):
+        first_plan = PLAN | {"pool": 0}  # points are claimed and paid only while the plan pays nothing
+        with running(directory, 150, first_plan) as (ask, url):
             ask(BEFORE)
-            if has_checks(checkout):
-                set_terms(ask, url)
-            if has_periods(checkout):
-                set_owners(ask, url)
+            set_terms(ask, url)
+            set_owners(ask, url)
             let_them_work(ask)
-            eventually(lambda: not has_periods(checkout) or closed_period(ask), "a closed period", 20)
+            eventually(lambda: closed_period(ask), "a closed period", 20)
         # No turn is judged while the node is asked.
-        with running(checkout, directory, HOUR_MS, first_plan) as (ask, url):
+        with running(directory, HOUR_MS, first_plan) as (ask, url):
             ask(AFTER)
-            if has_periods(checkout):
-                since_0_11.store(ask, *PAID_POINTS)
-        with keeping_log(directory), running(checkout, directory, HOUR_MS, PLAN) as (ask, url):
-            questions = pay_period(ask, url, checkout, directory) if has_periods(checkout) else []
+            since_0_11.store(ask, *PAID_POINTS)
+        with keeping_log(directory), running(directory, HOUR_MS, PLAN) as (ask, url):
+            questions = pay_period(ask, url, directory)
             questions += QUESTIONS
             ask([["RAFT", "SNAPSHOT"]])
             ask([["SET", "between", "two snapshots"]])
             ask([["RAFT", "SNAPSHOT"]])
             replies = ask(questions)
             at_ms = time.time_ns() // 1_000_000
-        known = [
-            [words, answer(words, reply)]
-            for words, reply in zip(questions, replies, strict=True)
-            if not (
-                isinstance(reply, hiredis.ReplyError) and "unknown" in str(reply)
-            )  # a command that came later
-        ]
+        known = [[words, answer(words, reply)] for words, reply in zip(questions, replies, strict=True)]
         answers = directory / "answers.json"
         answers.write_text(json.dumps({"at_ms": at_ms, "answers": known}, indent=1))
         with tarfile.open(made, "w:gz") as archive:
@@ -416,6 +362,5 @@ def _anonymous(info: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 if __name__ == "__main__":
-    checkout, name = sys.argv[1:] or (Path(__file__).parents[2], VERSION)
-    print(write(Path(checkout), name))
-    subprocess.run([sys.executable, "-m", "tests.released.logs.recorder", checkout, name], check=True)
+    print(write(VERSION))
+    subprocess.run([sys.executable, "-m", "tests.released.logs.recorder", ROOT, VERSION], check=True)

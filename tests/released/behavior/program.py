@@ -1,4 +1,4 @@
-"""Runs any release from 0.9.0 on under an injected clock. It imports nothing from its own checkout.
+"""Runs a checkout under an injected clock. It imports nothing from its own checkout.
 
     program.py CHECKOUT node SECONDS ARGUMENT…    a node, whose clock stands still at this Unix time
     program.py CHECKOUT commands                  forks a process for each command line
@@ -15,7 +15,6 @@ import runpy
 import sys
 import threading
 from collections import deque
-from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -27,10 +26,9 @@ PRELOADED = ("cli.payouts.payout", "cli.fleet.command", "cli.fleet.apply")
 LIBRARIES = ("iso4217", "jinja2", "rich.progress", "rich.table")  # the commands import these late
 
 
-def module(name: str, *, in_0_9: str = "") -> Any:
-    """Import a module of the release. A checkout of 0.9.0 has no enclosing package."""
-    has_package = Path(sys.path[0], "super_node").is_dir()
-    return import_module(f"super_node.{name}" if has_package else in_0_9 or name)
+def module(name: str) -> Any:
+    """Import a module of the checkout."""
+    return import_module(f"super_node.{name}")
 
 
 def launch(arguments: list[str]) -> None:
@@ -66,28 +64,20 @@ class SteppedNode:
                 self._idle = self._idle + 1 if is_idle else 0
                 if self._idle == IDLE_ITERATIONS:
                     self._step(node)
-                if hasattr(node, "housekeeping_ms"):  # up to 0.12.0
-                    node.housekeeping_ms = 0.0
-                else:
-                    node._housekeeping.due_ms = 0.0
+                node._housekeeping.due_ms = 0.0
                 if is_idle or node.machine.applied_index != applied:
                     node.parts.network.poller.wake()
 
         clocks.SystemClock.monotonic_ms = lambda clock: monotonic_ms(clock) + self._skipped_ms
         clocks.LogClock.stamp = lambda *_, **__: self._at_ms
         module("checks.process").ChildTester.begin = lambda *begun: setattr(self, "_round", begun)
-        try:
-            application = module("server.application").ServerApplication
-        except ModuleNotFoundError:  # up to 0.12.0
-            application = module("fleet.fleet").Fleet
+        application = module("server.application").ServerApplication
         application.stalled = lambda *_: None  # a busy machine must not excuse a turn
         node_type.start, node_type.iterate = started, iterated
 
-        # Own ids are random, and the scenarios of older releases name and compare those releases' ids.
         if os.environ.get("PLAIN_IDS"):
-            with suppress(ModuleNotFoundError):  # before 0.12.0
-                own_ids = module("ledger.money.own_ids")
-                own_ids.seed_new_cluster = own_ids.switch = lambda *_: None
+            own_ids = module("ledger.money.own_ids")
+            own_ids.seed_new_cluster = own_ids.switch = lambda *_: None
 
     def _read_requests(self, node: Any) -> None:
         for line in os.fdopen(os.dup(0)):  # sys.stdin's lock would block the exit
@@ -123,8 +113,8 @@ class SteppedNode:
     def _report_probes(self, down: list[str]) -> None:
         if self._round is not None:
             (tester, tests), self._round = self._round, None
-            findings = module("ledger.measurement.findings", in_0_9="ledger.findings")
-            codes = getattr(findings, "FindingCode", None) or findings.Saw  # its name until 0.11.0
+            findings = module("ledger.measurement.findings")
+            codes = findings.FindingCode
             passed = findings.pack(codes.STATUS, 200, 0, 20)
             failed = findings.pack(codes.REFUSED, 0, 0, 5)
             found = {each: failed if each in down else passed for each in tests.checks}

@@ -13,6 +13,7 @@ from __future__ import annotations
 import csv
 import hashlib
 import json
+from collections.abc import Iterator
 from typing import Any
 from xml.etree import ElementTree
 
@@ -44,7 +45,7 @@ def _value(tree: Any, path: str) -> Any:
 
 
 def _row(item: Any, columns: list[str]) -> str:
-    """A column that an older release lacks is equal to one that is not set."""
+    """Return the columns that are set."""
     values = {each: _value(item, each) for each in columns}
     is_set = {each: value is not False and value not in (None, "", []) for each, value in values.items()}
     return " ".join(f"{each}={value!r}" for each, value in values.items() if is_set[each])
@@ -64,18 +65,16 @@ def describe_file(name: str, content: bytes) -> list[str] | str:
     return [*lines, f"sha256 {hashlib.sha256(content).hexdigest()[:16]}"]
 
 
-def differences(recorded: dict[str, Result], current: dict[str, Result]) -> dict[str, Result]:
-    """Return the current values that differ, by step. None stands for a value or a file that is gone.
+def differences(recorded: dict[str, Result], current: dict[str, Result]) -> Iterator[str]:
+    """Describe each value that differs. None stands for a missing value or file.
 
-    With another exit code, the whole result differs."""
-    found = {}
+    If a step has another exit code, its other values are not compared."""
     for label, now in current.items():
         then = recorded[label]
-        if now["exit"] != then["exit"]:
-            found[label] = now
-        elif changed := {key: now.get(key) for key in then | now if now.get(key) != then.get(key)}:
-            found[label] = changed
-    return found
+        keys = ["exit"] if now["exit"] != then["exit"] else [*(then | now)]
+        for key in keys:
+            if now.get(key) != then.get(key):
+                yield f"{label}: {key} is {now.get(key)}, was {then.get(key)}"
 
 
 def as_yaml(results: dict[str, Result]) -> str:

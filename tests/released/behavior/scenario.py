@@ -1,6 +1,6 @@
-"""Runs a scenario against a real node of any release.
+"""Runs a scenario against a real node of a checkout.
 
-A file in scenarios/ has `since`, the first release that can run it, `files` by name, and `steps` by label:
+A file in scenarios/ has `files` by name, and `steps` by label:
 
     VARIABLE=value ARGUMENT… | FIELD…    a command line; results.py describes the fields
     get PATH | FIELD…                    requests a page of the node; an error's status is the exit code
@@ -10,8 +10,9 @@ A file in scenarios/ has `since`, the first release that can run it, `files` by 
     restore FILE                         stops the node, restores this backup, and starts the node
     upgrade                              the same; a comparison begins here, with the release's own data
 
-`added_in_0_14` has, by label, the options that the changelog of 0.14.0 has a job add. With them, the later
-steps can still be compared.
+`added_options` has, by label, the options that an upgrade step in the changelog tells a job to add. The
+latest release is recorded without them. `plain_ids` turns the cluster's own payment ids off: they are random,
+so files with them cannot be compared.
 
 The clock begins at START. The node has no MongoDB, and sends no probes.
 """
@@ -48,21 +49,20 @@ class Scenario(NamedTuple):
     """A file in scenarios/."""
 
     name: str
-    since: str
     files: dict[str, str]
     steps: dict[str, str]
-    added_in_0_14: dict[str, str] = {}  # noqa: RUF012  # never changed
+    plain_ids: bool = False
+    added_options: dict[str, str] = {}  # noqa: RUF012  # never changed
 
-    def runs_on(self, release: str) -> bool:
-        return [*map(int, release.split("."))] >= [*map(int, self.since.split("."))]
+    @property
+    def recording(self) -> Path:
+        """The file with the latest release's results."""
+        return HERE / "recorded" / f"{self.name}.yaml"
 
-    def recording(self, release: str) -> Path:
-        """Return the file with a release's results."""
-        return HERE / release / f"{self.name}.yaml"
-
-    def archive(self, release: str) -> Path | None:
-        """Return the file with a release's working directory at the step `upgrade`, if there is that step."""
-        return HERE / release / f"{self.name}.tar.gz" if UPGRADE in self.steps.values() else None
+    @property
+    def archive(self) -> Path | None:
+        """The file with that release's working directory at the step `upgrade`, if there is that step."""
+        return HERE / "recorded" / f"{self.name}.tar.gz" if UPGRADE in self.steps.values() else None
 
 
 SCENARIOS = {
@@ -72,17 +72,18 @@ SCENARIOS = {
 
 
 def run(
-    scenario: Scenario, checkout: Path, directory: Path, archive: Path | None, *, is_recording: bool = False
+    scenario: Scenario, checkout: Path, directory: Path, *, is_recording: bool = False
 ) -> dict[str, Result]:
     """Return the result of each command by its label. A recording writes the archive; other runs read it."""
     results: dict[str, Result] = {}
+    archive = scenario.archive
     lines = dict(scenario.steps)
-    if _has_rules_14(checkout):
-        for label, options in scenario.added_in_0_14.items():
+    if not is_recording:
+        for label, options in scenario.added_options.items():
             command, bar, fields = lines[label].partition(" | ")
             lines[label] = f"{command} {options}{bar}{fields}"
     steps = [*lines.items()]
-    with closing(Installation(checkout, directory, plain_ids=scenario.runs_on("0.11.0"))) as installation:
+    with closing(Installation(checkout, directory, plain_ids=scenario.plain_ids)) as installation:
         for name, text in scenario.files.items():
             (installation.home / name).write_text(text)
         if archive and not is_recording:
@@ -92,7 +93,7 @@ def run(
         for label, line in steps:
             match shlex.split(line):
                 case ["until", day, *down]:
-                    installation.pass_time(_seconds(day), down)
+                    installation.pass_time(unix_time(day), down)
                 case ["edit", name, old, new]:
                     path = installation.home / name
                     assert old in path.read_text(), f"{label}: {name} lacks {old!r}"
@@ -118,12 +119,7 @@ def run(
     return results
 
 
-def _has_rules_14(checkout: Path) -> bool:
-    rules = checkout / "super_node/runtime/rules.py"
-    return rules.exists() and "APPROVED_TOKENS" in rules.read_text()
-
-
-def _seconds(day: str) -> int:
+def unix_time(day: str) -> int:
     return int(datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp())
 
 
@@ -133,7 +129,7 @@ class Installation:
     def __init__(self, checkout: Path, directory: Path, *, plain_ids: bool) -> None:
         self.home, self._log = directory / "home", directory / "log"
         self._outputs = directory / "stdout", directory / "stderr"
-        self._checkout, self._now, self._processes = checkout, _seconds(START), ExitStack()
+        self._checkout, self._now, self._processes = checkout, unix_time(START), ExitStack()
         ports = dict(zip(("raft_port", "client_port", "http_port"), free_ports(3), strict=True))
         self._url = f"http://127.0.0.1:{ports['http_port']}"
         self._environment = {

@@ -1,5 +1,5 @@
-# Two months with stored plans, approval, the books and the columns of 0.10.0.
-since: 0.10.0
+# Two months with stored plans, approval, the books and a sheet with check options.
+plain_ids: true
 files:
   config.yaml: |
     security: {users_file: users.acl, insecure: true}
@@ -81,6 +81,6 @@ steps:
   list an owner's entries: money entries bob --json | entries:kind,amount
   close the year: money balances --year 2026 --csv --xlsx 2026.xlsx | csv:7
   add a second check: fleet apply checks.csv --json | changes:action,id
-added_in_0_14:
+added_options:
   approve one's own payout: --yes
   approve: --yes

@@ -1,5 +1,5 @@
-# The command lines of 0.11.0. Its data has closed days in a snapshot, and a payout record of version 3.
-since: 0.11.0
+# Corrections, settings and reports. The data has closed days in a snapshot, and a payout record of version 3.
+plain_ids: true
 files:
   config.yaml: |
     database: {enabled: false}

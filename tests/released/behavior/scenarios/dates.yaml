@@ -1,5 +1,4 @@
-# The command lines of 0.13.0. Its data has payments that count on the day on which they were sent.
-since: 0.13.0
+# The dates of payments. The data has payments that count on the day on which they were sent.
 files:
   config.yaml: |
     database: {enabled: false}

@@ -1,5 +1,5 @@
 # Two months from a sheet to paid owners, with a correction and a new plan.
-since: 0.9.0
+plain_ids: true
 files:
   config.yaml: |
     payouts:

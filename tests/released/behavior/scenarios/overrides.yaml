@@ -1,5 +1,5 @@
 # Jobs that set the plan or the payer's details by an option, a variable or an edited file.
-since: 0.9.0
+plain_ids: true
 files:
   config.yaml: |
     payouts:
@@ -56,7 +56,7 @@ steps:
   raise the pool for February: "edit config.yaml 'pool: 1000' 'pool: 1200'"
   restart with the new pool: restart
   pay January: payout Jan --period 2027-01 --json | budget
-added_in_0_14:
+added_options:
   undo it: --yes
   pay a rate: --yes
   undo the rate: --yes

@@ -1,6 +1,6 @@
-# Jobs and a node whose own configuration writes a default, or repeats itself in a variable. A cluster of 0.10.0 and a
-# cluster of 0.11.0 each keep their results. A restore gives the only node a file that differs from the cluster's value.
-since: 0.10.0
+# Jobs and a node whose own configuration writes a default, or repeats itself in a variable. A restore gives the only
+# node a file that differs from the cluster's value.
+plain_ids: true
 files:
   config.yaml: |
     storage: {data_dir: data/first}

@@ -1,5 +1,5 @@
 # Weekly pay from a Safe. The node has no plan: each job brings its own.
-since: 0.9.0
+plain_ids: true
 files:
   config.yaml: |
     payouts: {period: week, timezone: America/New_York, currency: ETH, decimals: 18, token: native}

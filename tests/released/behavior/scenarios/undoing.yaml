@@ -1,5 +1,4 @@
-# The command lines of 0.12.0. Its data has own payment ids, and a correction that a payout includes in part.
-since: 0.12.0
+# Undoing and withdrawing. The data has own payment ids, and a correction that a payout includes in part.
 files:
   config.yaml: |
     database: {enabled: false}

@@ -1,6 +1,5 @@
-# An upgrade between two files of one payout. For 0.9.0, the columns from `connect` on are the operator's own notes.
-# For later releases, they are options of the checks and details of the owners.
-since: 0.9.0
+# An upgrade between two files of one payout. The columns from `connect` on are options of the checks and details of the owners.
+plain_ids: true
 files:
   config.yaml: |
     payouts:

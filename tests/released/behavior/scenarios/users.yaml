@@ -1,5 +1,5 @@
-# Jobs whose users have only the permissions that 0.9.0 required.
-since: 0.9.0
+# Jobs whose users have narrow permissions, in a users file that was written for 0.9.0.
+plain_ids: true
 files:
   config.yaml: |
     security: {users_file: users.acl, insecure: true}
@@ -58,6 +58,6 @@ steps:
   January ends: until 2027-02-02
   narrow user pays: SUPER_NODE_PAYOUTS__RATE=2 payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
   narrow user marks: payout Jan --paid --config narrow.yaml
-added_in_0_14:
+added_options:
   cashier pays by mistake: --pool 1000
   reporter undoes: --yes

@@ -93,6 +93,7 @@ class Leader:
         self._is_verbose = is_verbose
         self._line = 0
         self._now_ms = START_MS
+        self._term = 0
         self._rules = 1
         self._policy: dict[str, Any] = dict(POLICY)
         self._user: tuple[str, ...] = ()
@@ -101,7 +102,8 @@ class Leader:
         self._period_ends: list[int] = []
 
     def follow(self, scenario: str) -> None:
-        """Take the steps of a scenario. `since N` ends it for a release without the rules version N."""
+        """Take the steps of a scenario. `since N` ends it for a release without the rules version N,
+        and `before N` for a release with that version."""
         self.policy()
         for self._line, line in enumerate(scenario.splitlines(), start=1):
             self.values["just_now"] = str(self._now_ms - 1000)
@@ -110,6 +112,9 @@ class Leader:
                 continue
             if words[0] == "since":
                 if self._release.newest_rules < int(words[1]):
+                    return
+            elif words[0] == "before":
+                if self._release.newest_rules >= int(words[1]):
                     return
             elif words[0].islower():
                 getattr(self, words[0])(*words[1:])
@@ -125,7 +130,7 @@ class Leader:
 
     def _log(self, commands: list[list[bytes]]) -> list[Any]:
         index = self.machine.applied_index + 1
-        replies = self.machine.apply_commands(index, 1, self._now_ms, commands)
+        replies = self.machine.apply_commands(index, self._term, self._now_ms, commands)
         entry = self._record(commands, replies)
         if index % DIGEST_EVERY == 0:
             entry.digest = self.machine.digest()
@@ -133,7 +138,7 @@ class Leader:
 
     def _record(self, commands: list[list[bytes]], replies: list[Any]) -> Entry:
         texts = [[word.decode("latin-1") for word in command] for command in commands]
-        entry = Entry(self._line, self._now_ms, texts, plain(replies))
+        entry = Entry(self._line, self._term, self._now_ms, texts, plain(replies))
         self.entries.append(entry)
         if self._is_verbose:
             print(f"{self._line}: {' '.join(texts[0]):.100} -> {entry.replies[0]!r:.200}")
@@ -156,6 +161,7 @@ class Leader:
     def policy(self, *changes: str) -> None:
         """Begin a term with a changed reward policy: KEY=NUMBER ..."""
         self._policy |= {key: int(number) for key, number in _pairs(changes).items()}
+        self._term += 1
         self._send("~TERM", 1, json.dumps(self._policy), MEMBERS)
 
     def outbox(self, max_bytes: str) -> None:

@@ -18,6 +18,7 @@ class Entry(msgspec.Struct, omit_defaults=True):
     line: where the scenario had it when it was recorded. digest: the state's after it, for some entries."""
 
     line: int
+    term: int
     at_ms: int
     commands: list[list[str]]
     replies: list[Any]

@@ -23,7 +23,8 @@ def differences(log: Log) -> Iterator[str]:
             replies = [plain(machine.read(commands[0], entry.at_ms))]
             is_same = has_fields(json.loads(replies[0][1:]), json.loads(entry.replies[0][1:]))
         else:
-            replies = plain(machine.apply_commands(machine.applied_index + 1, 1, entry.at_ms, commands))
+            index = machine.applied_index + 1
+            replies = plain(machine.apply_commands(index, entry.term, entry.at_ms, commands))
             is_same = replies == entry.replies
 
         if not is_same:

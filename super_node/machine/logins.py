@@ -340,9 +340,7 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
     if len(waiting) >= MAX_PROPOSALS:
         raise RefusedError(f"ERR {MAX_PROPOSALS} logins already wait for a second user: reject some first")
     # A proposal stores its ACL rules as text, so they must be valid UTF-8.
-    if context.rules >= Rules.PROPOSED_RULES and any(
-        rule.decode(errors="replace").encode() != rule for rule in rules
-    ):
+    if any(rule.decode(errors="replace").encode() != rule for rule in rules):
         raise RefusedError("ERR an ACL rule must be UTF-8 text")
 
     ledger.audit(context, AuditAction.USER_PROPOSE, None, {"name": user, "email": email})

@@ -126,7 +126,7 @@ def test_a_change_that_the_audit_trail_has_dropped_takes_both_users() -> None:
 def test_an_approval_under_rules_10_stays_valid() -> None:
     books = Books(Rules.BOOKS)
     books.by("otto", "OWNER", "SET", "bob", "ACCOUNT", "new@example.org")
-    assert books.approve("otto") and books.state.approval is None
+    assert books.approve("otto")
     books.ok("~RULES", NEWEST)
     books.restart()
     assert not books.state.lacks_approval

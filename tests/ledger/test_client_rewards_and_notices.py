@@ -100,10 +100,9 @@ def test_own_claims(protocol: int) -> None:
     assert reward.unpaid() == []
 
 
-@pytest.mark.parametrize("rules", [Rules.OUTAGE_NOTICES, NEWEST])
-def test_notices(protocol: int, rules: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_notices(protocol: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(notice_commands, "MARKS_A_PAGE", 1)
-    client = LedgerClient(EncodingNode(protocol, rules))
+    client = LedgerClient(EncodingNode(protocol, NEWEST))
     notice = client.notice
     claims = client.reward.payout("p", 0).claims
     assert notice.list(0).notices[-1].content == PayoutNotice(NoticeKind.PAYOUT, "p", pays_money=False)
@@ -113,7 +112,7 @@ def test_notices(protocol: int, rules: int, monkeypatch: pytest.MonkeyPatch) -> 
     assert notice.context(["a"]).names == [""]
     assert [page.services for page in notice.downtime_pages()] == [[]]
     assert notice.warn("2000-01", [PayWarning("a", 1, "99")]) == 0
-    assert (notice.work() is None) == (rules < Rules.PENDING_WORK)
+    assert notice.work() is not None
 
     generation = notice.lease("r", 1000)
     assert notice.offer("s", 1000, rank=1) == 0

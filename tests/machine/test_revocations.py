@@ -85,6 +85,17 @@ def test_a_restore_gives_back_no_access(rules: int, changes: list[str], expected
     assert users.lines.get("tina") == (expected and rights_of(expected).line())
 
 
+def test_an_owner_that_was_deleted_after_a_backup_of_0_9_0_stays_deleted() -> None:
+    changes = ["ACL SETUSER owner.zoe on ~owner:zoe", "ACL DELUSER owner.zoe"]
+    office, serial = restored_after(changes, int(Rules.OWNERS))
+    after_restore(office.machine.directory(), serial)
+    assert not office.machine.ledger.logins.by_user  # a snapshot of these rules cannot hold a login
+
+    office.machine = Machine.load("test", office.machine.dump())
+    office.ask("~RULES", str(NEWEST))
+    assert office.machine.directory().is_revoked("owner.zoe")
+
+
 @pytest.mark.parametrize("is_readmitted", [False, True])
 def test_the_upgrade_turns_off_a_user_that_an_older_restore_only_marked(is_readmitted: bool) -> None:
     office, _ = restored_after(["LOGIN REVOKE tina"], int(Rules.LOGINS))

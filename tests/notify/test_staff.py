@@ -14,6 +14,7 @@ from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
 from super_node.operations import people
 from super_node.runtime.asking import ClusterError
+from super_node.runtime.rules import Rules
 from tests.notify.test_logins import USER, Office
 
 OTTO, TINA, NEW = "otto@example.org", "tina@example.org", "new@example.org"
@@ -67,6 +68,15 @@ def test_the_command_line_recovers_and_all_staff_are_mailed(command: str, named:
     mails = staff.mails()
     assert sorted(mails) == [OTTO, TINA]
     assert all("root " in body and named in body for body in mails.values()), mails
+
+
+def test_a_proposed_rule_that_is_not_utf_8_is_refused_in_a_log_of_0_11_0() -> None:
+    """0.11.0 has stopped at such an entry, so a log can end with one."""
+    machine = Staff().machine
+    machine.rules = Rules.TWO_PEOPLE
+    command = [*f"~BY otto browser:admin LOGIN ADD zoe operator {NEW} on".encode().split(), b"~\xff"]
+    (reply,) = machine.apply_commands(machine.applied_index + 1, 1, machine.at_ms, [command])
+    assert "UTF-8" in reply and not machine.ledger.logins.proposals
 
 
 def test_an_auditor_does_not_count_as_the_second_user() -> None:

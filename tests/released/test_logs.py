@@ -14,25 +14,11 @@ from tests.released.logs.replay import differences
 # The comparisons with a rules version that no log entry can reach, by file and source.
 NOT_IN_LOGS = {
     # General mechanisms, which belong to no feature.
+    ("ledger/sandbox.py", "description.rules > context.rules"),  # previews are never logged
     ("ledger/versioned.py", "(needed := rules_needed(value)) > rules"),  # an invariant
     ("machine/script_table.py", "row[1] > rules"),  # no script is newer than EVAL yet
     ("machine/snapshot.py", "_first_version[path] > machine.rules"),  # only `restore` calls it
-    # Reads that are never logged, and commands that the leader holds back.
-    ("ledger/enrollment/request_commands.py", "context.rules >= Rules.LASTING_REVOCATIONS"),
-    ("ledger/enrollment/roster.py", "inner.rules > context.rules"),
-    ("ledger/measurement/descriptions.py", "rules >= Rules.PARTIAL_CHECKS"),
-    ("ledger/money/approval.py", "context.rules < Rules.SOLE_AUTHORS"),
-    ("ledger/money/book_queries.py", "context.rules >= Rules.BANK_BOOKINGS"),
-    ("ledger/money/book_queries.py", "context.rules >= Rules.TWO_PEOPLE"),
-    ("ledger/money/booking.py", "context.rules < Rules.BOOKS"),
-    ("ledger/notification/message_facts.py", "context.rules < Rules.NOTICE_DETAILS"),
-    ("ledger/notification/message_facts.py", "context.rules >= Rules.WEBHOOK_TITLES"),
-    ("ledger/notification/work_facts.py", "context.rules < Rules.PENDING_WORK"),
-    (
-        "ledger/sandbox.py",
-        "(Rules.UNDONE_CHANGES if is_undo(command) else description.rules) > context.rules",
-    ),
-    # Only `restore` calls these functions.
+    # Only `restore` calls these. cli/backup/test_period_lists.py and machine/test_revocations.py test them.
     ("ledger/money/doubts.py", "context.rules < Rules.BOOKS"),
     ("machine/revocations.py", "directory.context.rules >= Rules.LOGINS"),
 }

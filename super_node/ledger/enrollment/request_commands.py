@@ -431,9 +431,7 @@ def _listed(ledger: Ledger, context: Context, request: OwnerRequest) -> ListedRe
     name = terms.name if context.actor.owner in ("", terms.owner) else ""  # a new owner may have renamed it
 
     is_open = request.state == RequestState.OPEN
-    email_replaced = False
-    if is_open and context.rules >= Rules.LASTING_REVOCATIONS:
-        email_replaced = _may_be_from_former_address(ledger, request)
+    email_replaced = is_open and _may_be_from_former_address(ledger, request)
 
     return ListedRequest(
         **msgspec.structs.asdict(replace(request, evidence=())),

@@ -173,7 +173,7 @@ _CERTIFICATES = {
 @lru_cache(maxsize=1000)  # most findings are alike
 def describe(code: int, number: int, part: str = "", rules: int = NEWEST) -> tuple[str, str]:
     """Return a finding's public code and its description. part: from name_part, if it is known."""
-    if code == FindingCode.PARTLY_PASSED and rules >= Rules.PARTIAL_CHECKS:
+    if code == FindingCode.PARTLY_PASSED:
         return "passed", _partly_passed(number, part)
 
     position = 0

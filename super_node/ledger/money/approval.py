@@ -113,9 +113,9 @@ def excluded_user(ledger: Ledger, context: Context, book: PayoutBook) -> str:
     return latest.user if is_current(ledger, context, book, latest) else ""
 
 
-def sole_author(ledger: Ledger, context: Context, book: PayoutBook) -> str:
+def sole_author(ledger: Ledger, book: PayoutBook) -> str:
     """Return who changed payees or reopened payments after the approval; "" unless exactly one user did."""
-    if context.rules < Rules.SOLE_AUTHORS or book.approved is None:
+    if book.approved is None:
         return ""
     owners = _owners_paid_to_current_account(ledger, book)
     authors = {change.author for change in _changes(ledger, owners, book.approved)}

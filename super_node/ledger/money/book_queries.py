@@ -40,8 +40,7 @@ OWN_ENTRIES_A_PAGE = 100
 _Row = TypeVar("_Row", Balance, BookedPayment)
 
 
-def _require_readable(ledger: Ledger, context: Context) -> None:
-    booking.require_books(context)
+def _require_readable(ledger: Ledger, _context: Context) -> None:
     booking.require_current(ledger)
 
 
@@ -143,11 +142,10 @@ def find_payments(ledger: Ledger, context: Context, *payment_ids: LookupKey) -> 
     if len(payment_ids) > ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give at most {ENTRIES_A_PAGE} payments")
 
-    with_history = context.rules >= Rules.BANK_BOOKINGS
     listed = []
     for payment_id in payment_ids:
         if payment := ledger.books.payment(payment_id):
-            listed.append(_listed_payment(ledger, payment, with_history=with_history))
+            listed.append(_listed_payment(ledger, payment, with_history=True))
         elif payment := payment_exported_as(ledger, context, payment_id):
             listed.append(_listed_by_plain_id(ledger, payment))
     return PaymentsPage(cursor=None, payments=listed)
@@ -253,7 +251,7 @@ def show_payout(ledger: Ledger, context: Context, name: PayoutName) -> BookedPay
         fingerprint=approval.fingerprint(ledger, book),
         approved=ListedTransaction.of(book.approved) if book.approved else None,
         lacks_approval=status.is_required and not status.is_complete,
-        approval=status if context.rules >= Rules.TWO_PEOPLE else None,
+        approval=status,
         exports=[ListedTransaction.of(export, pages=pages) for export, pages in book.exports],
         has_unrecorded_files=booking.has_unrecorded_files(context, ledger.payout_records[name]),
         is_superseded=bool(ledger.lineage.successor),
@@ -268,7 +266,7 @@ def _approval_status(ledger: Ledger, context: Context, book: PayoutBook) -> Appr
         users=list(dict.fromkeys(approved.user for approved in book.approvals)),
         excluded="" if is_complete else approval.excluded_user(ledger, context, book),
         tokens=[ApprovedToken(token=approved.key, user=approved.user) for approved in book.tokens],
-        sole_author="" if is_complete else approval.sole_author(ledger, context, book),
+        sole_author="" if is_complete else approval.sole_author(ledger, book),
         has_unknown_maker=approval.has_unknown_maker(context, book),
     )
 

@@ -99,14 +99,6 @@ def require_current(ledger: Ledger) -> None:
         raise RefusedError(f"BUSY payout '{ledger.books.queue[0]}' is being booked: try again")
 
 
-def require_books(context: Context) -> None:
-    """Raise RefusedError for a read under older rules. Empty books would look as if nothing was owed."""
-    if context.rules < Rules.BOOKS:
-        raise RefusedError(
-            "ERR the cluster does not know a command yet: the books require 0.10.0 on every node"
-        )
-
-
 def require_no_unfinished_payout(ledger: Ledger) -> None:
     """Raise RefusedError while a payout relies on the balances that its pages were checked against."""
     for record in ledger.payout_records.values():

@@ -13,7 +13,6 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import FollowerId, json_named
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.money import booking
 from super_node.ledger.money.periods import Period, Unit, unit_of
 from super_node.ledger.money.plan_replies import ListedPlanChange, PeriodPlan
 from super_node.ledger.money.plans import CONFIG_USER, PlanChange, PlanFile, PlanSource, read_plan
@@ -217,7 +216,6 @@ def _next_change(ledger: Ledger, period: Period) -> PlanChange | None:
 @_plan(
     "PLAN SHOW period",
     READ,
-    requires=lambda _ledger, context: booking.require_books(context),
     as_json=True,
     slow=True,
     nested=False,

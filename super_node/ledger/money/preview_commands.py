@@ -14,7 +14,7 @@ from super_node.ledger import arguments, timekeeping
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import counting
 from super_node.ledger.measurement.windows import list_windows
-from super_node.ledger.money.booking import heir_of, require_books
+from super_node.ledger.money.booking import heir_of
 from super_node.ledger.money.correction_commands import pay_terms
 from super_node.ledger.money.correction_replies import (
     MAX_PREVIEWED,
@@ -109,7 +109,6 @@ def preview_change(
     followers: Annotated[_Followers, arguments.json_named("followers", _Followers)],
     commands: Annotated[_Commands, arguments.json_named("commands", _Commands)],
 ) -> PreviewedChange:
-    require_books(context)
     if context.actor.owner:
         raise RefusedError("NOPERM an owner's login cannot preview changes")
     if len(period_names) * len(followers) > MAX_PREVIEWED_SHARES:

@@ -37,8 +37,8 @@ _read = partial(
 
 @_read("NOTICE HEALTH cursor", help="Counts up to 2000 services, and lists those that are down, as JSON")
 def show_health(ledger: Ledger, context: Context, cursor: Cursor) -> FleetHealth | None:
-    """There is no reply during an upgrade, because some nodes lack the command, or when superseded."""
-    if context.rules < Rules.NOTICE_DETAILS or ledger.lineage.successor is not None:
+    """A superseded cluster has no reply."""
+    if ledger.lineage.successor is not None:
         return None
 
     followers = ledger.followers.in_order
@@ -71,14 +71,14 @@ def show_health(ledger: Ledger, context: Context, cursor: Cursor) -> FleetHealth
 
 
 @_read("NOTICE DETAILS serial [payee]", help="Returns the account or the correction behind a notice as JSON")
-def show_details(ledger: Ledger, context: Context, serial: Serial, payee: LookupKey = "") -> NoticeDetails:
+def show_details(ledger: Ledger, _context: Context, serial: Serial, payee: LookupKey = "") -> NoticeDetails:
     notices = ledger.notices
     age = notices.newest - serial
     if not 0 <= age < len(notices.kept):
         return NoticeDetails()
 
     notice = notices.kept[-1 - age]
-    if notice.kind in OF_FOLLOWER and context.rules >= Rules.WEBHOOK_TITLES:
+    if notice.kind in OF_FOLLOWER:
         return NoticeDetails(owner=ledger.terms.of(notice.about).owner)
 
     book = ledger.books.payouts.get(notice.about) if notice.kind in OF_PAYOUT else None

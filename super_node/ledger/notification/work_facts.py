@@ -53,8 +53,8 @@ _ACCOUNTS_BY_FORMAT = {"sepa": IBAN, "safe": ETHEREUM, "paypal": MAIL}
     help="Returns the periods, payouts, owners and requests that wait for the staff as JSON",
 )
 def show_work(ledger: Ledger, context: Context) -> WorkFacts | None:
-    """There are no facts during booking, during an upgrade, or in a superseded cluster."""
-    if ledger.books.queue or context.rules < Rules.PENDING_WORK or ledger.lineage.successor is not None:
+    """There are no facts during booking, or in a superseded cluster."""
+    if ledger.books.queue or ledger.lineage.successor is not None:
         return None
 
     in_force = (book for book in reversed(ledger.books.payouts.values()) if not book.undone)
@@ -152,7 +152,7 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
             added += len(book.payments)
 
         steps = (book.opened, *book.approvals, *book.reopened, *(export for export, _ in book.exports))
-        sole_author = approval.sole_author(ledger, context, book) if lacks_approval else ""
+        sole_author = approval.sole_author(ledger, book) if lacks_approval else ""
         yield PayoutInForce(
             name=book.opened.payout,
             since=max(step.at for step in steps),

@@ -7,6 +7,7 @@ import io
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -19,7 +20,7 @@ from super_node.ledger.invariants import check_ledger
 from super_node.ledger.money import booking
 from super_node.operations.payouts import period_payout
 from super_node.pay.record import verify
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import NEWEST, Rules
 from tests.cli.payouts.test_period_payout import POOL, Office, amounts
 from tests.cli.payouts.test_period_payout import office as office
 from tests.pay.test_statement import text_of
@@ -452,22 +453,56 @@ def test_a_large_payout_is_booked_in_pieces(office: Office, monkeypatch: pytest.
     assert balances(office)["bob"] == ("200.00", "0.00", "0.00", "200.00")
 
 
+def row_of_0_9_0(
+    office: Office, owner: str, earned: int, carried_in: int = 0, held: str = ""
+) -> dict[str, Any]:
+    """Return a payment as the command line of 0.9.0 has recorded it."""
+    account = office.ledger.owners[owner].account if owner in office.ledger.owners else ""
+    due = earned + carried_in
+    sums = {"earned": earned, "back_pay": 0, "carried_in": carried_in}
+    sums |= {"amount": 0, "carried": due} if held else {"amount": due, "carried": 0}
+
+    row = {"owner": owner, "name": owner, "account": account, "account_changed_at": None, "held": held}
+    return row | {field: f"{amount}.00" for field, amount in sums.items()}
+
+
+def pay_as_0_9_0(office: Office, name: str, period: str, rows: list[dict[str, Any]]) -> None:
+    """Log a payout with these payments. Its first page is empty."""
+    fields = {"budget": "earned", "carried_in": "carried_in", "total": "amount", "carried": "carried"}
+    totals = {total: f"{sum(float(row[field]) for row in rows):.2f}" for total, field in fields.items()}
+    totals |= {"currency": "EUR", "back_pay": "0.00", "remainder": "0.00"}
+    plan = {"currency": "EUR", "decimals": 2, "basis": "time", "steps": [], "pool": totals["budget"]}
+    plan |= {"rate": None, "minimum": "0.00", "min_measured_percent": 0}
+
+    ok = office.cluster.ok
+    ok("PERIOD", "START", name, period, json.dumps(plan), "script")
+    ok("REWARD", "PAYOUT", name, 0)
+    for number, page in enumerate(({}, {"payments": rows})):
+        ok("PERIOD", "RECORD", name, "a" * 64, number, json.dumps(page))
+    ok("PERIOD", "COMMIT", name, "a" * 64, 2, json.dumps(totals))
+
+
 def test_the_payouts_of_0_9_0_migrate_and_keep_their_files(office: Office) -> None:
-    machine = office.cluster.machine
-    machine.rules = Rules.PERIODS
+    row = partial(row_of_0_9_0, office)
+    office.cluster.machine.rules = Rules.PERIODS
     office.plan(POOL.replace("pool: 300", "pool: 500, minimum: 150"))
     for name in "cd":
         office.cluster.ok("FOLLOWER", "JOIN", name, "1.0")
-    office.pay("first", "--period", office.day())
-    office.pay("first", "--paid")
+
+    unowned = [row(f"service:{name}", 100, held="no account") for name in "cd"]
+    pay_as_0_9_0(
+        office, "first", office.day(), [row("ann", 100, held="below minimum"), row("bob", 200), *unowned]
+    )
+    office.cluster.ok("REWARD", "PAID", "first")
     office.cluster.ok("FOLLOWER", "SET", "c", "OWNER", "bob")
+
     period = office.day()
-    office.pay("mistake", "--period", period, "--pool", "9000")
-    office.pay("mistake", "--undo")
-    office.pay("second", "--period", period)
-    assert "upgraded" in office.run("payout", "second", "--sepa", "second.xml").err.splitlines()[-1]
-    assert not Path("second.xml").exists()
-    office.cluster.ok("~RULES", int(Rules.BOOKS))
+    pay_as_0_9_0(office, "mistake", period, [row("ann", 1800, 100), row("bob", 5400, 100)])
+    office.cluster.ok("REWARD", "UNDO", "mistake", 0)
+    second = [row("ann", 100, 100), row("bob", 300, 100), row("service:d", 100, 100, "no account")]
+    pay_as_0_9_0(office, "second", period, second)
+
+    office.cluster.ok("~RULES", NEWEST)
     assert balances(office) == {
         "ann": ("200.00", "0.00", "200.00", "0.00"),
         "bob": ("600.00", "0.00", "400.00", "200.00"),
@@ -489,20 +524,19 @@ def test_the_payouts_of_0_9_0_migrate_and_keep_their_files(office: Office) -> No
 
 
 def test_odd_results_of_0_9_0_migrate_without_harm(office: Office) -> None:
-    do = office.cluster.do
     office.cluster.machine.rules = Rules.PERIODS
     office.cluster.ok("FOLLOWER", "JOIN", "c", "1.0")
+    row = partial(row_of_0_9_0, office)
+    rows = [row("ann", 75), row("bob", 150), row("service:c", 75, held="no account")]
     zero = dict.fromkeys(("budget", "carried_in", "back_pay", "total", "carried", "remainder"), "0.00")
     for name, copies in (("empty", 0), ("twice", 2)):
-        period = office.day()
-        rows = office.pay(name, "--period", period, "--dry-run")["owners"]
-        page = {"payments": [{key: each[key] for key in each if key != "debt"} for each in rows] * copies}
-        do("PERIOD", "START", name, period, '{"currency":"EUR","decimals":2,"pool":"300.00"}', "script")
-        do("REWARD", "PAYOUT", name, 0)
-        for number in range(2):
-            office.cluster.ok("PERIOD", "RECORD", name, "a" * 64, number, json.dumps(page if number else {}))
+        plan = '{"currency":"EUR","decimals":2,"pool":"300.00"}'
+        office.cluster.ok("PERIOD", "START", name, office.day(), plan, "script")
+        office.cluster.ok("REWARD", "PAYOUT", name, 0)
+        for number, page in enumerate(({}, {"payments": rows * copies})):
+            office.cluster.ok("PERIOD", "RECORD", name, "a" * 64, number, json.dumps(page))
         office.cluster.ok("PERIOD", "COMMIT", name, "a" * 64, 2, json.dumps(zero | {"currency": "EUR"}))
-    office.cluster.ok("~RULES", int(Rules.BOOKS))
+    office.cluster.ok("~RULES", NEWEST)
     office.cluster.ok("REWARD", "PAID", "empty")
     check_ledger(office.ledger)
     assert [each[1:3] for each in balances(office).values()] == [

@@ -65,6 +65,8 @@ class Release:
         self.commands = self._module("super_node.commands", "commands")
         self._loggable = self._module("super_node.clients.loggable", "raft.worker.forwarding")
         self.newest_rules: int = getattr(self.Machine(CLUSTER), "newest_rules", 1)
+        versions = sys.modules.get("super_node.runtime.rules")
+        self.oldest_rules: int = getattr(versions, "OLDEST_RUNNING", 1)
 
     def _module(self, *names: str) -> ModuleType:
         name = next(name for name in names if (self.checkout / f"{name.replace('.', '/')}.py").exists())
@@ -82,7 +84,9 @@ class Release:
 
 
 class Leader:
-    """Writes a log as a leader and its clients do. The cluster has one member, and begins under rules 1."""
+    """Writes a log as a leader and its clients do. The cluster has one member.
+
+    It begins under the oldest rules version with which the release runs."""
 
     def __init__(self, release: Release, *, is_verbose: bool) -> None:
         self.entries: list[Entry] = []
@@ -104,6 +108,7 @@ class Leader:
     def follow(self, scenario: str) -> None:
         """Take the steps of a scenario. `since N` ends it for a release without the rules version N,
         and `before N` for a release with that version."""
+        self.rules(str(self._release.oldest_rules))
         self.policy()
         for self._line, line in enumerate(scenario.splitlines(), start=1):
             self.values["just_now"] = str(self._now_ms - 1000)
@@ -141,7 +146,7 @@ class Leader:
         entry = Entry(self._line, self._term, self._now_ms, texts, plain(replies))
         self.entries.append(entry)
         if self._is_verbose:
-            print(f"{self._line}: {' '.join(texts[0]):.100} -> {entry.replies[0]!r:.200}")
+            print(f"{self._line}: {' '.join(texts[0])!a:.100} -> {entry.replies[0]!r:.200}")
         return entry
 
     def _ask(self, *words: str) -> Any:
@@ -154,7 +159,7 @@ class Leader:
         newest = self._release.newest_rules
         wanted = newest if version == "newest" else min(int(version), newest)
         if wanted > self._rules:
-            self._send("~RULES", wanted)
+            self._log([[b"~RULES", b"%d" % wanted]])
             self._rules = wanted
             self._send("~BUDGET", '{"away_budget_s":2000000,"away_budget_per":"month","away_notice_s":0}')
 
@@ -331,7 +336,7 @@ def record(checkout: Path, name: str, chosen: list[str]) -> None:
             continue
         leader = Leader(release, is_verbose=bool(chosen))
         leader.follow(path.read_text())
-        if len(leader.entries) > 1:
+        if leader.entries[-1].line:  # otherwise the scenario is not for this release
             leader.entries[-1].digest = leader.machine.digest()
             snapshot = b"".join(leader.machine.dump()).decode("latin-1")
             logs[path.stem] = Log(leader.entries, snapshot, leader.outbox_bytes)

@@ -18,7 +18,7 @@ def differences(log: Log) -> Iterator[str]:
 
     for entry in log.entries:
         commands = [[word.encode("latin-1") for word in command] for command in entry.commands]
-        where = f"line {entry.line}, {' '.join(entry.commands[0]):.100}"
+        where = f"line {entry.line}, {' '.join(entry.commands[0])!a:.100}"
         if entry.is_read:
             replies = [plain(machine.read(commands[0], entry.at_ms))]
             is_same = has_fields(json.loads(replies[0][1:]), json.loads(entry.replies[0][1:]))

@@ -22,7 +22,7 @@ from super_node.operations import books
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.restore.new_cluster import restore
 from super_node.restore.verification import load_file
-from super_node.runtime.rules import NEWEST, Rules
+from super_node.runtime.rules import NEWEST
 from super_node.settings import DatabaseSettings, PayoutSettings
 from tests.released.kept import CLUSTER
 from tests.released.test_released import RELEASES, Kept
@@ -42,12 +42,11 @@ class Upgraded(LocalCluster):
         self.database = DatabaseSettings(uri, f"continued_{release.replace('.', '_')}")
 
         self.machine = load_file(self.backup, lambda _more: None).machine
-        self.rules_of_backup = self.machine.rules
         self.now_ms = self.machine.at_ms
 
-    def upgrade(self, rules: int = NEWEST) -> None:
+    def upgrade(self) -> None:
         self.now_ms += 1000
-        self.ok("~RULES", rules)
+        self.ok("~RULES", NEWEST)
         self.finish_booking()
         if not self.machine.ledger.periods.in_order:
             self.ok(*due_plan(self.machine.ledger.periods, DAILY, self.now_ms))
@@ -126,8 +125,6 @@ def answers(cluster: LocalCluster) -> dict[str, Any]:
         "sites": ledger.sites,
         "former URLs": list(ledger.pushes.former_urls),
         "is upgraded": bool(ledger.upgraded_at),
-        "followers of 0.9.0": ledger.followers_of_0_9,
-        "titles": ledger.keeps_titles_of_0_11,
     }
 
 
@@ -143,13 +140,3 @@ def test_a_backup_gets_the_changes_since_the_upgrade(
     lost.upgrade()
     change(lost)
     assert answers(lost.restored()) == answers(lost)
-
-
-def test_a_payout_under_0_12_shows_that_the_cluster_had_its_titles(
-    tmp_path: Path, server: EmbeddedServer
-) -> None:
-    lost = Upgraded("0.11.0", tmp_path, server.uri)
-    lost.upgrade(Rules.NOTICE_DETAILS)
-    correct(lost)
-    pay_bonus(lost)
-    assert not lost.restored().machine.ledger.keeps_titles_of_0_11

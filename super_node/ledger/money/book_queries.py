@@ -32,7 +32,6 @@ from super_node.ledger.money.journal import ENTRIES_A_PAGE, as_decimal
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 ROWS_A_PAGE = 1000
 _MAX_EXAMINED = 50_000  # rows for one page

@@ -17,7 +17,6 @@ from super_node.ledger.money.approval import account_of
 from super_node.ledger.notification.notice_kinds import OF_FOLLOWER, OF_PAYOUT, NoticeDetails
 from super_node.ledger.notification.overview_replies import DownService, FleetHealth
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 SERVICES_A_PAGE = 2000
 

@@ -31,7 +31,6 @@ from super_node.ledger.notification.work_replies import (
     WorkFacts,
 )
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
 
 MAX_PERIODS = 12  # the latest
 MAX_PAYOUTS = 100  # likewise

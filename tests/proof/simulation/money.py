@@ -285,7 +285,8 @@ class Money:
         transfers, wanted = (payment.state == "paid") + payment.extra + moved, 0
         for _, action in sorted(payment.bookings):
             wanted = wanted + 1 if action == "debit" else max(wanted - 1, 0)
-        if transfers == wanted and not is_known:  # a return's day can show that a later debit stands
+        # A return's day can show that a later debit stands. Returns by hand may keep the count below that.
+        if (transfers == wanted or (payment.changed_by and transfers < wanted)) and not is_known:
             allowed.add(1)
         if moved not in allowed or (not payment.changed_by and transfers != wanted):
             violated(f"{transaction} leaves {payment} with {transfers} transfers")

@@ -64,7 +64,7 @@ class Office:
             if self.accounts.setdefault(owner, account) != account:
                 self.accounts[owner] = account
                 self.expected.append((user, "owner.account", owner, account))
-        elif words[0] == b"FOLLOWER" and self.terms.rules >= 9:
+        elif words[0] == b"FOLLOWER":
             return words if self._follower(user, role, words, at_ms) else None
         return words
 

@@ -108,7 +108,7 @@ class Agreements:
     def take(self, words: list[bytes], at_ms: int) -> None:
         """A command is carried out."""
         if words[0] == b"~RULES":
-            self.rules = int(words[1])
+            self.rules = max(self.rules, int(words[1]))
         elif words[0] == b"~BUDGET":
             self.budget_ms = json.loads(words[1])["away_budget_s"] * 1000
         elif words[0] == b"~OPEN":

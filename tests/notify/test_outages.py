@@ -175,7 +175,7 @@ def test_a_message_waits_for_one_turn_at_most(world: World) -> None:
     assert world.take() == {"ann": ["a1 is down: connection refused"]}
 
 
-def test_a_user_of_release_0_8_0_still_sends_outages(world: World) -> None:
+def test_a_users_file_of_0_8_0_still_sends_outages(world: World) -> None:
     refuse(world, "FAILING")
     world.start()
     assert run(world, "rr", "+r") == {"ann": ["a1 is down: connection refused"]}
@@ -377,7 +377,7 @@ def test_only_an_address_of_all_its_services_gets_an_owner_s_total(world: World)
     assert "12.50" not in world.bodies["of a1"] + world.bodies["of b"]
 
 
-def test_a_user_of_release_0_8_0_still_sends_payouts(world: World) -> None:
+def test_a_users_file_of_0_8_0_still_sends_payouts(world: World) -> None:
     refuse(world, "PAYMENTS")
     pay_period(world)
     assert "points of a1" in world.take()["of a1"][0] and "+notice|payments" in str(world.log)

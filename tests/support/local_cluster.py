@@ -14,7 +14,7 @@ import sys
 import threading
 from argparse import ArgumentParser
 from collections.abc import Callable, Collection, Mapping, Sequence
-from copy import deepcopy
+from copy import copy, deepcopy
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
@@ -33,6 +33,7 @@ from super_node.ledger.enrollment.followers import BANNED
 from super_node.ledger.enrollment.services import to_test
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
+from super_node.ledger.money.bank_lines import BankAction, BankLine
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.turns.interval_commands import FOUND
 from super_node.machine.machine import Machine
@@ -40,7 +41,7 @@ from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan, set_plan
 from super_node.remote.cluster import ClusterClient, try_nodes
 from super_node.remote.link import OPEN
-from super_node.runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, Rules
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings, parse_yaml
 from tests.machine.machine_support import as_bytes
@@ -101,6 +102,21 @@ def is_read(words: Sequence[str]) -> bool:
     return not command.nested or words[1] in ("LIST", "UNPAID")
 
 
+# The writes that an earlier release did without, and their replies.
+_LEFT_OUT: dict[tuple[str, ...], Reply] = {("MONEY", "BOOK"): 0, ("MONEY", "REPEAT"): "OK"}
+
+
+def _is_newer(words: Sequence[str], rules: int) -> bool:
+    """Return whether these rules lack a command that a payout sends, and that adds nothing to its data."""
+    command = lookup([str(word).encode() for word in words])
+    if not isinstance(command, Command):
+        return False
+    if command.name == b"PERIOD SHARES":
+        return rules < Rules.BOOKS and "FULL" in words
+    is_dispensable = command.kind is READ or tuple(words[:2]) in _LEFT_OUT
+    return is_dispensable and command.rules > rules
+
+
 class ClientKilledError(Exception):
     """The client exits before it sends its next command."""
 
@@ -120,6 +136,7 @@ class LocalCluster(ClusterClient):
         self.on_new_time: Callable[[], None] = lambda: None
         self.lock = threading.RLock()  # for the machine, because the ports of a network have threads
         self._now_ms = START_MS
+        self._copied: tuple[tuple[Machine, int], Machine] | None = None
         for version in range(2, rules + 1):
             self.ok("~RULES", version)
         self.ok("~TERM", 1, json.dumps(self.policy), members_json(MEMBER))
@@ -162,9 +179,13 @@ class LocalCluster(ClusterClient):
         if words == ("RAFT", "INFO"):  # a node answers this, and not its machine
             unmeasured = self.machine.ledger.notices.lasting_unmeasured()
             return f"unmeasured:{unmeasured}\r\nrules:{self.machine.rules:d}\r\nchecks_networks:{NETWORKS}"
+        if words[:2] == ("MONEY", "BANK") and self.machine.rules < Rules.BANK_BOOKINGS:
+            return self._record_as_0_10(msgspec.json.decode(words[2], type=list[BankLine]))
         self.before(words)
 
-        if is_read(words):
+        if self.machine.rules < OLDEST_RUNNING and _is_newer(words, self.machine.rules):
+            reply = self._answer_as_upgraded(words)
+        elif is_read(words):
             with self.lock:
                 reply = self.machine.read([word.encode() for word in words], self.now_ms)
         elif self.user:
@@ -177,6 +198,32 @@ class LocalCluster(ClusterClient):
         if reply.startswith("BUSY"):  # the client retries, and the leader books meanwhile
             self.finish_booking()
         return hiredis.ReplyError(reply)
+
+    def _record_as_0_10(self, lines: list[BankLine]) -> int:
+        """Log a bank's reports without their bookings."""
+        matched = [line for line in lines if line.action != BankAction.UNMATCHED]
+        for line in matched:
+            self.ask("MONEY", "RECONCILE", line.action, line.reason, *line.payments)
+        return len(matched)
+
+    def _answer_as_upgraded(self, words: Sequence[str]) -> Reply:
+        """Let today's client write the data of an earlier release, whose rules no client meets any more."""
+        if tuple(words[:2]) in _LEFT_OUT:
+            return _LEFT_OUT[words[0], words[1]]
+        with self.lock:
+            machine = self.machine if self.machine.rules >= Rules.BOOKS else self._copy_with_books()
+            with mock.patch.object(machine, "rules", OLDEST_RUNNING):
+                return machine.read([word.encode() for word in words], self.now_ms)
+
+    def _copy_with_books(self) -> Machine:
+        state = self.machine, self.machine.applied_index
+        if self._copied is None or self._copied[0] != state:
+            upgraded = copy(self)
+            upgraded.machine = Machine.load("test", self.machine.dump())
+            upgraded.ok("~RULES", OLDEST_RUNNING)
+            upgraded.finish_booking()
+            self._copied = state, upgraded.machine
+        return self._copied[1]
 
     def command(self, *words: str | Path, config: str | Path = os.devnull) -> Result:
         """Run a command line whose connection to the cluster is this client."""

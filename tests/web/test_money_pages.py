@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import io
 import re
 import zipfile
@@ -456,16 +455,6 @@ def test_a_plan_applies_only_as_previewed_and_over_no_newer_plan(club: Club, ott
     assert f"{BOB} 180.00 EUR 300.00 EUR" in later.text
     otto.send(later, "Apply")
     assert "at most" in otto.get("/plan").text and "at most" not in click(otto, "/plan", "Another plan").text
-
-
-def test_a_preview_has_the_hash_that_0_11_expects(club: Club, otto: Visitor) -> None:
-    preview = otto.send("/plan", "Preview", period=club.period, pool="450", cap="180", minimum="1")
-    section = (
-        '{"pool":"450","currency":"EUR","basis":"time","minimum":"1","cap":"180",'
-        '"min_measured_percent":"50","approval":false}'
-    )
-    hashed = f'["{club.period}",false,{section}]'
-    assert preview.form("Apply").values["previewed"] == hashlib.sha256(hashed.encode()).hexdigest()
 
 
 def test_the_form_holds_a_whole_plan_and_marks_each_mistake(club: Club, otto: Visitor) -> None:

@@ -65,11 +65,6 @@ class PeriodPlan(msgspec.Struct, frozen=True, kw_only=True):
         return self.approval
 
     @property
-    def has_rules_11(self) -> bool:
-        """Whether the cluster has put the rules of 0.11.0 in force."""
-        return self.approval_source is not None
-
-    @property
     def plan(self) -> Plan | None:
         """The period's plan, if it has one."""
         return read_plan(self.change.plan) if self.change else None

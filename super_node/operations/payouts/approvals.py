@@ -27,7 +27,7 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
     Return why the payout still waits; "" if it does not. Raises ClusterError and PlanError."""
     books = payout.books
     if books is None:
-        raise ClusterError("an approval requires release 0.10.0 on every node: `status` lists them")
+        raise ClusterError(f"payout {payout.name} is not in the books yet: run this again")
 
     money = LedgerClient(cluster).money
     if not token or books.lacks_approval:

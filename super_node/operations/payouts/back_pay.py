@@ -15,21 +15,16 @@ from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import back_pay_by_budget, payee_of
 from super_node.pay.currency_units import display, to_money
 from super_node.pay.plan import Plan
-from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress
 from super_node.runtime.wording import worded
 
 
 def _running_plan(cluster: Asker) -> PeriodPlan | None:
-    """Return the running period's plan; None while only a period's payout can have back pay."""
+    """Return the running period's plan; None before the first period."""
     client = LedgerClient(cluster)
     periods = client.period.all_periods()
-    if not periods:
-        return None
-    period_plan = client.plan.show(periods[0].name)
-    if period_plan and period_plan.has_rules_11:
-        return period_plan
-    return None
+    return client.plan.show(periods[0].name) if periods else None
 
 
 def waiting_back_pay(cluster: Asker, progress: Progress, owner: str = "") -> dict[str, str]:
@@ -37,8 +32,6 @@ def waiting_back_pay(cluster: Asker, progress: Progress, owner: str = "") -> dic
     settlement = Settlement(cluster, ListedPeriod.unknown("", None), progress)
     amounts = {}
     try:
-        if _running_plan(cluster) is None:
-            return {}
         payouts = settlement.earlier_payouts()
         for currency in sorted({totals.currency for _, totals in payouts}):
             rows = settlement.unpaid_back_pay(currency, payouts)
@@ -64,13 +57,11 @@ def back_pay_as_owed(
     settlement = Settlement(cluster, ListedPeriod.unknown("", None))
     try:
         running = _running_plan(cluster)
-        due = settlement.back_pay(plan, settlement.earlier_payouts()) if running else []
+        due = settlement.back_pay(plan, settlement.earlier_payouts())
     except NoPermissionError:  # paying balances does not require reading the periods
         if is_requested:
             raise
         return [], []
-    if running is None and is_requested:
-        raise ClusterError("back pay without a period requires release 0.11.0 on every node")
 
     rows = [row for row in due if exact(row.amount)]
     if owners:

@@ -45,12 +45,13 @@ from super_node.runtime.wording import abridged, moment_label, owner_label, payo
 from super_node.settings import PayoutSettings
 
 # The keys of `payouts` that each format's files depend on.
-_KEYS_OF_0_9 = {
+_FIRST_KEYS = {
     "sepa": ("payer_name", "payer_iban", "payer_bic"),
     "safe": ("currency", "decimals", "token"),
     "paypal": (),
 }
-_KEYS_SINCE_0_10 = {
+# A file of a payout from before the books was written without these keys, and must keep its bytes.
+_LATER_KEYS = {
     "sepa": ("payer_id", "payer_street", "payer_building", "payer_postcode", "payer_town", "payer_country"),
     "safe": (),
     "paypal": ("paypal_decimal_comma",),
@@ -83,10 +84,7 @@ def draft_files(
     recorded = payout.recorded
     assert recorded is not None
     if books is None:
-        raise PaymentFileError(
-            "no file was written, because the cluster records an export only once all nodes are upgraded: "
-            "`status` lists them"
-        )
+        raise PaymentFileError(f"payout {payout.name} is not in the books yet: run this again")
     if books.is_superseded:  # the ledger cannot refuse the repeat of a recorded file
         raise PaymentFileError(lineage.REFUSAL)
 
@@ -442,7 +440,7 @@ def _transfers(payments: Iterable[ListedPayment]) -> list[Transfer]:
 
 def setting_keys(format_name: str) -> tuple[str, ...]:
     """Return the keys of `payouts` that a format's files depend on."""
-    return _KEYS_OF_0_9[format_name] + _KEYS_SINCE_0_10[format_name]
+    return _FIRST_KEYS[format_name] + _LATER_KEYS[format_name]
 
 
 def _file(request: FileRequest, order: PaymentOrder, format_name: str) -> PaymentFile:
@@ -507,7 +505,7 @@ def _draft_imported(
     assert payout.books is not None
     if not request.reissue:
         defaults = PayoutSettings()
-        newer = {key: getattr(defaults, key) for key in chain.from_iterable(_KEYS_SINCE_0_10.values())}
+        newer = {key: getattr(defaults, key) for key in chain.from_iterable(_LATER_KEYS.values())}
         order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
     payment_files.check(request, order.settings, payout.plan, payout.plan_origin)
     files = payment_files.assemble(request, order, _transfers(payout.payments), contracts=contracts)

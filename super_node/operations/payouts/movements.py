@@ -19,9 +19,6 @@ from super_node.runtime.titles import payout_title
 def read_movements(cluster: Asker, period: str, currency: str) -> dict[str, list[Movement]]:
     """Return the movements by owner, up to the period's payout or else until now. Raises ClusterError."""
     client = LedgerClient(cluster)
-    if client.plan.show(period) is None:  # the cluster has no books yet
-        return {}
-
     payouts = client.reward.all_payouts()
     period_payouts = {payout.name for payout in payouts if payout.period}
     after_serial, last_serial = _journal_range(client, payouts, period, currency)

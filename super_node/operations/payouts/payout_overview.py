@@ -33,7 +33,7 @@ def read_overview(
     progress("reading payouts", 0, 0)
     payouts = reward.all_payouts()
     for payout in payouts:
-        if payout.followers is None:  # an older release kept no sums
+        if payout.followers is None:  # a payout that 0.1.0 has stored has no sums
             claims = all_claims(reward.due, payout.name, progress)
             payout.followers = len(claims)
             payout.points = sum(points for _, points in claims)

@@ -64,7 +64,7 @@ class PeriodPayout(NamedTuple):
     unit: str = ""
     recorded: PayoutDescription | None = None  # None for a dry run
     is_checked: bool = False
-    books: BookedPayout | None = None  # None for a dry run, or while the cluster has no books
+    books: BookedPayout | None = None  # None for a dry run, and until the payout is booked
     payments: list[ListedPayment] = []  # noqa: RUF012  # never changed
     unnamed_pool: UnnamedPool | None = None  # only a dry run can have one
 

@@ -81,7 +81,7 @@ def report_period(
     period_plan = client.plan.show(period.name)
     if payout:
         steps = thresholds(frozen_plan(payout))
-    elif period_plan and period_plan.plan:
+    elif period_plan.plan:
         steps = thresholds(period_plan.plan)
     else:
         steps = thresholds(settings)

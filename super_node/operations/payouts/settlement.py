@@ -12,7 +12,7 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from super_node.ledger.money.journal import exact, is_zero, rounded_down
-from super_node.ledger.money.payments import UNOWNED, BackPay, Share, Sums
+from super_node.ledger.money.payments import BackPay, Share, Sums
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.money.plan_replies import PeriodPlan
@@ -49,12 +49,8 @@ class Settlement:
 
     @cached_property
     def period_plan(self) -> PeriodPlan | None:
-        """What the cluster has of the period's plan; None while it has no books, or lacks the period."""
+        """What the cluster has of the period's plan; None if it lacks the period."""
         return self._client.plan.show(self.period.name) if self.period.until else None
-
-    @property
-    def _has_books(self) -> bool:
-        return self.period_plan is not None
 
     def recorded(self, payout: PayoutDescription) -> PayoutResult:
         """Return the result of a complete payout."""
@@ -95,30 +91,25 @@ class Settlement:
 
         if own_payout is not None:
             balances = self._balances_recorded_in(own_payout, plan.currency)
-        elif self._has_books:
-            balances = self._balances_in_books(plan.currency)
         else:
-            balances = self._balances_before_rules_10(plan.currency, earlier_payouts, shares)
+            balances = self._balances_in_books(plan.currency)
         payees = self._payees(plan, balances)
 
-        # Before rules 11, compute as records before version 3 did: a node of 0.10.0 may recompute the result.
-        has_rules_11 = self.period_plan is not None and self.period_plan.has_rules_11
         length_ms = self.period.length_ms
         try:
-            result = compute(plan, length_ms, shares, payees, back_pay, counts_maintenance=has_rules_11)
+            result = compute(plan, length_ms, shares, payees, back_pay)
         except BudgetError as error:
             advice = plan_advice("that budget", self.period.name, self.period.payout or "")
             raise PlanError(f"{error}. To do so, {advice}") from error
 
         if back_pay_by_budget(plan, back_pay).total():
-            without_back_pay = compute(plan, length_ms, shares, payees, counts_maintenance=has_rules_11)
+            without_back_pay = compute(plan, length_ms, shares, payees)
             self.warnings += _cost_of_back_pay(plan, result, without_back_pay)
         return result
 
     def shares(self, period: str = "") -> list[Share]:
         """Return the shares of this period, or of another."""
-        full = self._has_books or not self.period.name  # only the books pay without a period
-        return self._client.period.all_shares(period or self.period.name, self._progress, full=full)
+        return self._client.period.all_shares(period or self.period.name, self._progress, full=True)
 
     def corrected_since(self, at_ms: int) -> set[str]:
         """Return the periods that were corrected at or after a moment, and still have their figures."""
@@ -171,20 +162,6 @@ class Settlement:
         if result.totals.currency != currency:
             return {}
         return {payment.owner: exact(payment.carried_in) - exact(payment.debt) for payment in result.payments}
-
-    def _balances_before_rules_10(
-        self, currency: str, earlier: CompletePayouts, shares: Sequence[Share]
-    ) -> dict[str, int]:
-        """Until all nodes are upgraded there are no books, and the previous payout has the balances."""
-        previous = next((payout for payout, totals in earlier if totals.currency == currency), None)
-        if previous is None:
-            return {}
-
-        first_owners = {UNOWNED + share.follower: share.payee for share in shares}  # the latest comes first
-        owed: Counter[str] = Counter()
-        for payment in self.recorded(previous).payments:
-            owed[first_owners.get(payment.owner, payment.owner)] += exact(payment.carried)
-        return owed
 
     def _payees(self, plan: Plan, balances: Mapping[str, int]) -> dict[str, Payee]:
         """Return the owners with their balances. What is finer than the plan's decimals stays in the

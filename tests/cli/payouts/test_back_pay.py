@@ -13,7 +13,6 @@ from super_node.machine.machine import Machine
 from super_node.operations.payouts import owed_payout, settlement
 from super_node.pay.record import verify
 from super_node.restore.roll_forward import _add_lists
-from super_node.runtime.rules import Rules
 from super_node.settings import Settings
 from tests.cli.payouts.test_books import adjust, balances, set_plan, shown, transfers
 from tests.cli.payouts.test_period_payout import Office, amounts
@@ -108,9 +107,3 @@ def test_more_than_is_due_reaches_no_file(office: Office, amount: str, problem: 
     with mock.patch.object(owed_payout, "back_pay_as_owed", return_value=([wrong], [])):
         assert problem in office.run("payout", "rest", *NOW, "--sepa", "rest.xml").err
     assert not Path("rest.xml").exists()
-
-
-def test_older_rules_begin_no_payout(office: Office) -> None:
-    office.cluster.machine.rules = Rules.BOOKS
-    assert "0.11.0" in office.run("payout", "rest", *NOW).err
-    assert "rest" not in office.ledger.payouts

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from super_node.machine.machine import Machine
 from super_node.pay.bank_reports import BankReport
-from super_node.runtime.rules import Rules
 from tests.cli.payouts import test_own_ids as own_ids
 from tests.cli.payouts.test_books import payments, shown
 from tests.cli.payouts.test_period_payout import Office
@@ -140,14 +139,6 @@ def test_a_kept_state_settles_no_later_booking(office: Office) -> None:
     follow(office, "keep")
     assert len(office.ledger.books.journal) == transactions + 1
     assert differences(read(office, LESS_FEE, replace(RETURN, reason="AM05"))) == ["-195.00", "-200.00"]
-
-
-def test_rules_11_record_no_kept_state(office: Office) -> None:
-    office.cluster.machine.rules = Rules.BANK_BOOKINGS
-    read(office, DEBIT, UNCLEAR)
-    transactions = len(office.ledger.books.journal)
-    follow(office, "keep")
-    assert len(office.ledger.books.journal) == transactions
 
 
 @pytest.mark.parametrize("reports", [*permutations((DEBIT, REJECT_BOB)), (DEBIT, REJECT_FILE)])

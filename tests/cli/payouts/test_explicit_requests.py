@@ -14,7 +14,7 @@ from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST, Rules
 from tests.cli.payouts.test_books import NEW_IBAN, payments, set_plan, shown
 from tests.cli.payouts.test_books import in_the_folder as in_the_folder
-from tests.cli.payouts.test_period_payout import POOL, Office
+from tests.cli.payouts.test_period_payout import POOL, Office, office_of_0_9
 from tests.cli.payouts.test_period_payout import office as office
 from tests.support.local_cluster import IBAN
 
@@ -152,9 +152,9 @@ def test_a_reader_gets_no_file(office: Office, is_copy: bool) -> None:
     assert not Path("a.xml").exists()
 
 
-def test_a_second_mark_covers_what_0_10_left_due_of_a_payout_of_0_9(office: Office) -> None:
+def test_a_second_mark_covers_what_0_10_left_due_of_a_payout_of_0_9() -> None:
+    office = office_of_0_9(Path.cwd())
     cluster = office.cluster
-    cluster.machine.rules = Rules.PERIODS
     cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "bob@example.org")
     office.pay("first", "--period", office.day())
     cluster.ok("~RULES", int(Rules.BOOKS))

@@ -137,29 +137,30 @@ def test_a_paypal_file_has_the_ids_of_the_books() -> None:
     assert len(reference) <= 30 and office.run("money", "confirm", reference).code == 0
 
 
-def test_the_file_of_an_older_command_line_keeps_its_ids() -> None:
+def test_a_stored_export_with_plain_ids_keeps_them() -> None:
     office = new_office("a")
-    debits = pay_with_older_command_line(office)
+    debits = pay_with_plain_ids(office)
     assert debits[2].payment_id == BOB and export(office, "first") == debits
     assert read(office, debits[2])["changes"] and read(office, debits[0])["changes"]
     assert payments(office, "first") == PAID
 
 
-def pay_with_older_command_line(office: Office) -> list[BankReport]:
+def pay_with_plain_ids(office: Office) -> list[BankReport]:
+    """Store an export as a command line of 0.11.0 did."""
     with mock.patch.object(BookedPayout, "file_seed", ""):
         return pay(office)
 
 
-def test_an_older_command_line_finds_and_books_the_ids_that_it_has_exported() -> None:
+def test_logged_bookings_may_name_a_payment_by_both_of_its_ids() -> None:
     office = new_office("a")
-    batch = pay_with_older_command_line(office)[0]
+    batch = pay_with_plain_ids(office)[0]
     office.cluster.machine = Machine.load("test", office.cluster.machine.dump())
     money = LedgerClient(office.cluster).money
     booked_ids = [payment.id for payment in money.all_payments()]
     (bob,) = money.find([hash_in(BOB)])
     assert (bob.id, bob.booked_id, bob.state) == (BOB, booked_ids[1], "exported")
 
-    # It has a batch's payments from the journal, so one command names Bob's payment by both ids.
+    # 0.11.0 had a batch's payments from the journal, so one command names Bob's payment by both ids.
     debit = Booking(subject=batch.file_id, message="camt.053", day="2100-01-04", amount="300.00")
     credit = Booking(subject=BOB, message="camt.053", day="2100-01-05", amount="200.00")
     lines = [
@@ -184,10 +185,9 @@ def test_a_plain_id_that_this_cluster_has_not_exported_names_no_payment() -> Non
     not_exported.pay("first", "--period", not_exported.day())
     cluster = LocalCluster(Rules.OWN_IDS, interval_ms=TURN_MS, ban_threshold=1000)
     cluster.ok("~LINEAGE", "c")
-    not_upgraded = Office(Path.cwd(), cluster)
-    pay_with_older_command_line(not_upgraded)
+    pay_with_plain_ids(Office(Path.cwd(), cluster))
 
-    for office in (with_own_ids, not_exported, not_upgraded):
+    for office in (with_own_ids, not_exported):
         assert LedgerClient(office.cluster).money.find([BOB]) == []
         assert office.run("money", "confirm", BOB).code == 1
     cluster.ok("~RULES", NEWEST)

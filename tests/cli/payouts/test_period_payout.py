@@ -20,7 +20,7 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.operations.payouts.periods import period_name
 from super_node.remote.cluster import ClusterError
 from super_node.remote.link import LinkLost
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import NEWEST, Rules
 from tests.pay.payments import ADDRESS, TOKEN
 from tests.support.cluster import ROOT
 from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster, Result
@@ -62,6 +62,11 @@ class Office:
 
     def amounts(self, name: str, *options: str | Path) -> dict[str, str]:
         return amounts(self.pay(name, *options))
+
+
+def office_of_0_9(folder: Path) -> Office:
+    """Return an office under the rules of 0.9.0, to store payouts from before the books."""
+    return Office(folder, LocalCluster(Rules.PERIODS, interval_ms=TURN_MS, ban_threshold=1000))
 
 
 def amounts(payout: dict[str, Any], field: str = "amount") -> dict[str, str]:
@@ -263,13 +268,13 @@ def test_dollars_are_sent_as_a_coin_that_is_named_as_a_dollar(office: Office) ->
     assert safe.read_text().endswith(f"\nnative,,{ADDRESS},200.00,")
 
 
-def test_an_older_payout_gets_no_safe_file_in_a_wrong_unit(office: Office) -> None:
+def test_a_stored_payout_of_0_9_gets_no_safe_file_in_a_wrong_unit(tmp_path: Path) -> None:
+    office = office_of_0_9(tmp_path)
     safe, period = office.folder / "safe.csv", office.day()
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
     office.plan(POOL.replace("pool: 300", "pool: 300, token: native"))
-    office.cluster.machine.rules = Rules.PERIODS
     office.pay("old", "--period", period)
-    office.cluster.ok("~RULES", int(Rules.PAYOUT_RULES))
+    office.cluster.ok("~RULES", NEWEST)
     assert office.run("payout", "old", "--safe", safe, "--yes").code == 1
     assert not safe.exists()
 

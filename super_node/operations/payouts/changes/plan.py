@@ -34,7 +34,7 @@ def of_plan(baseline: Baseline) -> Changes:
         return Changes([], [])
 
     period_plan = baseline.scope.client.plan.show(period.name)
-    own = period_plan.plan if period_plan else None
+    own = period_plan.plan
     previous = _previous_plan(baseline)
     is_pro_rata = own is not None and payout.plan == expected_plan(period, own)
     after = own if own and is_pro_rata else payout.plan
@@ -43,7 +43,7 @@ def of_plan(baseline: Baseline) -> Changes:
         return Changes([], [])
 
     authors = []
-    change = period_plan.change if period_plan else None
+    change = period_plan.change
     if change and own != before:
         authors.append(Author(change.user, change.at))
     if payout.books and own != after:
@@ -83,7 +83,7 @@ def _previous_plan(baseline: Baseline) -> Plan | None:
         if not (previous.is_from_list or (paid_period and paid_period.is_partial)):
             return frozen_plan(previous)
         period_plan = baseline.scope.client.plan.show(previous.period)
-        return period_plan.plan if period_plan else None
+        return period_plan.plan
 
     for entry in baseline.trail.plans:
         period = baseline.periods.get(entry.new["period"])

@@ -16,10 +16,6 @@ class ClusterError(Exception):
     """The cluster rejected a request, or gave no usable reply."""
 
 
-class OldRulesError(ClusterError):
-    """The command needs a newer rules version than the cluster has in force."""
-
-
 class NoPermissionError(ClusterError):
     """The user may not run the command."""
 
@@ -37,7 +33,7 @@ def is_unknown_command(error: str) -> bool:
 def cluster_error(error: str) -> ClusterError:
     """Return the exception for an error reply, which is `CODE text`, or only the text for ERR."""
     if is_unknown_command(error):
-        return OldRulesError(UPGRADE_NEEDED)
+        return ClusterError(UPGRADE_NEEDED)
     return (NoPermissionError if error.startswith("NOPERM") else ClusterError)(error)
 
 

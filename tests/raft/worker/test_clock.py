@@ -99,7 +99,7 @@ def test_clocks_set_back_slow_the_logs_time_by_a_tenth(caplog: pytest.LogCapture
     assert node.after(0.5 * HOUR) == node.clock.wall_ms(), "they have caught up"
     jumped, ahead = caplog.messages
     assert "jumped 1 h back" in jumped
-    assert "the log's time is 60 min ahead" in ahead
+    assert "the log's time is 1 h ahead" in ahead
     assert "for 10 h it runs a tenth slower" in ahead
 
 

@@ -23,6 +23,7 @@ from super_node.ledger import arguments as ledger_arguments
 from super_node.ledger.enrollment import roster
 from super_node.ledger.enrollment.account_syntax import parse_account
 from super_node.ledger.enrollment.owner_fields import OwnerField, parse_details
+from super_node.ledger.enrollment.services import checked_id, is_off
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import refuse_mistakes, words_as_meant
@@ -68,6 +69,10 @@ def why_not_logged(connection: Connection, command: Command, arguments: Argument
 
 def _follower_check(connection: Connection, arguments: Arguments) -> Error | None:
     """Verify `FOLLOWER CHECK name url [option ...]`, which sets a service's health check."""
+    checked_id(arguments[2])
+    if is_off(arguments[3], arguments[4:]):
+        return None
+
     # The ledger rewrites spellings such as `!== 'error'` before it parses the health check. Do the same here.
     url, *options = words_as_meant(arguments[3:])
     return _why_unusable(connection, parse_check(url, options))

@@ -103,6 +103,18 @@ def test_an_invalid_path_does_not_reach_the_log(harness: Harness, option: str) -
     assert executed.startswith("EXECABORT") and len(harness.backend.logged) == logged
 
 
+def test_off_removes_a_check(harness: Harness) -> None:
+    with_ledger(harness)
+    assert ask(harness.connect(), "FOLLOWER CHECK web OFF", "ONCE s 1 follower check tcp off") == ["OK", "OK"]
+    terms = harness.backend.machine.ledger.terms
+    assert [terms.of("web").check, terms.of("tcp").check] == [None, None]
+
+
+def test_a_url_before_the_name_is_explained(harness: Harness) -> None:
+    [reply] = ask(with_ledger(harness).connect(), "FOLLOWER CHECK http://a/ web")
+    assert "give the follower's name first" in str(reply)
+
+
 def test_a_repeated_option_is_not_logged(harness: Harness) -> None:
     wire = with_ledger(harness).connect()
     logged = len(harness.backend.logged)

@@ -47,7 +47,7 @@ def set_check(ledger: Ledger, context: Context, raw_name: bytes, url: bytes, *op
     else:
         name = _parse_name_of_rules_8(raw_name, options)
 
-    if url.upper() == b"OFF" and not options:
+    if is_off(url, options):
         set_terms(ledger, context, ledger.known(name), check=None)
         return OK
 
@@ -59,6 +59,11 @@ def set_check(ledger: Ledger, context: Context, raw_name: bytes, url: bytes, *op
     follower = admission.admit_checked(ledger, context, name)
     set_terms(ledger, context, follower, check=check)
     return OK
+
+
+def is_off(url: bytes, options: Collection[bytes]) -> bool:
+    """Return whether the arguments of FOLLOWER CHECK remove the check."""
+    return url.upper() == b"OFF" and not options
 
 
 def _parse_name_of_rules_8(raw_name: bytes, options: Collection[bytes]) -> str:

@@ -493,8 +493,7 @@ commands:
       outcome. The command replaces any previous check, and readmits a follower that has left or is retired. It does not
       lift a ban. After `FOLLOWER CHECK name OFF`, the follower must send reports.
       A check that would be misread is refused, and so is an IP address that `checks.networks` does not allow.
-      [Check a service](../guides/health-checks.md) lists the types and the options that each type takes. During an
-      upgrade, a type or option is rejected until every node supports it.
+      [Check a service](../guides/health-checks.md) lists the types and the options that each type takes.
     arguments:
       url: >-
         A URL with the scheme `http`, `https`, `ws`, `wss`, `grpc`, `grpcs`, `tcp`, `tls`, `starttls`, `dns` or `icmp`, in up
@@ -777,8 +776,7 @@ commands:
         The node verifies the checksum of an IBAN,
         and the EIP-55 checksum of an Ethereum address in mixed case.
       HOLDER text: >-
-        The name of the account's holder, if it differs from the owner's name; up to 256 bytes of UTF-8. This option and
-        the five below require rules version 10.
+        The name of the account's holder, if it differs from the owner's name; up to 256 bytes of UTF-8.
       STREET text: The street of the postal address, of up to 70 characters.
       BUILDING text: The building number, of up to 16 characters.
       POSTCODE text: The postcode, of up to 16 characters.
@@ -813,15 +811,15 @@ commands:
     reply: page
     fields:
       page: >-
-        (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account` and `account_changed_at`,
-        and since rules version 10 `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`.
+        (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account`, `account_changed_at`,
+        `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`.
         An erased owner has `erased`
     errors: *invalid
 
   LOGIN ADD:
     sent by: program
     arguments:
-      role: "`operator`, `treasurer`, `auditor` (since 0.11.0), `owner` or `other`. It is only a label, but operators get the mails about requests."
+      role: "`operator`, `treasurer`, `auditor`, `owner` or `other`. It is only a label, but operators get the mails about requests."
       email: The address for login links. Empty for an owner, whose address `OWNER SET` changes.
       rule: With rules, the command is refused if the user exists with another address.
     reply: OK
@@ -989,7 +987,7 @@ commands:
     sent by: users
     notes: >-
       The command is idempotent. For a payout of money, it marks the exported payments as paid, or all due payments if no
-      file was exported. A repeated command also marks the payments that were exported since. Since rules version 11, the
+      file was exported. A repeated command also marks the payments that were exported since. The
       due payments of a payout that 0.9.0 made are always marked.
     reply: OK
     errors:
@@ -1058,7 +1056,7 @@ commands:
     arguments:
       cursor: *json_cursor
       OUTAGES: Adds `outages`, those that the ledger keeps, with `follower`, `owner`, `from`, `until`, `code` and `reason`. `interruptions` has the unmeasured spans that divide an outage, by follower, except for an owner's login.
-      FULL: Adds `excused_ms` to a share that has excused time, and `group` to a share that has a group, since 0.10.0.
+      FULL: Adds `excused_ms` to a share that has excused time, and `group` to a share that has a group.
     reply: page
     fields:
       page: >-
@@ -1155,7 +1153,7 @@ commands:
       settings: >-
         (string) JSON with `settings` (each has `key`, `value`, `source`, `user` and `at`) and `differing` (each has a `member`, and the
         `keys` for which its config.yaml does not count). `calendar_pending` is true until the periods follow a new
-        `payouts.period` or `payouts.timezone`. `PLAN SHOW` has the plan in force. Since 0.12.0, `former_urls` has each former
+        `payouts.period` or `payouts.timezone`. `PLAN SHOW` has the plan in force. `former_urls` has each former
         `web.url` that services still push to, as `url` and the number of `jobs`. `upgraded` is true if the cluster began before
         0.11.0. `superseded` is present only while the cluster has that problem
   SETTINGS SECRETS:
@@ -1214,7 +1212,7 @@ commands:
     arguments:
       cursor: *json_cursor
       OPEN: Only the payments that are due or exported.
-      RETURNED: Only the payments that have come back. Since 0.12.0.
+      RETURNED: Only the payments that have come back.
       LATEST: Only the latest 1000 payments.
     reply: page
     fields:
@@ -1262,15 +1260,15 @@ commands:
   MONEY FIND:
     sent by: users
     notes: >-
-      Since rules version 13, every command also accepts the id that a command line before 0.12.0 has
-      [written into a file](../guides/payment-files.md#payment-ids). For such an id, the reply has that id as `id`, and the
+      Every command also accepts the plain id that a
+      [file from before 0.12.0](../operating/upgrade.md#payment-ids-from-before-0120) has. For such an id, the reply has that id as `id`, and the
       id in the books as `booked_id`.
     arguments:
       payment: &payment_id A payment's id. Only its last 16 characters count, in either case.
     reply: page
     fields:
       page: >-
-        (string) JSON as from `MONEY PAYMENTS`. Since rules version 11, each payment also has `takes_bookings` (true),
+        (string) JSON as from `MONEY PAYMENTS`. Each payment also has `takes_bookings` (true),
         `may_be_repaid` (whether a balance from a restored list may contain its return) and
         `history`: the `action`, `date` and `booking` of each transaction that has settled it or reports on it
     errors:
@@ -1282,15 +1280,15 @@ commands:
       payout: >-
         (string) JSON with `states` (the number of payments in each), `fingerprint`, `lacks_approval`, and the
         [transactions](mongodb.md#journal) `opened`, `approved` and `exports`. The JSON is `null` if the books do not have
-        the payout. Since rules version 11, a payout that 0.9.0 made has `has_unrecorded_files`, and `approval` has
+        the payout. A payout that 0.9.0 made has `has_unrecorded_files`. `approval` has
         `is_required`, `is_complete`, the `users` who have approved, the user who is `excluded` from the next approval, and `tokens`.
-        Since rules version 12, `approval` has `sole_author` if one user has made all changes that wait for approval,
+        It also has `sole_author` if one user has made all changes that wait for approval,
         and `has_unknown_maker` if a restore has lost who made the payout
     errors: *invalid
   MONEY PAGE:
     sent by: program
     arguments:
-      CORRECTIONS: Adds `corrections` and `corrected_points` to a corrected line, since 0.11.0. Otherwise `payable_points` includes those points.
+      CORRECTIONS: Adds `corrections` and `corrected_points` to a corrected line. Otherwise `payable_points` includes those points.
     reply: page
     fields:
       page: (string) The JSON that `PERIOD RECORD` has stored
@@ -1504,16 +1502,16 @@ commands:
       | Kind | Event | `about` | `number` | `of` | `text` |
       | --- | --- | --- | --- | --- | --- |
       | `down`, `flapping` | A follower is down, or keeps going down and up; `last_miss` is the reason | follower | when the latest outage began | an internal code of the reason | its name, if it has one |
-      | `still down` | An outage has lasted 1, 3, 7 or 14 days, or a multiple of 30. Since 0.11.0 | follower | as for `down` | as for `down` | its name, if it has one |
-      | `corrected` | A correction, excuse or withdrawal concerns the owner at `address`. Since 0.11.0 | follower | its start | | its name, if it has one |
-      | `retired`, `transferred`, `received` | A follower was retired, or transferred from or to the owner at `address`. Since 0.11.0 | follower | | | its name, if it has one |
-      | `reopened` | A payment was marked as paid by mistake. Since 0.11.0 | owner's name | | | as for `sent` |
-      | `erased` | `OWNER ERASE` has emptied this notice, which is not to be sent. Since 0.11.0 | | | | |
+      | `still down` | An outage has lasted 1, 3, 7 or 14 days, or a multiple of 30 | follower | as for `down` | as for `down` | its name, if it has one |
+      | `corrected` | A correction, excuse or withdrawal concerns the owner at `address` | follower | its start | | its name, if it has one |
+      | `retired`, `transferred`, `received` | A follower was retired, or transferred from or to the owner at `address` | follower | | | its name, if it has one |
+      | `reopened` | A payment was marked as paid by mistake | owner's name | | | as for `sent` |
+      | `erased` | `OWNER ERASE` has emptied this notice, which is not to be sent | | | | |
       | `up` | A follower that was `down` is up again | follower | when the outage began | its length in milliseconds | its name, if it has one |
       | `stable` | A follower that was `flapping` stays up | follower | since when | | its name, if it has one |
       | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | | its name, if it has one |
-      | `pay at risk` | Downtime will soon reduce a service's pay. Since 0.11.0 | follower | the milliseconds of downtime left | the period's end | the uptime of the plan's step |
-      | `moved` | `web.url` has changed, so the follower's owner must change its push URL. Added only while the mark `sends moves` has the lease's turn. Since 0.12.0 | follower | | | the URL to replace, a space, and `web.url` |
+      | `pay at risk` | Downtime will soon reduce a service's pay | follower | the milliseconds of downtime left | the period's end | the uptime of the plan's step |
+      | `moved` | `web.url` has changed, so the follower's owner must change its push URL. Added only while the mark `sends moves` has the lease's turn | follower | | | the URL to replace, a space, and `web.url` |
       | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | `outage` while it is `down` or `flapping` |
       | `ban` | A ban began | follower | when its cooldown ends | 1 for misses while it is `down` or `flapping`; 2 if it was already banned in this outage | `misses` or `spam` |
       | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | as for its `ban` | |
@@ -1527,7 +1525,7 @@ commands:
       | `unmeasured` | Services cannot be measured | the [cause](../guides/notifications.md#services-that-cannot-be-measured) | affected services | probed services | up to five ids |
       | `measured` | That cause is over | the cause | | | |
       | `outbox` | The queue for MongoDB overflowed | | | | |
-      | `expiring` | A period that has no payout expires soon. Since 0.10.0 | The period | After how many more periods | | |
+      | `expiring` | A period that has no payout expires soon | The period | After how many more periods | | |
       | `expired` | A period that has no payout has expired | The period | How many periods are kept | | |
       | `account`, `email` | An owner's account or email address changed; `address` is the recipient | the owner's name | 1 if `address` is the new email address | | the change, abbreviated |
     arguments:
@@ -1652,7 +1650,7 @@ commands:
         (string) JSON with the next `cursor` (0 at the end), the time `at`, `turn_ms`, the numbers of `services` and of those
         that are `up`, the sizes of the `groups` without services in maintenance, and `down` as
         `[id, name, owner, group, since, until]`. `many_fail` is true from a notice `excused` until the notice `counted`.
-        The JSON is `null` during an upgrade and in a superseded cluster
+        The JSON is `null` in a superseded cluster
     errors: *invalid
   NOTICE DETAILS:
     sent by: program
@@ -1664,7 +1662,7 @@ commands:
       details: >-
         (string) JSON with the fields that apply: the recipient as `owner`, and a payment's abbreviated `account`. A notice
         `corrected` has the `change` (`correction`, `excuse` or `points`), its `values`, `until`, `reason` and `is_undo`.
-        From rules version 13 on, a notice about a follower's health or points has the follower's current `owner`
+        A notice about a follower's health or points has the follower's current `owner`
     errors: *invalid
   NOTICE FAILING:
     sent by: program
@@ -1745,7 +1743,7 @@ commands:
     errors: *invalid
   NOTICE OFFER:
     sent by: program
-    notes: A notifier takes the lease at once from a holder with a higher rank. `NOTICE LEASE` has rank 0, and its holder gets only the kinds of notices of 0.10.0.
+    notes: A notifier takes the lease at once from a holder with a higher rank. `NOTICE LEASE` has rank 0.
     arguments:
       run: As in `NOTICE LEASE`.
       milliseconds: As in `NOTICE LEASE`.
@@ -1954,7 +1952,7 @@ commands:
       ONWARD: Also corrects the later periods, and sets the values from now on. The running period implies it.
       UNDO span: >-
         In place of `FROM`: the times of a wrong change and of the next change of the same values, as `begin-end` in Unix milliseconds from the
-        audit trail. The correction covers exactly what the wrong change has counted for. With only `begin`, it also holds from now on. Since 0.13.0.
+        audit trail. The correction covers exactly what the wrong change has counted for. With only `begin`, it also holds from now on.
     reply: OK
     errors:
       NOFOLLOWER: *unknown

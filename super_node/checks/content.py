@@ -88,7 +88,7 @@ def judge(
     result = conditions.result()
     if status and result.saw is FindingCode.PASSED:
         result.saw, result.number = FindingCode.STATUS, status
-    elif status and not (check.more_text or check.more_json or check.age):  # nodes of 0.9.0 know these
+    elif status and not (check.more_text or check.more_json or check.age):  # a single condition
         if result.number == Fault.NO_TEXT:
             result.saw = FindingCode.NO_TEXT
             result.number = status

@@ -17,7 +17,6 @@ from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.ledger.measurement.check_types import Check, Endpoint, Target
 
 PEAK = 2  # a crowded host gets at most this multiple of its average rate
-
 GAP_S = 1.0  # between two services, if the host has few checks
 STEP_S = 0.25  # between two checks of one service, at most
 TRIAL_STEP_S = 0.125  # with more, the most trials of one host would not start within their limit

@@ -15,7 +15,7 @@ _MAX_PEER_COLUMNS = 5  # more do not fit into 80 columns; --json has all
 
 
 def timing_table(cluster: ClusterReport) -> list[str]:
-    """Return the table's lines. There are none if all nodes are older than 0.9.0, and report no timeouts."""
+    """Return the table's lines. There are none if no node has reported its timeouts."""
     reports = [report for report in cluster.nodes if "election_timeout_ms" in report.info]
     if not reports:
         return []

@@ -147,8 +147,8 @@ class Ledger:
         self.sites: dict[int, str] = {}  # the names by node id, for ever
         self.node_invitations: dict[str, NodeInvitation] = {}  # by the hash of the secret
         self.upgraded_at = 0  # to rules 11; 0 in a cluster that began with them
-        self.followers_of_0_9 = 0  # how many had joined when an upgrade from 0.9.0 skipped 0.10.0
-        self.keeps_titles_of_0_11 = False  # nothing reads it, but it is stored and in the digest
+        self.followers_of_0_9 = 0  # nothing reads these two, but they are stored and in the digest
+        self.keeps_titles_of_0_11 = False
 
         # Output: for people, MongoDB and subscribers
         self.notices = Notices()

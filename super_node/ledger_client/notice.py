@@ -67,7 +67,7 @@ class NoticeCommands(OverviewCommands):
         return self._ask_privately(NoticeContext, "CONTEXT", *followers)
 
     def work(self) -> WorkFacts | None:
-        """Return what waits for the staff; None in an upgrade, during booking, or when superseded."""
+        """Return what waits for the staff; None during booking, or when superseded."""
         facts: WorkFacts | None = msgspec.json.decode(
             self._cluster.ask("NOTICE", "WORK"), type=WorkFacts | None
         )

@@ -12,7 +12,7 @@ class OverviewCommands(ClientSection):
     """The commands that sum up the services and the money."""
 
     def health(self, cursor: int) -> FleetHealth | None:
-        """Return the health of a page of services; None in an upgrade, or when superseded."""
+        """Return the health of a page of services; None when superseded."""
         reply = self._cluster.ask("NOTICE", "HEALTH", str(cursor))
         page: FleetHealth | None = msgspec.json.decode(reply, type=FleetHealth | None)
         return page

@@ -39,8 +39,7 @@ KEPT = (
     "earlier backups, sheets, downloaded files, mails and the log of notifications: delete these yourself",
 )
 
-# These commands are not allowed in MULTI (`nested`). They need every node to support Rules.ERASURE, a version
-# of the state machine's behavior (runtime/rules.py).
+# These commands are not allowed in MULTI (`nested`).
 _owner = partial(handler, group="fleet", admin=True, nested=False)
 
 

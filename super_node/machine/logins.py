@@ -392,7 +392,7 @@ def _is_invitation(directory: Directory, role: str, rules: Sequence[bytes]) -> b
     """Return whether a new user joins the staff without a password.
 
     The staff then gets a single notice, instead of one about the new user and one about the new address. An
-    older `notify` program cannot send that notice, so the result is False unless sends_details() is true."""
+    old log can have a sender that lacked this notice, so the result also depends on sends_details()."""
     # These ACL rules set a password, set a password's hash, or accept any password.
     has_password = any(rule.lower().startswith((b">", b"#", b"nopass")) for rule in rules)
     is_staff = role in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.AUDITOR)

@@ -565,8 +565,7 @@ def activate_rules(machine: Machine, version: int) -> None:
 
     if before < Rules.BOOKS <= version:
         booking.catch_up(machine.ledger, machine.context())  # enters the earlier payouts into the accounts
-    # From version 9 directly to 11 or later. Remember which followers were enrolled under release 0.9.0,
-    # because that release ignored some columns of the file that lists the followers.
+    # From version 9 directly to 11 or later. Nothing reads this mark, but it is stored and in the digest.
     if before == Rules.OWNERS and version >= Rules.OWN_COLUMNS:
         machine.ledger.followers_of_0_9 = len(machine.ledger.followers.in_order)
     # Record the time of the upgrade to version 11 or later. `before` must be above FIRST, because a new
@@ -580,8 +579,7 @@ def activate_rules(machine: Machine, version: int) -> None:
         complete_revocations(machine.directory())
     if before < Rules.FORMER_DOMAINS <= version:
         catch_up_with_url(machine.ledger, machine.context().at_ms)
-    # From version 11 or earlier directly to 13 or later. Webhooks then keep the titles of release 0.11.0,
-    # because their receivers may depend on those titles.
+    # From version 11 or earlier directly to 13 or later. Nothing reads this mark either.
     if Rules.FIRST < before < Rules.NOTICE_DETAILS and version >= Rules.WEBHOOK_TITLES:
         machine.ledger.keeps_titles_of_0_11 = True
     if before < Rules.ONLY_OWN_IDS <= version:

@@ -30,7 +30,6 @@ from super_node.runtime.threads import DaemonThreads
 ANSWER_S = 60.0  # for the response to an HTTP request
 SEND_S = 120.0  # for one message in all; an email has mail.ACCEPT_S more
 SHORTEST = 200  # characters: a shorter message is not rejected for its length
-
 _TOO_LONG = (400, 413, 414, 422)  # the statuses with which services reject a long message
 # Services that act on the machine that notify runs on, and parameters that name its files.
 _LOCAL = {"blink1", "dbus", "gio", "glib", "gnome", "kde", "macosx", "qt", "syslog", "windows"}

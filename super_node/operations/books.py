@@ -85,10 +85,7 @@ def choose_currency(cluster: Asker, settings: PayoutSettings, typed: str | None)
 def _running_plan(cluster: Asker) -> Plan | None:
     client = LedgerClient(cluster)
     periods = client.period.all_periods()
-    if not periods:
-        return None
-    period_plan = client.plan.show(periods[0].name)
-    return period_plan.plan if period_plan else None
+    return client.plan.show(periods[0].name).plan if periods else None
 
 
 def _find_currency(currencies: Collection[str], typed: str) -> str | None:

@@ -169,7 +169,7 @@ class PlanUpdate(NamedTuple):
     def is_change(self) -> bool:
         """Whether the period had another plan."""
         change = self.before.change
-        return change is None or self.file != PlanFile(change.unit, change.plan, self.before.shows_approval)
+        return change is None or self.file != PlanFile(change.unit, change.plan, self.before.approval)
 
 
 def set_plan(
@@ -283,17 +283,16 @@ def _approval(
     """Return whether approval is on after `plan set`, and warnings. requested: None without the key.
 
     A file without the key changes nothing."""
-    is_dated = before.approval_source is None
     if requested:
-        is_early = not (is_dated or before.approval) and before.period in before.coming
+        is_early = not before.approval and before.period in before.coming
         return True, ["approval is not dated: payouts require a second user from now on"] if is_early else []
-    if not before.shows_approval:
+    if not before.approval:
         return False, []
 
     if requested is None:
         return True, []
 
     begun = [period.name for period in periods]
-    if not is_dated and (before.period in before.coming or before.next_period in begun):
+    if before.period in before.coming or before.next_period in begun:
         return True, ["approval stays on, because only the running period's plan can turn it off"]
     return False, ["payouts no longer require a second user"]

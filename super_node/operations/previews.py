@@ -90,7 +90,7 @@ class Previewer:
             payout = self.client.reward.find_payout(period.payout) if period.payout else None
             if payout is None:
                 period_plan = self.client.plan.show(period.name)
-                plan = expected_plan(period, period_plan.plan) if period_plan and period_plan.plan else None
+                plan = expected_plan(period, period_plan.plan) if period_plan.plan else None
             elif not (payout.totals and payout.is_from_list):
                 plan = frozen_plan(payout)
             self._plans[period.name] = plan

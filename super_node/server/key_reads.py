@@ -20,7 +20,7 @@ from super_node.machine.transactions import encode_transaction
 from super_node.raft.failures import NO_SPACE
 from super_node.raft.worker.router import RequestRouter
 
-# ~EXEC is the internal form of MULTI/EXEC. A leader of any release accepts it, so it works during an upgrade.
+# ~EXEC is the internal form of MULTI/EXEC.
 _EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]
 _NO_SPACE = encode_reply(NO_SPACE, 2)
 

@@ -113,7 +113,7 @@ class Relay:
         patience_ms = max(PATIENCE_MS + 4 * options.round_trip_ms, options.election_timeout_max_ms)
 
         for peer in self._state.configuration.peers(self._state.node_id):
-            if not self._can_send_to(peer):
+            if not self._network.connected(peer):
                 due_ms = max(due_ms, self._connected_by_ms)
             elif (window := self._window(peer)).full:
                 due_ms = max(due_ms, window.since_ms + patience_ms)
@@ -124,7 +124,7 @@ class Relay:
         messages, size = self._mailbox.take(PARCEL)
         for peer in self._state.configuration.peers(self._state.node_id):
             window = self._window(peer)
-            has_room = self._can_send_to(peer) and not window.full
+            has_room = self._network.connected(peer) and not window.full
             if has_room and self._network.send(peer, Published(window.sent + size, messages)):
                 if window.sent == window.confirmed:
                     # Read the clock, because the iteration's `now` was taken before the log's fsync.
@@ -132,14 +132,10 @@ class Relay:
                 window.sent += size
             else:
                 self._mailbox.lost += len(messages)
-                reason = "does not accept them in time" if self._can_send_to(peer) else "is not connected"
+                reason = (
+                    "does not accept them in time" if self._network.connected(peer) else "is not connected"
+                )
                 self._quiet_log.warning("lost", f"node {peer}", f"misses published messages: it {reason}")
-
-    def _can_send_to(self, peer: int) -> bool:
-        """Return whether the peer is connected, and runs a release that can decode Published.
-
-        The release is checked here too, because the peer may have connected after PUBLISH was accepted."""
-        return self._network.connected(peer)
 
     def _window(self, peer: int) -> _Window:
         if peer not in self._windows:
@@ -164,7 +160,7 @@ class Relay:
         Its earlier confirmation may have been lost while it was still connecting to this node. Call this
         after each reply to a ping, which shows that the peer can send now."""
         window = self._windows.get(peer)
-        if window is not None and window.confirmed < window.sent and self._can_send_to(peer):
+        if window is not None and window.confirmed < window.sent and self._network.connected(peer):
             self._network.send(peer, Published(window.sent, []))
 
     def on_published(self, sender: int, message: Published) -> None:

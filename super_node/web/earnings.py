@@ -310,7 +310,7 @@ class EarningsReader:
 
     def _plan_of(self, period: ListedPeriod) -> Plan | None:
         planned = LedgerClient(self._cluster).plan.show(period.name)
-        plan = planned.plan if planned and planned.plan else self._configured
+        plan = planned.plan or self._configured
         return expected_plan(period, plan) if plan else None
 
     @cached_property

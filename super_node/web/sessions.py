@@ -46,9 +46,7 @@ class Cookies(SessionInterface):
 
     def open_session(self, _app: Flask, request: Request) -> SecureCookieSession:
         its: Visit = request.environ[ENVIRON_KEY]
-        key = cookie_options(its, "login")["key"]
-        # The cookie of 0.10.0 has no port in its name.
-        token = request.cookies.get(key) or request.cookies.get(key.partition(".")[0], "")
+        token = request.cookies.get(cookie_options(its, "login")["key"], "")
         its.token = token if _TOKEN.fullmatch(token) else secrets.token_hex(32)
         content = {"csrf_token": hash_of(f"csrf {its.token}")}
         if messages := request.cookies.get(cookie_options(its, "messages")["key"]):

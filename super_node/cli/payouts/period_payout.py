@@ -188,9 +188,9 @@ def _approval_as_json(payout: PeriodPayout) -> dict[str, object] | None:
     if books is None or not payout.needs_approval:
         return None
     return {
-        "users": books.approval.users if books.approval else [],
+        "users": books.approval.users,
         "excluded": None if books.excluded_approver in ("", LEDGER_USER) else books.excluded_approver,
-        "has_unknown_maker": books.approval is not None and books.approval.has_unknown_maker,
+        "has_unknown_maker": books.approval.has_unknown_maker,
     }
 
 

@@ -49,7 +49,7 @@ class EndpointReply(msgspec.Struct, gc=False, kw_only=True):
     redirects: int | UnsetType = UNSET
     send: str | UnsetType | None = UNSET
 
-    # Present only if they are set, because `fleet apply` of 0.9.0 compares the whole map with its own.
+    # Present only if they are set.
     statuses: str | UnsetType = UNSET
     more_text: list[str] | UnsetType = UNSET
     more_json: list[JsonCondition] | UnsetType = UNSET

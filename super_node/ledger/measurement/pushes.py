@@ -47,7 +47,7 @@ NO_TOKEN = PushState.NO_TOKEN
 BLOCKED = PushState.BLOCKED
 FAILED = PushState.FAILED
 
-_SHOWN = {BLOCKED: INTERRUPTED, FAILED: OVERDUE}  # clients of 0.10.0 accept no further states
+_SHOWN = {BLOCKED: INTERRUPTED, FAILED: OVERDUE}  # replies have only the documented states
 EXCUSES = {
     BLOCKED: "pushes could not reach the cluster",
     WAITING: "waiting for the first push",

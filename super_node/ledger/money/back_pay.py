@@ -37,7 +37,7 @@ def built_on(ledger: Ledger, record: PayoutRecord) -> list[PayoutRecord]:
 
 
 def require_unpaid(ledger: Ledger, rows: Sequence[BackPay]) -> None:
-    """Raise RefusedError if a row ignores a payout of what is owed, as a client of 0.10.0 does."""
+    """Raise RefusedError if a row ignores a payout of what is owed, and so would pay its back pay again."""
     if not rows:
         return
 

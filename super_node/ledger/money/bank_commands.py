@@ -43,8 +43,8 @@ _Effects = list[tuple[BookedPayment, ReportEffect]]
 def record_bookings(ledger: Ledger, context: Context, lines: _BankLines) -> int:
     """All lines are checked before the first line is recorded.
 
-    An older command line takes a payment's two ids for two payments, and so may name the payment twice. The
-    lines with the plain id are therefore recorded after the others."""
+    A stored file can have a payment's plain id, so the lines may name a payment twice. The lines with the
+    plain id are therefore recorded after the others."""
     if sum(max(len(line.payments), 1) for line in lines) > ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give at most {ENTRIES_A_PAGE} payments")
 
@@ -121,7 +121,7 @@ def _entry(ledger: Ledger, payment: BookedPayment, kind: JournalEntryKind) -> Jo
         return payment.entry(kind, debit=BookAccount.OWED, credit=BookAccount.PAID)
     if kind == JournalEntryKind.REFUNDED:
         return payment.entry(kind, debit=BookAccount.PAID, credit=BookAccount.OWED)
-    if kind == JournalEntryKind.NOTED:  # the MongoDB query of 0.10.0's manual counts every credit to PAID
+    if kind == JournalEntryKind.NOTED:  # no money moves, so nothing is credited to PAID
         return payment.entry(kind, debit=BookAccount.PENDING, credit=BookAccount.PENDING)
     return booking.state_entry(ledger, payment, STATE_AFTER_ENTRY[kind])
 

@@ -151,7 +151,7 @@ def find_payments(ledger: Ledger, context: Context, *payment_ids: LookupKey) -> 
 
 
 def _listed_by_plain_id(ledger: Ledger, payment: BookedPayment) -> ListedPayment:
-    """A command line before 0.12.0 recognizes a payment and its bookings only by the id in its file."""
+    """Return a payment and its bookings under the plain id that a stored file has."""
     plain_id = payment.plain_id
     history = []
     for event in payment.events():

@@ -67,14 +67,14 @@ class ListedPayment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     overpaid: tuple[int, ...] = ()  # the dates of further debits
     was_paid: bool = False  # before its latest return
     is_set_off: bool = False  # that return has held it back to repay a debt
-    takes_bookings: bool = False  # only MONEY FIND has these three, since rules 11
+    takes_bookings: bool = False  # only MONEY FIND has these three
     history: list[PaymentEvent] | None = None
     may_be_repaid: bool | None = None
     booked_id: str = ""  # only if MONEY FIND has found the payment by the plain id in its file
 
     @property
     def events(self) -> list[PaymentEvent]:
-        """The history. Under rules 10, only its latest change is known."""
+        """The history. Outside MONEY FIND, only its latest change is known."""
         return [PaymentEvent(self.action, self.at)] if self.history is None else self.history
 
 
@@ -174,7 +174,7 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     fingerprint: str
     approved: ListedTransaction | None
     lacks_approval: bool
-    approval: ApprovalStatus | None = None  # None under rules 10
+    approval: ApprovalStatus
     exports: list[ListedTransaction]
     has_unrecorded_files: bool = False
     is_superseded: bool = False  # whether the cluster has a successor: see ledger/lineage.py
@@ -183,7 +183,7 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     def file_seed(self) -> str:
         """The seed of the ids in the payout's files; "" if the ids are plain.
 
-        A command line before 0.12.0 writes plain ids, and later files must repeat the first file's ids."""
+        A stored file can have plain ids, and later files must repeat the first file's ids."""
         files = [export for export in self.exports if export.file and export.file.format in FORMATS_WITH_IDS]
         if files and WITH_OWN_IDS not in files[0].key:
             return ""
@@ -202,9 +202,7 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     @property
     def is_approved(self) -> bool:
         """Whether the payout is approved as it is now, even if that is not required."""
-        if self.approval:
-            return self.approval.is_complete
-        return self.approved is not None and self.approved.key == self.fingerprint
+        return self.approval.is_complete
 
     @property
     def is_paid_as_approved(self) -> bool:
@@ -215,19 +213,16 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     @property
     def was_approved(self) -> bool:
         """Whether any user has approved the payout, or an earlier state of it."""
-        return bool(self.approved or (self.approval and self.approval.users))
+        return bool(self.approved or self.approval.users)
 
     @property
     def needs_two_approvals(self) -> bool:
         """Whether a restore has lost the maker, and two users have not approved the payout yet."""
-        has_unknown_maker = self.approval is not None and self.approval.has_unknown_maker
-        return has_unknown_maker and self.lacks_approval and self.approved is None
+        return self.approval.has_unknown_maker and self.lacks_approval and self.approved is None
 
     @property
     def excluded_approver(self) -> str:
         """The user who cannot give the next approval; "" if anybody can."""
-        if self.approval is None:
-            return self.opened.user
         return self.approval.excluded or self.approval.sole_author
 
     @property

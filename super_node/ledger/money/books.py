@@ -361,7 +361,7 @@ class Books:
             self._apply_entries(transaction, entries)
 
     def _note_plain_ids(self, export: Transaction) -> None:
-        """A command line before 0.12.0 writes plain ids, even if the payout has own ids."""
+        """A file that was recorded before 0.12.0 has plain ids, even if the payout has own ids."""
         book = self.payouts[export.payout]
         has_ids = export.file is not None and export.file.format in journal.FORMATS_WITH_IDS
         if not has_ids or not book.opened.key or journal.WITH_OWN_IDS in export.key:

@@ -43,9 +43,7 @@ class FollowerCorrection(msgspec.Struct, frozen=True):
 
     @property
     def can_be_withdrawn(self) -> bool:
-        """Whether any of it is in force and not final. Rules 11 allow only one withdrawal."""
-        if self.final is None:
-            return self.record.withdrawal is None
+        """Whether any of it is in force and not final."""
         return self.final != self.record.in_force
 
 

@@ -1,7 +1,7 @@
 """The inputs and results of a payout. pay/ computes the results, and the ledger checks and books them.
 
-A versioned field is left out of JSON and of stored pages while it has its default. So a result that
-needs none has the same bytes as in 0.9.0, and that release can read it.
+A versioned field is left out of JSON and of stored pages while it has its default. So a stored
+result that needs none keeps its bytes and its hash.
 """
 
 from __future__ import annotations
@@ -79,8 +79,8 @@ class Share(_Fields, frozen=True, kw_only=True):
         """The payable points after corrections."""
         return max(0, self.payable_points + self.corrected_points)
 
-    def for_0_10(self) -> Self:
-        """Return the row without the fields that older programs reject. It earns the same amount."""
+    def with_corrections_applied(self) -> Self:
+        """Return the row without the fields of a correction. It earns the same amount."""
         if not (self.corrections or self.corrected_points):
             return self
         points = min(self.points_to_pay, MAX_LONG)

@@ -325,7 +325,7 @@ def list_shares(
     page = SharesPage(
         cursor=cursor if cursor < len(followers) else None,
         total=len(followers),
-        shares=[share.for_0_10() for share in listed_shares],
+        shares=[share.with_corrections_applied() for share in listed_shares],
         corrected=[share for share in listed_shares if share.corrections or share.corrected_points],
         outages=listed_outages if outages else (),
         interruptions=interruptions,

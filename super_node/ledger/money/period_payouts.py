@@ -299,12 +299,9 @@ def read_page(
 ) -> bytes:
     page = _recorded_page(ledger, raw_name, raw_number)
     if not corrections:
-        page = _for_0_10(page)
+        lines = tuple(line.with_corrections_applied() for line in page.lines)
+        page = msgspec.structs.replace(page, lines=lines)
     return msgspec.json.encode(page)  # not as_json: CORRECTIONS selects a line's fields, and the rules do not
-
-
-def _for_0_10(page: ResultPage) -> ResultPage:
-    return msgspec.structs.replace(page, lines=tuple(line.for_0_10() for line in page.lines))
 
 
 def _recorded_page(ledger: Ledger, raw_name: bytes, raw_number: bytes) -> ResultPage:

@@ -73,8 +73,8 @@ class ShareOutage(msgspec.Struct, frozen=True, gc=False):
 class SharesPage(msgspec.Struct, omit_defaults=True):
     """A reply to PERIOD SHARES. total: the number of followers, where the cursor ends.
 
-    `shares` lack the fields of a correction, which 0.10.0 rejects. `corrected` repeats the shares that have
-    such fields. Only OUTAGES adds `outages`, and `interruptions` by follower."""
+    `shares` have their corrections applied. `corrected` repeats the corrected shares, with the fields of a
+    correction. Only OUTAGES adds `outages`, and `interruptions` by follower."""
 
     cursor: int | None
     total: int

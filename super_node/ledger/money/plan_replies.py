@@ -58,13 +58,6 @@ class PeriodPlan(msgspec.Struct, frozen=True, kw_only=True):
     coming: list[str] = []  # the planned periods after the running one
 
     @property
-    def shows_approval(self) -> bool:
-        """Whether this period's payout will require approval. Under rules 10, each plan decides that."""
-        if self.approval_source is None:
-            return self.change is not None and self.change.approval
-        return self.approval
-
-    @property
     def plan(self) -> Plan | None:
         """The period's plan, if it has one."""
         return read_plan(self.change.plan) if self.change else None

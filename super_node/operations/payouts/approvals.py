@@ -49,13 +49,13 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
 
 def approve_token(cluster: Asker, books: BookedPayout, token: str) -> None:
     """Record that the user has seen this token, if the payout requires approval. Raises ClusterError."""
-    if books.approval and books.approval.is_required:
+    if books.approval.is_required:
         LedgerClient(cluster).money.token(books.opened.payout, token)
 
 
 def needs_token(payout: PeriodPayout) -> bool:
     """Whether the payout requires approval, and a new Safe file could have one of its payments."""
-    if not (payout.books and payout.books.approval and payout.books.approval.is_required):
+    if not (payout.books and payout.books.approval.is_required):
         return False
     return any(safe.ACCOUNT.fullmatch(payment.account) for payment in payout.payments if payment.recipient)
 

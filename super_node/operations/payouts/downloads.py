@@ -186,7 +186,7 @@ def token_to_approve(cluster: Asker, settings: PayoutSettings, payout: PeriodPay
     """Return the token that was last named for the payout, or else the known one; "" if it needs none."""
     if not approvals.needs_token(payout):
         return ""
-    if payout.books and payout.books.approval and payout.books.approval.tokens:
+    if payout.books and payout.books.approval.tokens:
         return payout.books.approval.tokens[-1].token
     return known_details(cluster, settings, "safe", payout.plan.currency)["token"] or ""
 

@@ -29,7 +29,7 @@ def contracts_among(
         for export in books.exports:
             if details := recorded_details(export):
                 tokens.add(details.token)
-        if books.approval and books.approval.tokens:
+        if books.approval.tokens:
             tokens.add(books.approval.tokens[-1].token)
 
     contracts = {token.lower() for token in tokens if token} | safe.KNOWN_TOKENS.keys()

@@ -160,7 +160,7 @@ def edit() -> Response:
         data=values,
         period=planned.period,
         changes=str(planned.changes),
-        approval=planned.shows_approval,
+        approval=planned.approval,
     )
     form.period.choices = _open_periods(planned)
     return _show(form, planned)
@@ -174,7 +174,7 @@ def change() -> Response:
     if not form.validate():
         return _show(form, planned)
     section, fields = form.section()
-    if planned.shows_approval and not form.approval.data:
+    if planned.approval and not form.approval.data:
         refuse(form, form.approval, "Approval is on, and one person cannot turn it off here.")
     if form.errors:
         return _show(form, planned)

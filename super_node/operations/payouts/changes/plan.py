@@ -82,8 +82,7 @@ def _previous_plan(baseline: Baseline) -> Plan | None:
         paid_period = baseline.periods.get(previous.period)
         if not (previous.is_from_list or (paid_period and paid_period.is_partial)):
             return frozen_plan(previous)
-        period_plan = baseline.scope.client.plan.show(previous.period)
-        return period_plan.plan
+        return baseline.scope.client.plan.show(previous.period).plan
 
     for entry in baseline.trail.plans:
         period = baseline.periods.get(entry.new["period"])

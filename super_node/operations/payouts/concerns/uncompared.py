@@ -61,7 +61,7 @@ def earlier_reopenings(scope: Scope) -> Iterator[Concern]:
 def of_token(scope: Scope) -> Iterator[Concern]:
     """Yield a token that is not that of the previous Safe file, or not the first one named for the payout."""
     books = scope.payout.books
-    if books is None or books.approval is None or not books.approval.tokens:
+    if books is None or not books.approval.tokens:
         return
 
     approvals = books.approval.tokens

@@ -241,7 +241,7 @@ NODE INVITE abababababababababababababababababababababababababababababababab 60 
 MONEY PAGE p 0 / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
 MONEY SENT {payment} {now} / REWARD SENT p {now} / MONEY REOPEN {payment} a
 MONEY CONFIRM {payment} / MONEY REOPEN {payment} a / OWNER SET left / OWNER UNSETTLED left / OWNER ERASE left
-MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a / MONEY BANK {lines}
+MONEY CONFIRM {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a / MONEY BANK {lines}
 MONEY ADJUST a 2 EUR a a{round} / MONEY MOVE a b 1 EUR a m{round} / MONEY OWED o {plan} run / REWARD UNDO o 0
 MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY FIND {too_many} / MONEY JOURNAL 0
 PERIOD GAPS / PERIOD BEFORE 2026-01 / PERIOD BEFORE 1999-01 / REWARD BEFORE o / MONEY TOKEN p a
@@ -570,13 +570,15 @@ def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> N
         "1.00": ["REWARD UNDO {name} 0"],
         "2.00": ["REWARD PAID {name}", "MONEY RETURN {id} a"],
         "4.00": [],
-        "8.00": ["REWARD PAID {name}", "MONEY RECONCILE DEBIT a {id}"],
+        "8.00": ["REWARD PAID {name}", "MONEY BANK {debit}"],
     }
     commands = [f"OWNER SET q ACCOUNT {ACCOUNT} SHARED", "MONEY ADJUST q 100 EUR a q"]
     for amount, fate in fates.items():
         name, result = f"q-{amount}", compute(plan, 1, (), {"q": Payee("q", "q", ACCOUNT, None, amount)})
         commands += [f"MONEY OWED {name} {as_json(plan)} run", *recording(name, "0" * 64, result)]
-        commands += [each.format(name=name, id=payment_id(node, name, "q")) for each in fate]
+        payment = payment_id(node, name, "q")
+        debit = BankLine("debit", name, [payment], journal.Booking(subject=payment, message="camt.053"), "a")
+        commands += [each.format(name=name, id=payment, debit=as_json([debit])) for each in fate]
     *replies, read = ask(node, *commands, "MONEY JOURNAL 0")
     assert not [each for each in replies if isinstance(each, hiredis.ReplyError)]
     last = json.loads(read)["transactions"][-1]["serial"]

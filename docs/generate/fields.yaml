@@ -453,7 +453,7 @@ groups:
   MONEY: >-
     These commands read and change [the books](../guides/books.md). [`super-node money`](cli.md#money) and
     [`super-node payout`](cli.md#payout) run them for you. A large payout is booked in several log entries, and until
-    then the commands that depend on the books return `BUSY`. The commands that return JSON, and `MONEY BANK`, `MONEY RECONCILE`,
+    then the commands that depend on the books return `BUSY`. The commands that return JSON, and `MONEY BANK`,
     `MONEY PREPARE` and `MONEY EXPORT`, are not allowed in `MULTI` or `ONCE`.
   INTERVAL: An interval is one round of scoring. Intervals are numbered from 1.
   NOTICE: >-
@@ -1394,14 +1394,9 @@ commands:
     notes: >-
       Only the logs of release 0.10.0 have this command. A client gets an error, and uses `MONEY BANK` instead.
       In an ACL rule, the name grants `MONEY BANK`.
-    arguments:
-      DEBIT|REJECT|RETURN: "`DEBIT` marks the payments as paid, and the other two mark them as returned."
-      payment: *payment_id
-    reply: changed
-    fields:
-      changed: (integer) How many payments have changed
+    reply note: Only an error.
     errors:
-      ERR: An argument is invalid, or a payment is unknown.
+      ERR: A client has sent the command.
   MONEY OWED:
     sent by: program
     notes: >-

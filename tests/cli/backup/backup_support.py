@@ -31,7 +31,6 @@ class FilledMachine:
 
     def __init__(self, cluster: str = "old") -> None:
         self.machine = Machine(cluster)
-        self("~RULES", NEWEST)
         self("~TERM", 1, POLICY, MEMBERS)
         for number in range(40):
             self("SET", f"key {number}", f"value {number}")

@@ -39,7 +39,9 @@ from tests.support.waiting import eventually
 
 @pytest.fixture
 def data() -> FilledMachine:
-    return FilledMachine("old")
+    data = FilledMachine("old")
+    data("~RULES", NEWEST)
+    return data
 
 
 @pytest.fixture
@@ -391,7 +393,6 @@ def test_killed_it_leaves_no_node_and_terminated_nothing(
 def test_the_new_cluster_is_the_successor_and_resolves_no_alert_of_the_old_one(
     tmp_path: Path, data: FilledMachine, settings: Settings
 ) -> None:
-    data("~RULES", NEWEST)
     data("~LINEAGE", "secret")
     data("~SUPERSEDED", json.dumps({"cluster_id": "other", "restored_at": 2**45, "place": "web.url"}))
     data.machine.ledger.notices.marks = {"troubles ops": '["Node 1 is away"]', "place": "3"}

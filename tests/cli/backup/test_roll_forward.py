@@ -22,7 +22,7 @@ from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.restore.errors import RestoreError
 from super_node.restore.new_cluster import restore
 from super_node.restore.restored import Restored
-from super_node.runtime.rules import NEWEST
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from super_node.security.rights import hash_of
 from super_node.settings import Settings
 from super_node.settings.shared import with_values
@@ -123,7 +123,8 @@ def test_a_backup_under_older_rules_gets_the_terms_that_came_with_newer_ones(los
     assert any("2 changed services" in line for line in recovered_changes(later))
     storage, machine = opened(lost.settings, 2)
     storage.close()
-    assert machine.rules == 8 and machine.ledger.terms.latest == lost.data.machine.ledger.terms.latest
+    assert machine.rules == OLDEST_RUNNING
+    assert machine.ledger.terms.latest == lost.data.machine.ledger.terms.latest
     assert machine.applied_index > lost.data.machine.applied_index, "or MongoDB would refuse the next change"
 
 
@@ -161,12 +162,12 @@ def test_secrets_come_from_the_backup_unless_they_have_changed(lost: Lost, tmp_p
         assert machine.ledger.terms.of(name).check == expected
 
 
-def test_without_terms_the_rules_stay_those_of_the_backup(lost: Lost) -> None:
+def test_an_old_backup_is_restored_with_the_oldest_running_rules(lost: Lost) -> None:
     lost.project()
     lost.restore()
     storage, machine = opened(lost.settings, 2)
     storage.close()
-    assert machine.rules == 3
+    assert machine.rules == OLDEST_RUNNING
 
 
 def test_a_cluster_with_a_new_name_takes_all_over_but_not_the_database(lost: Lost) -> None:

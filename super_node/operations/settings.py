@@ -55,6 +55,7 @@ from super_node.settings.shared import (
     valid_value,
     with_values,
 )
+from super_node.settings.written import is_written
 
 log = logging.getLogger(__name__)
 
@@ -167,10 +168,13 @@ def in_force(cluster: Asker, own: Settings, keep: Collection[str] = ()) -> Setti
 
 
 class NodeSettings:
-    """A node's settings with the shared ones. For a key that was never set, its own file applies."""
+    """A node's settings with the shared ones. For a key that was never set, its own file applies.
 
-    def __init__(self, own: Settings) -> None:
+    is_restored: the node has the backup's status page, unless its file has a value for that page."""
+
+    def __init__(self, own: Settings, *, is_restored: bool = False) -> None:
         self._own = own
+        self._limited = [key for key in (_PUBLIC, _EMBED) if not is_restored or is_written(own, key)]
         self._latest: tuple[dict[str, Setting], bool, Settings] = {}, False, own
         self._warned: set[str] = set()
 
@@ -185,7 +189,7 @@ class NodeSettings:
                 if setting.source == FROM_EXPORT and self._own.payouts.payer_iban:
                     continue
                 values[key] = setting.value
-                if key in (_PUBLIC, _EMBED) and setting.source != FROM_SET:
+                if key in self._limited and setting.source != FROM_SET:
                     values[key] = self._within_own_file(key, setting.value)
             latest = self._latest = shared, has_majority, with_values(self._own, _usable(values, self._own))
         return latest[2]

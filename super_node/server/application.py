@@ -86,7 +86,6 @@ class ServerApplication(Application):
         # Returns the error for a command that pays, while the cluster may have a later history.
         self.why_not_paying: Callable[[], Error | None] = lambda: None
         self._node = node
-        self._settings = NodeSettings(node.settings)
         self._unpublished_events: deque[tuple[str, str]] = deque()  # each event's channel and payload
 
     def attach(self, publish: Publish, tester: Tester | None) -> None:
@@ -100,6 +99,8 @@ class ServerApplication(Application):
         self._parts = parts
         self._state = parts.core.state
         self._publish = publish
+        is_restored = bool(parts.storage.identity.cluster_id)  # only a restore sets this id
+        self._settings = NodeSettings(node.settings, is_restored=is_restored)
         self.users.follow(machine.users.lines)
 
         # Relay requires each run of the process to number its pub/sub stream from a distant position. 48 bits

@@ -349,7 +349,7 @@ class LoggingSettings(Section, frozen=True):
     format: Literal["text", "json"] = "text"
 
 
-class Settings(Section, frozen=True, dict=True):  # paths.py uses the dict
+class Settings(Section, frozen=True, dict=True):  # written.py and paths.py use the dict
     """Everything in config.yaml; `Settings()` is the shipped file."""
 
     cluster: ClusterSettings = ClusterSettings()

@@ -21,6 +21,7 @@ from super_node.settings.keys import ConfigError, Member, RaftMember, Settings
 from super_node.settings.managed import completed
 from super_node.settings.paths import record_origin
 from super_node.settings.values import WRONG, Reading, all_keys, bare, choices, meant_key, scalar, shown
+from super_node.settings.written import record_omitted
 
 logger = logging.getLogger(__name__)
 
@@ -65,7 +66,7 @@ def load_settings(
     settings = _checked(tree, reading, check_security)
     if settings.cluster.managed:
         settings = completed(settings, Path(path).absolute().parent)
-    return record_origin(settings, Path(path))
+    return record_origin(record_omitted(settings, tree), Path(path))
 
 
 def settings_from(
@@ -73,7 +74,7 @@ def settings_from(
 ) -> Settings:
     """Checks a mapping shaped as config.yaml; what it leaves out has its default. Raises ConfigError, which
     names `source`."""
-    return _checked(tree, Reading(source, Path()), check_security)
+    return record_omitted(_checked(tree, Reading(source, Path()), check_security), tree)
 
 
 def _checked(tree: Mapping[str, Any], reading: Reading, check_security: bool) -> Settings:

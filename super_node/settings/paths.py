@@ -17,7 +17,7 @@ _ATTRIBUTE = "_origin"
 
 
 class _Origin(NamedTuple):
-    """Where settings were loaded. This is no field of Settings."""
+    """Where settings were loaded. Like the omitted keys in written.py, this is no field of Settings."""
 
     config: Path  # as it was given
     working_directory: Path

@@ -1,10 +1,12 @@
-# `make help` lists the targets. Each target works on a fresh Debian 12 machine with Python 3.11 or newer.
+# `make help` lists the targets. Each target works on a fresh Debian 12 machine with Python 3.14 or newer.
 
 PYTHON ?= python3
+STAND_IN_PYTHON ?= /usr/bin/python3
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 DEMO_STAMP := $(VENV)/.demo-requirements-installed
+STAND_IN_STAMP := $(VENV)/.stand-in-tried
 BUILD_STAMP := $(VENV)/.build-installed
 
 .DEFAULT_GOAL := help
@@ -13,12 +15,12 @@ BUILD_STAMP := $(VENV)/.build-installed
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
 
-setup: $(STAMP)  ## create .venv, and install all packages of requirements.lock
+setup: $(STAMP) $(STAND_IN_STAMP)  ## create .venv, and install all packages of requirements.lock
 
 # Without python3-venv, Debian leaves a .venv that lacks pip, so that is recreated.
 $(BIN)/pip:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { \
-	  echo "super node needs Python 3.11 or newer, but $(PYTHON) is older or missing; try: make PYTHON=python3.11 …" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14))' || { \
+	  echo "super node needs Python 3.14 or newer, but $(PYTHON) is older or missing; try: make PYTHON=python3.15 …" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { \
 	  echo "Python cannot create virtual environments here. On Debian: sudo apt-get install -y python3-venv" >&2; exit 1; }
 	$(PYTHON) -m venv --clear $(VENV)
@@ -35,7 +37,17 @@ $(STAMP): requirements.lock | $(BIN)/pip
 # Python byte-compiles the few modules that the demo imports, which is quicker than pip compiling all of them.
 $(DEMO_STAMP): requirements.lock | $(BIN)/pip
 	@echo "Installing the demo's packages into $(VENV). This takes up to a minute, once."
-	$(BIN)/pip install --disable-pip-version-check --no-compile -c requirements.lock -r super_node/demo/requirements.txt
+	$(BIN)/pip install --disable-pip-version-check --no-compile -c requirements.lock -r requirements.txt
+	@touch $@
+
+# MongoDB's stand-in requires Python 3.10 to 3.13. Without it and mongod, the demo has no history, and some tests skip.
+$(STAND_IN_STAMP): super_node/demo/requirements.lock | $(BIN)/pip
+	@if $(STAND_IN_PYTHON) -c 'import sys; sys.exit(not (3, 10) <= sys.version_info < (3, 14))' 2>/dev/null; then \
+	  echo "Installing MongoDB's stand-in into $(VENV)/stand-in." && \
+	  $(STAND_IN_PYTHON) -m venv --clear --without-pip $(VENV)/stand-in && \
+	  $(BIN)/pip --python $(VENV)/stand-in install --quiet --disable-pip-version-check --no-compile -r $< && \
+	  ln -sf ../stand-in/bin/secantusd-py $(BIN)/; \
+	fi
 	@touch $@
 
 # `make dist` needs only this package, so CI builds the wheel while it installs the others.
@@ -43,13 +55,15 @@ $(BUILD_STAMP): requirements.lock | $(BIN)/pip
 	$(BIN)/pip install --quiet --disable-pip-version-check --no-compile -c requirements.lock build
 	@touch $@
 
-lock:  ## update requirements.lock to the newest allowed versions, for Python 3.11 and later
+lock:  ## update the locks to the newest allowed versions
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && $(PYTHON) -m venv "$$directory" && \
 	"$$directory/bin/pip" install --quiet --disable-pip-version-check uv && \
-	"$$directory/bin/uv" pip compile --quiet --upgrade --universal --python-version 3.11 --no-annotate \
-	  --custom-compile-command "make lock" --output-file requirements.lock tests/requirements.txt
+	"$$directory/bin/uv" pip compile --quiet --upgrade --universal --python-version 3.14 --no-annotate \
+	  --custom-compile-command "make lock" --output-file requirements.lock tests/requirements.txt && \
+	"$$directory/bin/uv" pip compile --quiet --upgrade --universal --python-version 3.10 --no-annotate \
+	  --custom-compile-command "make lock" --output-file super_node/demo/requirements.lock super_node/demo/requirements.txt
 
-run: $(DEMO_STAMP)  ## run the demo: a database, three nodes and a small fleet; Ctrl-C stops it
+run: $(DEMO_STAMP) $(STAND_IN_STAMP)  ## run the demo: a database, three nodes and a small fleet; Ctrl-C stops it
 	$(BIN)/python super_node.py demo
 
 # $(call pytest,WORKERS,MARKERS,PATHS) runs the tests that measure real time one by one, and then the others in parallel.
@@ -70,7 +84,7 @@ test-processes: setup  ## run the tests that need several real processes: nodes,
 
 WITHOUT_TOOLS := env -u SUPER_NODE_REQUIRE_TOOLS PATH="$(abspath $(BIN))"
 test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the optional programs hidden: TESTS=
-	@test -x $(BIN)/secantusd-py || { echo "MongoDB's stand-in is not installed: it requires Python 3.13 or older" >&2; exit 1; }
+	@test -x $(BIN)/secantusd-py || { echo "MongoDB's stand-in is not installed: STAND_IN_PYTHON must be Python 3.10 to 3.13" >&2; exit 1; }
 	$(WITHOUT_TOOLS) $(BIN)/python -m pytest -m stand_in --ignore tests/proof --hypothesis-profile $(EXAMPLES) -n 3 --dist loadfile --no-loadscope-reorder $(TESTS)
 
 test-released: setup  ## test that the data, interfaces and cron jobs of every release still work
@@ -79,7 +93,7 @@ test-released: setup  ## test that the data, interfaces and cron jobs of every r
 smoke: setup dist  ## install the wheel, and test the path from a sheet to a payment file, and the guide's job queue, while the leader is killed
 	$(BIN)/python -m pytest tests/proof/release/test_main_job.py tests/proof/release/test_guide.py -k wheel
 
-test-python:  ## test the setup, the demo and version-sensitive code on another Python: PYTHON=python3.14
+test-python:  ## test the setup, the demo and version-sensitive code on another Python: PYTHON=python3.15
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
 	PIP_QUIET=1 PIP_COMPILE=0 $(MAKE) setup VENV="$$directory" && \
 	"$$directory/bin/python" -m pytest -n 2 --dist loadfile tests/demo/test_demo.py::test_a_secure_demo_in_a_terminal \

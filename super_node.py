@@ -1,6 +1,11 @@
 """Runs super node from a checkout: `python super_node.py --id N`. The program is the package super_node/."""
 
-from super_node import main
+import sys
 
 if __name__ == "__main__":
+    if sys.version_info < (3, 14):
+        sys.exit(f"super node needs Python 3.14 or newer, but {sys.executable} is {sys.version.split()[0]}")
+
+    from super_node import main
+
     raise SystemExit(main())

@@ -53,7 +53,7 @@ def test_every_package_that_make_installs_is_locked() -> None:
     """pip would install the newest version of a package that the lock lacks."""
     locked = applicable((ROOT / "requirements.lock").read_text().splitlines())
     needed = set()
-    for folder in (ROOT, PACKAGE / "demo", ROOT / "tests"):
+    for folder in (ROOT, ROOT / "tests"):
         needed |= applicable((folder / "requirements.txt").read_text().splitlines())
     for name in locked:
         needed |= applicable(requires(name) or [])

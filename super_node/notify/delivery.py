@@ -233,7 +233,7 @@ def _with_whole_password(url: str) -> str:
         )
 
     def parameter(found: re.Match[str]) -> str:
-        return found[1] + quote(quote(unquote(found[2]), safe=""))  # apprise decodes this value twice
+        return found[1] + quote(unquote(found[2]), safe="")
 
     url = _LOGIN.sub(login, url)
     return _QUERY_PASSWORD.sub(parameter, url) if url.lower().startswith("mailto") else url

@@ -57,7 +57,7 @@ class _Loader(yaml.SafeLoader):
         plain = r"|~|null|Null|NULL|true|false|0|-?[1-9][0-9]{0,17}"
         if kind is yaml.ScalarNode and not re.fullmatch(plain, value):
             return self.DEFAULT_SCALAR_TAG
-        return super().resolve(kind, value, implicit)  # type: ignore[no-untyped-call]
+        return super().resolve(kind, value, implicit)
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
         seen: set[str] = set()

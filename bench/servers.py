@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import redis
 
@@ -18,8 +18,6 @@ from super_node.settings import RewardSettings
 from tests.support.cluster import Cluster
 from tests.support.ports import free_port, free_ports
 
-T = TypeVar("T")
-N = TypeVar("N", bound="Nodes")
 HOST = "127.0.0.1"
 
 
@@ -43,7 +41,7 @@ def spawn(command: Sequence[str], log: Path) -> subprocess.Popen[bytes]:
         return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, process_group=0)
 
 
-def until(check: Callable[[], T], what: str, seconds: float = 60.0, pause_s: float = 0.1) -> T:
+def until[T](check: Callable[[], T], what: str, seconds: float = 60.0, pause_s: float = 0.1) -> T:
     """The first answer of check() that is true. It asks too seldom to be a load. Raises RuntimeError."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
@@ -95,7 +93,7 @@ def cluster(
 
 
 @contextmanager
-def founded(nodes: N, program: Sequence[str]) -> Iterator[N]:
+def founded[N: Nodes](nodes: N, program: Sequence[str]) -> Iterator[N]:
     """These nodes, running."""
     try:
         nodes.start(program=program)

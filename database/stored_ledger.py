@@ -33,5 +33,5 @@ def stored_ledger(settings: DatabaseSettings, cluster_name: str) -> StoredLedger
                 return StoredLedger()
             checkpoint = Checkpoint.of(document)
             return StoredLedger(str(checkpoint.cluster_id), retention_days(database), checkpoint.history())
-    except (DatabaseConfigError, RefusedDocumentError, driver.errors.PyMongoError):
+    except DatabaseConfigError, RefusedDocumentError, driver.errors.PyMongoError:
         return StoredLedger(is_read=False)

@@ -28,7 +28,7 @@ from datetime import datetime
 from functools import cached_property
 from itertools import chain, groupby, islice
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from bson import Int64
@@ -64,7 +64,6 @@ from super_node.ledger.outbox import IntervalRow, OutageRow, Pause, Row
 if TYPE_CHECKING:
     from pymongo.collection import Collection
 
-_Row = TypeVar("_Row")
 _IGNORED_TTL = "ignored_ttl_days"  # a field of the checkpoint
 # The maximum number of documents in one statement of _update_many. For each document, MongoDB scans a list of
 # that many followers, so a statement's cost grows with the square of this number.
@@ -454,7 +453,7 @@ class LedgerWriter:
 
     # --- One chunk ---
 
-    def _chunks(self, rows: Sequence[_Row]) -> Iterator[Sequence[_Row]]:
+    def _chunks[T](self, rows: Sequence[T]) -> Iterator[Sequence[T]]:
         for start in range(0, len(rows), self._chunk_rows):
             if not self._keep_going():
                 raise InterruptedWriteError
@@ -621,7 +620,7 @@ def _fields(document: Document) -> Document:
     return {name: value for name, value in document.items() if name != "_id"}
 
 
-def _sample(rows: Sequence[_Row]) -> Sequence[_Row]:
+def _sample[T](rows: Sequence[T]) -> Sequence[T]:
     """Return the first, middle and last row. If another cluster wrote the rows, all of them differ."""
     if len(rows) <= 3:
         return rows

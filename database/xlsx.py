@@ -91,7 +91,7 @@ def own_title(path: Path) -> str | None:
     try:
         with zipfile.ZipFile(path) as archive:
             comment = archive.comment
-    except (OSError, zipfile.BadZipFile):
+    except OSError, zipfile.BadZipFile:
         return None
     return (
         comment.removeprefix(_COMMENT_PREFIX).decode(errors="replace")

@@ -56,14 +56,14 @@ check_machine() {
 }
 
 check_program() {
-  cure="sudo PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install --force --pip-args=--force-reinstall ./super_node-*.whl"
+  cure="sudo PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install --force --pip-args=--force-reinstall --python python3.15 ./super_node-*.whl"
   [ -x "$PROGRAM" ] || fail "$PROGRAM is missing. Install the program for all users:" "$cure"
   python=$(sed -n '1s/^#! *\([^ ]*\).*/\1/p' "$PROGRAM")
   for path in "$(readlink -f "$PROGRAM")" "$python" "$(readlink -f "$python")"; do
     case $path in
       /home/* | /root/* | /tmp/* | /var/tmp/*)
         fail "$PROGRAM needs $path, and the service sees nothing below /home, /root and /tmp." \
-          "Install the program for all users, with the system's Python:" "$cure"
+          "Install the program for all users, with a Python outside those folders:" "$cure"
         ;;
     esac
   done

@@ -20,7 +20,7 @@ from enum import Enum, auto
 from functools import lru_cache
 from itertools import pairwise
 from operator import methodcaller
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple, TypeAlias
 
 from super_node.runtime.replies import OK as OK
 from super_node.runtime.replies import Error as Error
@@ -142,10 +142,8 @@ PLAIN: dict[bytes, tuple[int, int, bool]] = {}
 """The fewest words, the most words, and whether it writes, of each read and write that needs no closer look:
 one word long, quick, nothing to check. In both usual spellings. Most of what clients send is found here."""
 
-_Function = TypeVar("_Function", bound=Callable[..., Any])
 
-
-def command(
+def command[Function: Callable[..., Any]](
     use: str,
     kind: Kind,
     *,
@@ -167,7 +165,7 @@ def command(
     rules: int = OLDEST_RUNNING,
     calls: Callable[[Arguments], tuple[Arguments, Arguments]] | None = None,
     granted_with: str = "",
-) -> Callable[[_Function], _Function]:
+) -> Callable[[Function], Function]:
     """Describes the command that the function below carries out.
 
     use: the name and the arguments, as HELP shows them. clients/command_docs.py has the notation.
@@ -203,7 +201,7 @@ def command(
     if reach is None:
         reach = Reach.EVERYTHING if keys == NO_KEY and kind is not CONNECTION else Reach.KEYS
 
-    def note(function: _Function) -> _Function:
+    def note(function: Function) -> Function:
         _note(
             Command(
                 name, use, kind, function, on, fewest, most, keys, reach, admin, group, help, slow,

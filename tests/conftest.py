@@ -75,7 +75,7 @@ def require_tool(name: str) -> str:
 
 @contextmanager
 def skipped_without_mongodb() -> Iterator[None]:
-    """From Python 3.14 on, pip brings no stand-in for MongoDB: then mongod is a tool like the others."""
+    """Where `make setup` cannot install the stand-in for MongoDB, mongod is a tool like the others."""
     try:
         yield
     except Exception as error:

@@ -97,7 +97,7 @@ def _time(seconds: float) -> str:
     return _in_units(seconds, _SECONDS)
 
 
-def _longest(pattern: re.Pattern[AnyStr], letter: AnyStr) -> str:
+def _longest[AnyStr: (bytes, str)](pattern: re.Pattern[AnyStr], letter: AnyStr) -> str:
     """Return the length of the longest name that the pattern accepts."""
     return f"{max(length for length in range(1024) if pattern.fullmatch(letter * length))} characters"
 

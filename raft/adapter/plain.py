@@ -318,7 +318,7 @@ class _Table:
 def _encode_checked(value: object, allows_surrogates: bool) -> bytes:
     try:
         return _encode(value)
-    except (OverflowError, UnicodeEncodeError):
+    except OverflowError, UnicodeEncodeError:
         return _encode(_with_extensions(value, allows_surrogates))
 
 

@@ -8,12 +8,9 @@ configuration is a log entry of the kind CONFIGURATION, and takes effect as soon
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TypeVar
 
 import msgspec
 from msgspec import structs
-
-Number = TypeVar("Number", int, float)
 
 
 class ConfigurationFormatError(ValueError):
@@ -54,7 +51,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True):
         """Return whether `nodes` include a majority of the voters. Non-voters and duplicates are ignored."""
         return len(set(nodes) & set(self.voters)) >= self.quorum()
 
-    def quorum_value(self, values: list[Number]) -> Number:
+    def quorum_value[Number: (int, float)](self, values: list[Number]) -> Number:
         """Return the largest value that a majority has reached (the commit rule, paper 5.3 and 5.4).
 
         `values` has one value per voter, in any order. This method sorts the list in place."""

@@ -22,7 +22,7 @@ import ssl
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -294,10 +294,7 @@ def _read_frame(sock: Stream, deadline: float) -> tuple[FrameType, bytes]:
             return frames[0]
 
 
-_T = TypeVar("_T")
-
-
-def _decode(payload: bytes, message_type: type[_T]) -> _T:
+def _decode[T](payload: bytes, message_type: type[T]) -> T:
     try:
         return msgspec.msgpack.decode(payload, type=message_type)
     except DECODE_ERRORS as error:

@@ -154,7 +154,7 @@ class Peers:
                 introduce(wrap_outgoing(sock, self._certificates), hello)
         except RefusedByPeerError as refusal:
             return refusal.cause == "copy"
-        except (HandshakeError, OSError, ValueError):  # ValueError: the host name is invalid
+        except HandshakeError, OSError, ValueError:  # ValueError: the host name is invalid
             pass
         return False
 

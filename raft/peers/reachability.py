@@ -42,7 +42,7 @@ def addresses_of(host: str) -> list[str]:
     try:
         records = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         return [str(socket_address[0]) for *_, socket_address in records]
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return []
 
 

@@ -20,7 +20,7 @@ from io import FileIO
 from pathlib import Path
 from threading import Lock, Thread, get_ident
 from time import monotonic
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from super_node.raft.storage.errors import DiskFullError, HungDiskError, StorageError
 from super_node.runtime.forks import keep_from_children, no_fork
@@ -28,7 +28,6 @@ from super_node.runtime.forks import keep_from_children, no_fork
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the only write errors that a node survives
 LARGE_FILE_BYTES = 64 << 20  # The space of a file this large is freed in the background, after unlink().
 
-T = TypeVar("T")
 # The record of a call in progress. Its items are the operation's name for error messages, the path or the
 # descriptor, and the start time in monotonic seconds.
 DiskCall = list[Any]
@@ -86,7 +85,7 @@ class Disk:
                 self._abandoned = thread
                 raise HungDiskError("the disk responded too late")
 
-    def watched(self, operation: str, target: Path | int, call: Callable[..., T], *arguments: object) -> T:
+    def watched[T](self, operation: str, target: Path | int, call: Callable[..., T], *arguments: object) -> T:
         """Return call(*arguments), and record the call in `calls_in_progress` while it runs.
 
         Raise HungDiskError after the call if this thread has been abandoned. See abandon()."""
@@ -185,7 +184,7 @@ class Disk:
     def exists(self, path: Path) -> bool:
         """Return whether the file or directory exists. Raise OSError if the disk fails.
 
-        Path.exists() can return False on a disk error (for EIO, since Python 3.14). A node would then start
+        Path.exists() can return False on a disk error such as EIO. A node would then start
         without its stored vote."""
         try:
             self.watched("stat", path, path.stat)

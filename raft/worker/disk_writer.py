@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from super_node.raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
 from super_node.raft.meter import FULL_DISK, RaftMeter
@@ -16,7 +16,6 @@ from super_node.raft.worker.interfaces import Storage
 log = logging.getLogger(__name__)
 
 RETRY_S = 0.2  # the time between two attempts to write to a full disk
-T = TypeVar("T")
 
 
 class DiskWriter:
@@ -69,7 +68,7 @@ class DiskWriter:
             else:
                 self._log.reset(operation.index, operation.term)
 
-    def _retry_until_written(self, error: DiskFullError, write: Callable[[Any], T], data: object) -> T:
+    def _retry_until_written[T](self, error: DiskFullError, write: Callable[[Any], T], data: object) -> T:
         """Retry write(data) after a DiskFullError. Raise `error` if the worker must stop first."""
         since_ms = self._clock.monotonic_ms()
         fix = "waiting for space: free some space on this disk; nothing is lost"

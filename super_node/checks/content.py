@@ -126,7 +126,7 @@ class Conditions:
                 raise _TooCostlyError
             with cpu_limit(self._cpu_left_s):
                 self._apply_paths(text, also_listed)
-        except (_TooCostlyError, RecursionError):
+        except _TooCostlyError, RecursionError:
             self._faults = dict.fromkeys(self._faults, Fault.TOO_LARGE)
         self._cpu_left_s -= time.thread_time() - began
 
@@ -184,7 +184,7 @@ def _decoded(data: bytearray, content_type: bytes) -> str:
     try:
         charset = codecs.lookup(charset).name
         return data.decode(_INSTEAD.get(charset, charset), "replace")
-    except (LookupError, ValueError, RuntimeError):  # the last from iso2022_jp_2, in spite of "replace"
+    except LookupError, ValueError, RuntimeError:  # the last from iso2022_jp_2, in spite of "replace"
         return data.decode("cp1252", "replace")
 
 

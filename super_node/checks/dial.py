@@ -19,7 +19,7 @@ from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
 from functools import lru_cache
 from itertools import chain, zip_longest
-from typing import Any, TypeVar
+from typing import Any
 
 from super_node.checks.guard import MOST_CACHED, Address, Guard, address_of
 from super_node.checks.host_names import NO_SUCH_NAME
@@ -52,10 +52,8 @@ _TCP_INFO = struct.Struct("=52xI12xI56xQ")
 _JIFFY_S = 0.01  # the coarsest resolution of tcpi_last_data_recv
 
 
-_Reached = TypeVar("_Reached")
-Dial = Callable[
-    [Address, int], Coroutine[Any, Any, _Reached]
-]  # contacts an address and port. Raises ProbeError
+# Contacts an address and port. Raises ProbeError.
+type Dial[Reached] = Callable[[Address, int], Coroutine[Any, Any, Reached]]
 
 
 async def readable(sock: socket.socket, until: float | None = None) -> None:
@@ -175,7 +173,9 @@ class Attempt:
         """Return a connection, which the caller closes. host: from ascii_host. Raises ProbeError."""
         return await self.reach(host, port, self._dial, FindingCode.TIMEOUT)
 
-    async def reach(self, host: str, port: int, dial: Dial[_Reached], silence: FindingCode) -> _Reached:
+    async def reach[Reached](
+        self, host: str, port: int, dial: Dial[Reached], silence: FindingCode
+    ) -> Reached:
         """Return what `dial` gets from the first allowed address that responds. Raises ProbeError."""
         if host == self.target.host:
             host, port = self.dialed.host, self.dialed.port if port == self.target.port else port
@@ -198,7 +198,7 @@ class Attempt:
         alternating = [each for each in chain(*zip_longest(first, other)) if each is not None]
         return await self._race(alternating[:MOST_ADDRESSES], port, dial)
 
-    async def _contact(self, address: Address, port: int, dial: Dial[_Reached]) -> _Reached:
+    async def _contact[Reached](self, address: Address, port: int, dial: Dial[Reached]) -> Reached:
         try:
             reached = await dial(address, port)
         except ProbeError as error:
@@ -227,9 +227,9 @@ class Attempt:
     def _was_queued(self, seconds: float) -> None:
         self.queued_s += seconds
 
-    async def _race(self, addresses: list[Address], port: int, dial: Dial[_Reached]) -> _Reached:
+    async def _race[Reached](self, addresses: list[Address], port: int, dial: Dial[Reached]) -> Reached:
         """Return the first success. The next address is dialed after a delay, or when one fails."""
-        tries: list[asyncio.Task[_Reached]] = []
+        tries: list[asyncio.Task[Reached]] = []
         won = None
         try:
             while won is None:

@@ -68,7 +68,7 @@ def _query(path: str, *, with_edns: bool) -> tuple[dns.message.Message, bytes]:
     try:
         name = name if name == "." else ascii_host(name)
         query = dns.message.make_query(name, kind.partition("=")[2] or "A", id=0)
-    except (ValueError, dns.exception.DNSException):
+    except ValueError, dns.exception.DNSException:
         raise ProbeError(
             FindingCode.UNUSABLE, note="its check asks for an invalid name; set it again"
         ) from None

@@ -163,7 +163,7 @@ def _request(check: Endpoint, method: str, body: str | None, *, with_secrets: bo
 def _is_json(text: str) -> bool:
     try:
         json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 

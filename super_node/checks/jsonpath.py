@@ -21,6 +21,6 @@ def compile_path(text: str) -> JSONPathQuery:
         reason = str(error.args[0])
     except RecursionError:
         reason = "it is nested too deeply"
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         reason = "it has an invalid number or escape sequence"
     raise ValueError(f"invalid JSONPath: {reason}; write it like $.result.items[0]['block-height']")

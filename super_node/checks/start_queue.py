@@ -5,15 +5,13 @@ from __future__ import annotations
 import math
 from heapq import heappop, heappush
 from itertools import count
-from typing import Generic, TypeVar
 
 from super_node.checks.hosts import Hosts
 
-_Job = TypeVar("_Job")
-_Entry = tuple[float, int, str, _Job]  # rank, order of arrival, host, job
+type _Entry[Job] = tuple[float, int, str, Job]  # rank, order of arrival, host, job
 
 
-class StartQueue(Generic[_Job]):
+class StartQueue[Job]:
     """One priority queue for all hosts, so that a service's chance does not depend on the size of its host.
 
     A job that must wait for its host is *parked*, and holds up no job of another host."""
@@ -21,18 +19,18 @@ class StartQueue(Generic[_Job]):
     def __init__(self, hosts: Hosts) -> None:
         self._hosts = hosts
         self._serial = count()
-        self._ready: list[_Entry[_Job]] = []  # a heap
-        self._parked: dict[str, list[_Entry[_Job]]] = {}  # a heap for each host
+        self._ready: list[_Entry[Job]] = []  # a heap
+        self._parked: dict[str, list[_Entry[Job]]] = {}  # a heap for each host
         self._parked_count = 0
 
     def __bool__(self) -> bool:
         return bool(self._ready or self._parked)
 
-    def add(self, job: _Job, host: str, rank: float) -> None:
+    def add(self, job: Job, host: str, rank: float) -> None:
         """Queue a job. The lowest rank comes first, and equal ranks keep their order."""
         heappush(self._ready, (rank, next(self._serial), host, job))
 
-    def first(self) -> tuple[str, _Job] | None:
+    def first(self) -> tuple[str, Job] | None:
         """Return the host and the job with the lowest rank that is not parked."""
         return self._ready[0][2:] if self._ready else None
 

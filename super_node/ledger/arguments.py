@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Sequence
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import msgspec
 
@@ -16,7 +16,6 @@ from super_node.commands import LEAST, MOST, RefusedError
 from super_node.commands import integer as any_integer
 
 MEMBER_PREFIX = "node-"
-_Decoded = TypeVar("_Decoded")
 
 MAX_ADDRESS_BYTES = 255
 MAX_REASON_BYTES = 256
@@ -150,12 +149,12 @@ def options(words: Sequence[bytes], values: Collection[str], flags: Sequence[str
     return given
 
 
-def json(raw: bytes, kind: type[_Decoded], name: str) -> _Decoded:
+def json[Decoded](raw: bytes, kind: type[Decoded], name: str) -> Decoded:
     """Return a JSON argument as this type. The error omits the decoder's text, which nodes may differ in.
     Raises RefusedError."""
     try:
         return msgspec.json.decode(raw, type=kind)
-    except (ValueError, RecursionError, msgspec.MsgspecError):
+    except ValueError, RecursionError, msgspec.MsgspecError:
         raise RefusedError(f"ERR invalid {name}: the JSON does not have the documented fields") from None
 
 
@@ -200,7 +199,7 @@ def id_named(kind: str) -> Callable[[bytes], str]:
     return lambda raw: claim_id(raw, kind)
 
 
-def json_named(name: str, kind: type[_Decoded]) -> Callable[[bytes], _Decoded]:
+def json_named[Decoded](name: str, kind: type[Decoded]) -> Callable[[bytes], Decoded]:
     """Return a parser for JSON of this type. Its error has this name."""
     return lambda raw: json(raw, kind, name)
 

@@ -31,7 +31,7 @@ from collections.abc import Callable, Sequence
 from enum import Enum
 from functools import cache
 from inspect import CO_VARARGS, Parameter, signature
-from typing import Annotated, Any, Final, NamedTuple, TypeVar, get_args, get_origin
+from typing import Annotated, Any, Final, NamedTuple, get_args, get_origin
 
 import msgspec
 from msgspec import UNSET
@@ -42,7 +42,6 @@ from super_node.ledger import arguments, versioned
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST
 
-_Function = TypeVar("_Function", bound=Callable[..., Any])
 _Requirement = Callable[[Any, Context], object]
 
 
@@ -52,7 +51,7 @@ class WithLedger(NamedTuple):
     parse: Callable[[Any, Context, bytes], object]
 
 
-def handler(
+def handler[Function: Callable[..., Any]](
     use: str,
     kind: Kind,
     *,
@@ -61,7 +60,7 @@ def handler(
     requires: _Requirement | None = None,
     as_json: bool = False,
     **description: Any,
-) -> Callable[[_Function], _Function]:
+) -> Callable[[Function], Function]:
     """Describe the command that the function below handles. `command` in commands.py has the other keywords.
 
     on: the class of the handler's first parameter.
@@ -70,7 +69,7 @@ def handler(
     as_json: whether the reply is one JSON text. Otherwise a Struct becomes a map, or an array if array_like.
     """
 
-    def register(function: _Function) -> _Function:
+    def register(function: Function) -> Function:
         bound = BoundHandler(function, len(name_in(use).split()), requires, as_json)
         command(use, kind, on=on, arity=arity or bound.word_range(), **description)(bound.run)
         return function

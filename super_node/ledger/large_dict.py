@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, MutableMapping
 from itertools import chain
-from typing import TypeVar
 
-V = TypeVar("V")
 _PARTS = 251  # a prime: the keys of one part must still differ in the low bits of their hashes
 
 
-class LargeDict(MutableMapping[str, V]):
+class LargeDict[V](MutableMapping[str, V]):
     """Many small dicts. A single one is made anew whenever it has doubled, while everything waits.
 
     The order of its keys differs from node to node: nothing that is replicated may depend on it."""

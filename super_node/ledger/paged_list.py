@@ -8,13 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, MutableMapping, Sequence
 from functools import cache
-from typing import Any, Protocol, TypeVar, overload
+from typing import Any, Protocol, overload
 
 import msgspec
 
 KEPT_PAGES = 64  # the rows of this many pages stay objects
 
-_Row = TypeVar("_Row")
 _decoder = cache(msgspec.msgpack.Decoder)
 _split = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
@@ -30,7 +29,7 @@ class Pages(Protocol):
 new_pages: Callable[[], Pages] = list  # a node replaces it for its process
 
 
-class PagedList(Sequence[_Row]):
+class PagedList[Row](Sequence[Row]):
     """A list that grows at its end, and may shrink at its front. kind: the rows' type, for msgspec."""
 
     def __init__(self, kind: Any, rows_a_page: int = 32) -> None:
@@ -39,9 +38,9 @@ class PagedList(Sequence[_Row]):
         self._pages = new_pages()
         self._rewritten: dict[int, bytes] = {}  # these replace the pages with their numbers
         self._begin = self._end = 0  # the pages' rows that are still in the list
-        self._newest: list[_Row] = []
+        self._newest: list[Row] = []
 
-    def append(self, row: _Row) -> None:
+    def append(self, row: Row) -> None:
         """Add a row, which must not change afterwards."""
         self._newest.append(row)
         if len(self._newest) == self._most_newest:
@@ -49,7 +48,7 @@ class PagedList(Sequence[_Row]):
             self._end += self._rows_a_page
             del self._newest[: self._rows_a_page]
 
-    def extend(self, rows: Iterable[_Row]) -> None:
+    def extend(self, rows: Iterable[Row]) -> None:
         """Append each row."""
         for row in rows:
             self.append(row)
@@ -62,7 +61,7 @@ class PagedList(Sequence[_Row]):
             self._pages, self._begin, self._end = new_pages(), 0, 0
             self._rewritten = {}
 
-    def rewrite(self, may_change: Callable[[bytes], bool], change: Callable[[_Row], _Row]) -> None:
+    def rewrite(self, may_change: Callable[[bytes], bool], change: Callable[[Row], Row]) -> None:
         """Replace each row. may_change: False only for a packed page whose rows would all stay."""
         for number in range(self._begin // self._rows_a_page, self._end // self._rows_a_page):
             page = self._page(number)
@@ -78,7 +77,7 @@ class PagedList(Sequence[_Row]):
     def __len__(self) -> int:
         return self._end - self._begin + len(self._newest)
 
-    def __iter__(self) -> Iterator[_Row]:
+    def __iter__(self) -> Iterator[Row]:
         first, skipped = divmod(self._begin, self._rows_a_page)
         for number in range(first, self._end // self._rows_a_page):
             yield from self._decode_page(self._page(number))[skipped:]
@@ -86,36 +85,36 @@ class PagedList(Sequence[_Row]):
         yield from self._newest
 
     @overload
-    def __getitem__(self, at: int) -> _Row: ...
+    def __getitem__(self, at: int) -> Row: ...
 
     @overload
-    def __getitem__(self, at: slice) -> list[_Row]: ...
+    def __getitem__(self, at: slice) -> list[Row]: ...
 
-    def __getitem__(self, at: int | slice) -> _Row | list[_Row]:
+    def __getitem__(self, at: int | slice) -> Row | list[Row]:
         if isinstance(at, int) and at >= self._end - self._begin:  # as a payout reads its own claims
             return self._newest[at + self._begin - self._end]
         places = range(self._begin, self._end + len(self._newest))
         return [*map(self._row, places[at])] if isinstance(at, slice) else self._row(places[at])
 
-    def _row(self, place: int) -> _Row:
+    def _row(self, place: int) -> Row:
         if place >= self._end:
             return self._newest[place - self._end]
         number, at = divmod(place, self._rows_a_page)
-        row: _Row = self._decode_row(_split(self._page(number))[at])
+        row: Row = self._decode_row(_split(self._page(number))[at])
         return row
 
 
-class PagedDict(MutableMapping[str, _Row]):
+class PagedDict[Row](MutableMapping[str, Row]):
     """A dict of large rows, each a page. A replaced row keeps its page until the next restart."""
 
     def __init__(self, kind: Any) -> None:
-        self._rows = PagedList[_Row](kind, rows_a_page=1)
+        self._rows = PagedList[Row](kind, rows_a_page=1)
         self._places: dict[str, int] = {}
 
-    def __getitem__(self, key: str) -> _Row:
+    def __getitem__(self, key: str) -> Row:
         return self._rows[self._places[key]]
 
-    def __setitem__(self, key: str, row: _Row) -> None:
+    def __setitem__(self, key: str, row: Row) -> None:
         self._places[key] = len(self._rows)
         self._rows.append(row)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
-from typing import TypeVar
 
 import msgspec
 
@@ -23,9 +22,6 @@ from super_node.ledger.notification.pay_warning_replies import DowntimePage, Pay
 from super_node.ledger.notification.work_replies import WorkFacts
 from super_node.ledger_client.overview import OverviewCommands
 from super_node.runtime.asking import ClusterError
-
-_Reply = TypeVar("_Reply")
-_Page = TypeVar("_Page", NotifiedFollowerPage, FailingPage, NotifiedPaymentPage, MarkPage, DowntimePage)
 
 
 class NoticeCommands(OverviewCommands):
@@ -130,7 +126,7 @@ class NoticeCommands(OverviewCommands):
         """Do what `link` does for an invitation, which lasts a week."""
         return bool(self._ask_privately(int, "INVITE", user, link_hash, email))
 
-    def _ask_privately(self, kind: type[_Reply], *arguments: str | int) -> _Reply:
+    def _ask_privately[Reply](self, kind: type[Reply], *arguments: str | int) -> Reply:
         """Send a subcommand. No error shows the reply, because an address can contain a secret."""
         reply = self._cluster.ask("NOTICE", *map(str, arguments))
         try:
@@ -141,7 +137,9 @@ class NoticeCommands(OverviewCommands):
             ) from None
 
 
-def _pages(read_page: Callable[[int], _Page]) -> Iterator[_Page]:
+def _pages[Page: (NotifiedFollowerPage, FailingPage, NotifiedPaymentPage, MarkPage, DowntimePage)](
+    read_page: Callable[[int], Page],
+) -> Iterator[Page]:
     """Yield all pages of a NOTICE command. Its last page has the cursor 0."""
     page = read_page(0)
     yield page

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -14,8 +14,6 @@ from super_node.runtime.asking import ClusterError, fields
 
 if TYPE_CHECKING:
     from super_node.ledger.enrollment.followers import PastOutcome
-
-_Reply = TypeVar("_Reply")
 
 
 class RewardCommands(ClientSection):
@@ -115,7 +113,7 @@ class RewardCommands(ClientSection):
         payouts = self.payouts(name)
         return payouts[0] if payouts else None
 
-    def _ask_strictly(self, kind: type[_Reply], subcommand: str, *arguments: str | int) -> _Reply:
+    def _ask_strictly[Reply](self, kind: type[Reply], subcommand: str, *arguments: str | int) -> Reply:
         """Send a command whose reply has no maps. Unlike _ask, this does no work in Python for each row."""
         reply = self._cluster.ask("REWARD", subcommand, *map(str, arguments))
         try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import cache
-from typing import Any, Protocol, TypeAlias, TypeVar
+from typing import Any, Protocol, TypeAlias
 
 import msgspec
 from msgspec import inspect
@@ -19,10 +19,6 @@ class _HasCursor(Protocol):
     def cursor(self) -> int | None: ...
 
 
-_Reply = TypeVar("_Reply")
-_Page = TypeVar("_Page", bound=_HasCursor)
-
-
 class ClientSection:
     """The commands that begin with the same word."""
 
@@ -33,17 +29,19 @@ class ClientSection:
         """Send a command whose reply is OK."""
         self._cluster.ask(*map(str, command))
 
-    def _ask(self, kind: type[_Reply], *command: str | int) -> _Reply:
+    def _ask[Reply](self, kind: type[Reply], *command: str | int) -> Reply:
         """Send a command whose reply is a number, a text, an array or a map."""
         reply = self._cluster.ask(*map(str, command))
         return decode_reply(kind, reply, " ".join(map(str, command[:2])))
 
-    def _json(self, kind: type[_Reply], *command: str | int) -> _Reply:
+    def _json[Reply](self, kind: type[Reply], *command: str | int) -> Reply:
         """Send a command whose reply is JSON."""
         return ask_json(self._cluster, kind, *map(str, command))
 
 
-def all_pages(name: str, read_page: Callable[[int], _Page], first_cursor: int = 0) -> Iterator[_Page]:
+def all_pages[Page: _HasCursor](
+    name: str, read_page: Callable[[int], Page], first_cursor: int = 0
+) -> Iterator[Page]:
     """Yield the pages of the command with this name, up to the page whose cursor is None."""
     cursor: int | None = first_cursor
     while cursor is not None:
@@ -54,7 +52,7 @@ def all_pages(name: str, read_page: Callable[[int], _Page], first_cursor: int = 
         cursor = page.cursor
 
 
-def decode_reply(kind: type[_Reply], reply: Any, name: str) -> _Reply:
+def decode_reply[Reply](kind: type[Reply], reply: Any, name: str) -> Reply:
     """Return a reply in RESP2 or RESP3 as this type. name: of the command. Raises ClusterError."""
     any_kind: Any = kind  # mypy does not know that a class is hashable
     try:

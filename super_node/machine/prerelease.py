@@ -31,7 +31,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator
-from typing import Literal, TypeVar
+from typing import Literal
 
 import msgspec
 
@@ -56,8 +56,6 @@ from super_node.machine.machine import Machine
 from super_node.machine.prerelease_marks import NAME
 from super_node.raft.sessions import FINGERPRINT_BYTES, REPLY_COST, SESSION_COST, Session, SessionTable
 from super_node.raft.storage.errors import SnapshotFormatError
-
-T = TypeVar("T")
 
 _HEAD = 1
 _VALUES = 2
@@ -302,5 +300,5 @@ def _import_follower(ledger: Ledger, old: _Follower) -> None:
     followers.in_order.append(follower)
 
 
-def _decode(content: bytes | msgspec.Raw, kind: type[T]) -> T:
+def _decode[T](content: bytes | msgspec.Raw, kind: type[T]) -> T:
     return msgspec.msgpack.decode(content, type=kind)

@@ -32,7 +32,7 @@ from functools import cache
 from itertools import islice
 from operator import attrgetter
 from types import SimpleNamespace
-from typing import Any, Protocol, TypeVar, get_origin
+from typing import Any, Protocol, get_origin
 
 import msgspec
 
@@ -96,7 +96,6 @@ _DIGEST = "digest"
 _FRAME_BYTES = 64 << 10  # a table continues in a new frame once a frame has reached this size
 
 Progress = Callable[[int, int], None]  # is called with the number of rows done and the total number of rows
-M = TypeVar("M", bound=State)
 
 _LENGTH = struct.Struct("<I")
 _encode = msgspec.msgpack.Encoder().encode
@@ -251,7 +250,7 @@ def _table_frames(path: str, table: Any, rules: int) -> Iterator[tuple[int, byte
 # --- Reading ---
 
 
-def load(machine: M, chunks: Iterable[bytes], on_progress: Progress | None = None) -> M:
+def load[M: State](machine: M, chunks: Iterable[bytes], on_progress: Progress | None = None) -> M:
     """Fill a new machine with the output of dump(), and return the machine. The chunks may have any size.
 
     Raise SnapshotFormatError for invalid data. Exceptions from iterating over `chunks` propagate. After any

@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from contextlib import closing
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -21,7 +21,6 @@ from super_node.runtime.sockets import end_with_parent, give_way
 from super_node.runtime.threads import run_program
 
 POLL_S = 2.0
-_Reply = TypeVar("_Reply")
 
 
 class _Parent:
@@ -31,7 +30,7 @@ class _Parent:
         self._socket = socket.socket(fileno=0)
         self._replies = self._socket.makefile("rb")
 
-    def request(self, request: Ask | LogLine | Poll, kind: type[_Reply]) -> _Reply:
+    def request[Reply](self, request: Ask | LogLine | Poll, kind: type[Reply]) -> Reply:
         self._socket.sendall(msgspec.json.encode(request) + b"\n")
         return msgspec.json.decode(self._replies.readline(), type=kind)
 

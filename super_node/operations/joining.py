@@ -143,7 +143,7 @@ def unreachable_ports(node: Member, banner: bytes = b"") -> list[int]:
         try:
             with socket.create_connection((node.host, port), DIAL_S) as sock, sock.makefile("rb") as stream:
                 return stream.read(len(banner)) == banner
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             return False
 
     dials = {port: DaemonThreads().submit(is_reachable, port) for port in ports_of(node)}

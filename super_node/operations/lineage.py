@@ -51,7 +51,7 @@ def find_relative(url: str, secret: str) -> Relative | None:
     path = f"{PROOF_PATH}?challenge={challenge}"
     try:
         relative = msgspec.json.decode(fetch(url, path, TIMEOUT_S), type=Relative)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     expected = _signed(relative, secret, challenge).proof
     return relative if secret and hmac.compare_digest(relative.proof.encode(), expected.encode()) else None
@@ -64,7 +64,7 @@ def fetch(url: str, path: str, timeout_s: float) -> bytes:
             connection.request("GET", urlsplit(url).path + path, headers={"User-Agent": "super-node"})
             with connection.getresponse() as response:
                 return response.read(_MAX_REPLY_BYTES) if response.status == 200 else b""
-    except (HTTPException, ValueError):
+    except HTTPException, ValueError:
         return b""
 
 

@@ -54,7 +54,7 @@ class Sender(msgspec.Struct, frozen=True, omit_defaults=True):
         """Decode the mark. NOTICE MARK accepts any text, so an invalid value counts as none."""
         try:
             return msgspec.json.decode(marks.get(SENDER_MARK, "{}"), type=cls)
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             return cls()
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from heapq import heappop, heappush
 from operator import attrgetter
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from urllib.parse import urlencode
 
 from msgspec import Struct
@@ -40,7 +40,6 @@ _SMALLEST_FLEET = 10
 _SMALLEST_GROUP = 2
 _MAX_GROUPS = 5  # more are one outage of the fleet
 TOGETHER_MS = 3_600_000  # outages that begin within this time probably have one cause
-_Down = TypeVar("_Down", DownService, "_Downtime")
 
 
 class OutageCost(Struct, frozen=True):
@@ -192,7 +191,7 @@ def outages_on(board: Board) -> list[WideOutage]:
     return wide_outages(FleetHealth(at=board.at, groups=groups, down=down))
 
 
-def _began_together(services: Sequence[_Down]) -> list[_Down]:
+def _began_together[Down: (DownService, _Downtime)](services: Sequence[Down]) -> list[Down]:
     """Return the most services that went down at about the same time; the latest, if there is a tie."""
     in_order = sorted(services, key=attrgetter("since"))
     starts = [service.since for service in in_order]

@@ -96,7 +96,7 @@ def _files(content: bytes, most_bytes: int) -> Iterator[tuple[str, bytes]]:
                     raise BankReplyError("is encrypted, or not compressed with Deflate: unpack it first")
                 with archive.open(member) as file:
                     yield member.filename, file.read(member.file_size + 1)
-    except (zipfile.BadZipFile, zlib.error, EOFError, OSError, ValueError, OverflowError, RuntimeError):
+    except zipfile.BadZipFile, zlib.error, EOFError, OSError, ValueError, OverflowError, RuntimeError:
         raise BankReplyError("is a damaged zip archive: download it again") from None
 
 

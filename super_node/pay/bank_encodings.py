@@ -37,7 +37,7 @@ def repair(content: bytes) -> bytes:
             b"<".decode(encoding)  # raises for a codec such as zlib or punycode, in which no XML is written
         for text in codecs.iterdecode(chunks, encoding, "replace"):
             converted.write(text.encode())
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise BankReplyError("declares an encoding that is not supported: download it as UTF-8") from None
 
     repaired = converted.getvalue()

@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from itertools import chain, islice
-from typing import Annotated, Any, NamedTuple, TypeVar
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 from msgspec import Meta
@@ -35,7 +35,6 @@ MAX_DIFFERENCES = 10
 NOT_A_RECORD = "is not the record of a payout: give the JSON file that comes with the statements"
 
 _ROWS_A_PIECE = 1000
-_Row = TypeVar("_Row", Line, BackPay)
 _ROW_KEYS = ("period", "follower", "owner", "uptime_percent")  # the fields that identify a row in a list
 
 
@@ -155,7 +154,7 @@ def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: PayoutRe
         owner = owners.get(payment.owner) or UNOWNED + services[payment.owner.removeprefix(UNOWNED)]
         payees[owner] = Payee(owner, "", payment.account, carried_in=payment.carried_in, debt=payment.debt)
 
-    def renamed(rows: Iterable[_Row]) -> list[_Row]:
+    def renamed[Row: (Line, BackPay)](rows: Iterable[Row]) -> list[Row]:
         return [
             replace(row, follower=services[row.follower], owner=owners.get(row.owner, "")) for row in rows
         ]
@@ -308,7 +307,7 @@ def _parse(data: bytes) -> tuple[dict[str, Any], list[str]]:
         if FORMAT in error.doc:
             raise NotARecordError(f"is not valid JSON in line {error.lineno}: get an intact copy") from None
         tree = None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         tree = None
     if not isinstance(tree, dict) or tree.get("format") != FORMAT:
         raise NotARecordError(NOT_A_RECORD)

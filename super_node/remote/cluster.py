@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from super_node.remote.link import REPLY_TIMEOUT_S, Address, Link, LinkLost, client_address, error_text
 from super_node.remote.link import TryNextNode as TryNextNode
@@ -25,8 +25,6 @@ from super_node.settings import Member, SecuritySettings, Settings
 
 ROUND_PAUSE_S = 0.2  # after every node has failed once
 
-_Result = TypeVar("_Result")
-
 
 class UnavailableError(ClusterError):
     """No node gave a definite reply. `failures` has the last reason for each node that was tried."""
@@ -36,13 +34,13 @@ class UnavailableError(ClusterError):
         self.failures = failures
 
 
-def try_nodes(
+def try_nodes[Result](
     nodes: Sequence[Address],
-    attempt: Callable[[Address], _Result],
+    attempt: Callable[[Address], Result],
     retry_s: float = 0.0,
     *,
     wait_for_nodes: bool = False,
-) -> _Result:
+) -> Result:
     """Call `attempt` for each node in turn, and return the first result. Raises UnavailableError.
 
     An attempt fails by raising LinkLost or TryNextNode. By default every node is tried in each round, and
@@ -101,10 +99,10 @@ class ClusterClient:
         """The current node. After a successful request, this is the node that replied."""
         return self._nodes[0]
 
-    def run(self, request: Callable[[Link], _Result]) -> _Result:
+    def run[Result](self, request: Callable[[Link], Result]) -> Result:
         """Call `request` with a connection to each node in turn, as try_nodes does."""
 
-        def attempt(node: Address) -> _Result:
+        def attempt(node: Address) -> Result:
             is_new = self._link is None
             if self._link is None:
                 self._link = Link(node, REPLY_TIMEOUT_S, self.security)
@@ -112,7 +110,7 @@ class ClusterClient:
                 if is_new and self._checks_release and _is_too_old(self._link):
                     raise TryNextNode(f"runs a release before {OLDEST_RELEASE}, so {UPGRADE_NEEDED}")
                 return request(self._link)
-            except (LinkLost, TryNextNode):
+            except LinkLost, TryNextNode:
                 self.close()
                 self._nodes.rotate(-1)
                 raise
@@ -186,7 +184,7 @@ def connect(
 
     Among equally near nodes it prefers a Raft follower, because the leader has enough to do. leader_first
     reverses that for bulk writes, which are slower if another node forwards them."""
-    best, failures = nearest(
+    best, failures = nearest(  # type: ignore[type-var]  # mypy 2.5 takes `OpenNode | None` for the connection
         settings.cluster.nodes,
         partial(open_if, _is_usable, settings.security),
         lambda each: _rank(each.report, settings.cluster.nodes, leader_first),

@@ -69,7 +69,7 @@ class RespConnection:
         """Return a list with the next reply or message, or an empty list after the timeout."""
         try:
             return [self.receive(timeout_s)]
-        except (BlockingIOError, ssl.SSLWantReadError):  # the timeout is 0
+        except BlockingIOError, ssl.SSLWantReadError:  # the timeout is 0
             return []
         except TimeoutError as error:
             if error.errno is not None:  # the keepalive probes have failed

@@ -107,7 +107,7 @@ class Link:
         """The answers to several commands sent at once, in order. Raises LinkLost: then any may have run."""
         return list(self.stream(commands, len(commands))) if commands else []
 
-    def stream(self, commands: Sequence[Sequence[str]], window: int) -> Generator[Any, None, None]:
+    def stream(self, commands: Sequence[Sequence[str]], window: int) -> Generator[Any]:
         """Yield the replies in order, while up to `window` commands are in flight. Raises LinkLost.
 
         Closing the generator early closes the connection, and the next command opens a new one."""
@@ -208,7 +208,7 @@ class Link:
                 failure = Failure.DENIED if reply.startswith(("NOAUTH", "WRONGPASS")) else Failure.OTHER
                 return LinkLost(self._why_rejected(reply), failure)
             return LinkLost(self._tls_problem(error) or reason_of(error), _failure(error))
-        except (OSError, ImportError):  # the diagnosis loads modules, for which no descriptor may be left
+        except OSError, ImportError:  # the diagnosis loads modules, for which no descriptor may be left
             return LinkLost(reason_of(error))
 
     def _why_rejected(self, error: str) -> str:

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from queue import Empty, SimpleQueue
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from super_node.remote.link import LinkLost, TryNextNode
 from super_node.runtime.threads import DaemonThreads
@@ -21,23 +21,19 @@ class _Closable(Protocol):
     def close(self) -> None: ...
 
 
-_Node = TypeVar("_Node")
-_Connection = TypeVar("_Connection", bound=_Closable)
-
-
-def nearest(
-    nodes: Sequence[_Node], connect: Callable[[_Node], _Connection], rank: Callable[[_Connection], int]
-) -> tuple[_Connection | None, dict[_Node, Exception]]:
+def nearest[Node, Connection: _Closable](
+    nodes: Sequence[Node], connect: Callable[[Node], Connection], rank: Callable[[Connection], int]
+) -> tuple[Connection | None, dict[Node, Exception]]:
     """Return the connection to the nearest node, if any, and the failures so far by node.
 
     `connect` fails by raising LinkLost or TryNextNode. Among equally near nodes the lowest rank wins, and
     rank 0 wins at once. All other connections are closed, including those that are established later."""
     attempts = {DaemonThreads().submit(connect, node): node for node in nodes}
-    finished: SimpleQueue[Future[_Connection]] = SimpleQueue()
+    finished: SimpleQueue[Future[Connection]] = SimpleQueue()
     for attempt in attempts:
         attempt.add_done_callback(finished.put)
-    ranks: dict[Future[_Connection], int] = {}
-    failures: dict[_Node, Exception] = {}
+    ranks: dict[Future[Connection], int] = {}
+    failures: dict[Node, Exception] = {}
     deadline = None
     while len(ranks) + len(failures) < len(attempts) and 0 not in ranks.values():
         try:
@@ -54,6 +50,6 @@ def nearest(
     return None if best is None else best.result(), failures
 
 
-def _close(attempt: Future[_Connection]) -> None:
+def _close[Connection: _Closable](attempt: Future[Connection]) -> None:
     if attempt.exception() is None:
         attempt.result().close()

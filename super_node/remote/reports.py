@@ -281,7 +281,7 @@ def open_if(
 def ask_nearest(members: Sequence[Member], security: SecuritySettings) -> dict[str, str]:
     """Return the RAFT INFO of the first node that replies with a cluster's name. Empty if none does."""
     connect = partial(open_if, lambda report: "cluster_name" in report.info, security)
-    node, _ = nearest(members, connect, lambda _node: 0)
+    node = nearest(members, connect, lambda _node: 0)[0]
     if node is None:
         return {}
     node.close()

@@ -61,7 +61,7 @@ def _node(address: tuple[str, int], timeout_s: float) -> Holder | None:
     """Who the node says it is. Nothing proves it: for the text of errors alone."""
     try:
         return holders(parse_certificate(shown_at(address, timeout_s)))[0]
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         return None
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import msgspec
 
@@ -56,10 +56,7 @@ class BatchAsker(Asker, Protocol):
         """Send a command whose outcome does not matter. It is not retried, and a failure is ignored."""
 
 
-_Decoded = TypeVar("_Decoded")
-
-
-def ask_json(cluster: Asker, kind: type[_Decoded], *words: str) -> _Decoded:
+def ask_json[Decoded](cluster: Asker, kind: type[Decoded], *words: str) -> Decoded:
     """Send a command whose reply is JSON of this type. Raises ClusterError."""
     answer = cluster.ask(*words)
     try:

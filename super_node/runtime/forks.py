@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import os
 import threading
-from typing import Protocol, TypeVar
+from typing import Protocol
 from weakref import WeakSet
 
 
@@ -24,7 +24,6 @@ class File(Protocol):
         """Return the descriptor, or -1 once it is closed."""
 
 
-_File = TypeVar("_File", bound=File)
 _files: WeakSet[File] = WeakSet()
 
 # A fork waits for this lock. Hold it from before a file is opened until the file is registered, and never
@@ -32,7 +31,7 @@ _files: WeakSet[File] = WeakSet()
 no_fork = threading.RLock()
 
 
-def keep_from_children(file: _File) -> _File:
+def keep_from_children[T: File](file: T) -> T:
     """Register and return the file. The caller holds `no_fork`, and keeps a reference to the file."""
     _files.add(file)
     return file

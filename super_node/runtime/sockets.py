@@ -17,14 +17,13 @@ import select
 import socket
 import threading
 from contextlib import suppress
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from super_node.runtime.forks import keep_from_children, no_fork
 
 _PIECE_BYTES = 1 << 20
 _SEND_FLAGS = int(socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)  # the program may not ignore SIGPIPE
 _RECEIVE_FLAGS = int(socket.MSG_DONTWAIT)
-_Function = TypeVar("_Function")
 
 
 class Stream(Protocol):
@@ -51,10 +50,10 @@ class Buffer:
         self.view = memoryview(self.data)
 
 
-def in_c(name: str, twin: _Function) -> _Function:
+def in_c[Function](name: str, twin: Function) -> Function:
     """The function of this name in _speedups.c if that was compiled; else its twin in Python."""
     try:
-        found: _Function = getattr(importlib.import_module("super_node.runtime._speedups"), name)
+        found: Function = getattr(importlib.import_module("super_node.runtime._speedups"), name)
     except ImportError:
         return twin
     return found

@@ -9,18 +9,19 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
-_Result = TypeVar("_Result")
 _THREAD_NAME = "daemon-call"
 
 
 class DaemonThreads(Executor):
     """Runs each call in its own thread, so that no call delays another or the exit of the program."""
 
-    def submit(self, call: Callable[..., _Result], /, *arguments: Any, **options: Any) -> Future[_Result]:
+    def submit[Result](
+        self, call: Callable[..., Result], /, *arguments: Any, **options: Any
+    ) -> Future[Result]:
         """Start the call at once."""
-        future: Future[_Result] = Future()
+        future: Future[Result] = Future()
 
         def run() -> None:
             try:

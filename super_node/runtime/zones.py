@@ -12,6 +12,6 @@ def zone_named(name: str) -> ZoneInfo:
     try:
         if name not in _OF_THIS_MACHINE:
             return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError, TypeError):  # the name is used as a path and a module
+    except ZoneInfoNotFoundError, ValueError, OSError, TypeError:  # the name is used as a path and a module
         pass
     raise ValueError(f"unknown time zone {name!r}: give a name such as Europe/Berlin or UTC")

@@ -79,7 +79,7 @@ def has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:
     """Return whether the CA has issued the certificate."""
     try:
         certificate.verify_directly_issued_by(ca)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return False
     return True
 

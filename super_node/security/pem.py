@@ -51,7 +51,7 @@ def read_certificates(path: Path) -> list[x509.Certificate]:
     pem = _as_pem(path, _read(path), "certificate")
     try:
         return x509.load_pem_x509_certificates(pem)
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         raise _no_certificate(path) from None
 
 
@@ -71,7 +71,7 @@ def read_der(path: Path) -> list[bytes]:
         for der in certificates:
             parse_certificate(der)  # OpenSSL does not parse the dates
             context.load_verify_locations(cadata=der)
-    except (ValueError, ssl.SSLError):
+    except ValueError, ssl.SSLError:
         raise _no_certificate(path) from None
     return certificates
 
@@ -102,7 +102,7 @@ def read_key(path: Path) -> PrivateKeyTypes:
     pem = _as_pem(path, _read(path), "key")
     try:
         return serialization.load_pem_private_key(pem, password=None)
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise UnfitFileError(f"{path} contains no valid key: copy the file again") from None
 
 

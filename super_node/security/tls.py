@@ -399,7 +399,7 @@ def load(files: Files, holder: Holder | None = None) -> Contexts:
     certificate = parse_certificate(first_in_der(files.cert))
     if problem := out_of_date(certificate):
         raise OutOfDateError(f"{files.cert} {problem}: {holder.fix if holder else 'make a new certificate'}")
-    cert, key, ca = map(for_openssl, files, ("certificate", "key", "certificate"))
+    cert, key, ca = map(for_openssl, files, ("certificate", "key", "certificate"), strict=True)
 
     def context(server: bool, oldest: ssl.TLSVersion, verify: ssl.VerifyMode) -> ssl.SSLContext:
         made = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)

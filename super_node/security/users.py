@@ -23,7 +23,6 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from super_node.commands import Error
@@ -38,8 +37,6 @@ MAX_FILE_BYTES = 256 * 1024 * 1024  # enough for about a million users
 MAX_LINE = 1024 * 1024  # in characters
 _WORK_S = 0.0005  # the time between two pauses while the file is loaded
 _PAUSE_S = 0.0001
-
-_Item = TypeVar("_Item")
 
 
 class Users:
@@ -259,7 +256,7 @@ def _words_before_comment(line: str) -> list[str]:
     return words
 
 
-def _with_pauses(items: Iterable[_Item]) -> Iterator[_Item]:
+def _with_pauses[Item](items: Iterable[Item]) -> Iterator[Item]:
     """Yield the items, and sleep briefly at short intervals to release the GIL.
 
     Without the pauses, other threads would wait 5 ms for the GIL after each of their system calls."""

@@ -227,7 +227,7 @@ class NotifierSupervisor:
                 with suppress(ConnectionError):
                     self._serve(parent_socket)
                 child.wait(STOP_S)
-            except (TimeoutError, subprocess.TimeoutExpired):
+            except TimeoutError, subprocess.TimeoutExpired:
                 raise ChildProcessError("it hangs") from None
             finally:
                 child.kill()

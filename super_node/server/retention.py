@@ -54,7 +54,7 @@ def origin_of(file: Path) -> Origin | None:
     try:
         header = SnapshotFile(ReadOnlyDisk(), file).header
         return Origin(header.cluster, decode_configuration(header.configuration).cluster_id)
-    except (StorageError, ConfigurationFormatError, FileNotFoundError):
+    except StorageError, ConfigurationFormatError, FileNotFoundError:
         return None
 
 
@@ -62,7 +62,7 @@ def lineage_of(file: Path) -> Lineage:
     """Return the lineage in a backup. It is empty if the file is not a readable backup."""
     try:
         return lineage_in(SnapshotFile(ReadOnlyDisk(), file).chunks())
-    except (StorageError, SnapshotFormatError, FileNotFoundError):
+    except StorageError, SnapshotFormatError, FileNotFoundError:
         return Lineage()
 
 

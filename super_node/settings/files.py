@@ -91,7 +91,7 @@ def parse_yaml(text: str) -> Any:
         with suppress(yaml.MarkedYAMLError):
             return yaml.load(text, Loader=_Loader)  # a SafeLoader: builds plain values only
         return yaml.load(_as_yaml(text), Loader=_Loader)
-    except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError:
         # PyYAML lets them out for values that do not fit their tag: !!bool 7, !!int '', [[[[…
         raise yaml.YAMLError("a value cannot be parsed") from None
 

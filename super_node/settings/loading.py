@@ -137,7 +137,7 @@ def _add_environment(tree: dict[str, Any], environ: Mapping[str, str], reading: 
             continue
         try:
             value = parse_value(environ[variable], key)
-        except (UnicodeEncodeError, yaml.YAMLError):
+        except UnicodeEncodeError, yaml.YAMLError:
             reading.refuse(key, "must be valid YAML in UTF-8: close every quote and bracket")
             continue
         section: Any = tree

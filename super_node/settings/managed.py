@@ -76,7 +76,7 @@ def completed(settings: Settings, directory: Path) -> Settings:
 def _known_members(data_dir: Path) -> list[Member]:
     try:
         return msgspec.json.decode(read_limited(data_dir / MEMBERS_FILE, MAX_CONFIG_BYTES), type=list[Member])
-    except (OSError, ValueError):  # the node writes the file again at its start
+    except OSError, ValueError:  # the node writes the file again at its start
         return []
 
 

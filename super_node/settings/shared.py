@@ -67,7 +67,7 @@ def typed_value(key: str, text: str) -> Any:
     require_shared(key)
     try:
         given = parse_value(text, key)
-    except (UnicodeEncodeError, yaml.YAMLError):
+    except UnicodeEncodeError, yaml.YAMLError:
         given = text  # the error below then says what the key takes
     if isinstance(bare(all_keys()[key]), inspect.VarTupleType) and not isinstance(given, list):
         # Unlike YAML, this accepts a ? in a URL without quotes.

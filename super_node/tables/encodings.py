@@ -19,7 +19,7 @@ def parse_encoding(name: str) -> str:
     """Return the name of a text encoding. Raises ValueError."""
     try:
         b"\xe4".decode(name, "replace")
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise ValueError(f"{name!r} is not a known encoding: use a name such as windows-1250") from None
     return name
 

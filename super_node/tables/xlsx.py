@@ -384,7 +384,7 @@ class _Cells(_Text):
                 value = formatted(
                     text, self._book.formats.get(self._cell.get("s", "0"), ""), self._book.from_1904
                 )
-            except (ValueError, ArithmeticError):
+            except ValueError, ArithmeticError:
                 return _FAILED
             return COMPUTED_ZERO if self._formula and value == COMPUTED_ZERO else value
         if kind in ("b", "d"):

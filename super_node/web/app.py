@@ -187,7 +187,8 @@ class Application:
         """Answer a request on this thread. A fault in one page must not stop the node."""
         its = Visit(self._site, http, job or PageJob())
         try:
-            environ = environ_of(http, self._site.root, self._path_of(http)) | {ENVIRON_KEY: its}
+            environ = environ_of(http, self._site.root, self._path_of(http))
+            environ[ENVIRON_KEY] = its
             with environ["wsgi.input"], self._app.request_context(environ):
                 response = self._app.full_dispatch_request()
                 headers = [it for it in response.headers if it[0] not in ("Content-Type", "Content-Length")]

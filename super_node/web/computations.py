@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from super_node.commands import RefusedError
 from super_node.web.boards import MIN_FRESH_S, REST
@@ -26,7 +26,6 @@ MAX_STALE_S = 60.0  # an older result does not stand in for the next
 _UNFINISHED = "BUSY this node is still computing the page: try again"
 _TOO_MANY = "BUSY this node has computed too many other pages: try again in a few minutes"
 
-_Result = TypeVar("_Result")
 log = logging.getLogger(__name__)
 
 
@@ -37,7 +36,7 @@ class _Entry:
     previous: Any = None  # the result that this one is about to replace
 
 
-class Computations(Generic[_Result]):
+class Computations[Result]:
     """Keeps the results for the last `size` keys. Any thread may use it.
 
     A result is reused for REST times the CPU time that the node used meanwhile, which includes the worker's
@@ -58,21 +57,21 @@ class Computations(Generic[_Result]):
         self._lock = threading.Lock()
         self._rested_at_s = 0.0  # when all computations so far will have had their rest
 
-    def result(self, key: str, compute: Callable[[], _Result], patience_s: float = PATIENCE_S) -> _Result:
+    def result(self, key: str, compute: Callable[[], Result], patience_s: float = PATIENCE_S) -> Result:
         """Return a recent result, or that of compute(), which may raise RefusedError. Raises PageError."""
         result = self._wait(self._entry(key, compute), patience_s)
         if result is None:
             raise PageError(refusal(_UNFINISHED))
         return result
 
-    def recent(self, key: str, compute: Callable[[], _Result], patience_s: float) -> _Result | None:
+    def recent(self, key: str, compute: Callable[[], Result], patience_s: float) -> Result | None:
         """As `result`, but return the previous result or None if the computation takes longer."""
         entry = self._entry(key, compute)
-        previous: _Result | None = entry.previous
+        previous: Result | None = entry.previous
         result = self._wait(entry, patience_s)
         return previous if result is None else result
 
-    def _entry(self, key: str, compute: Callable[[], _Result]) -> _Entry:
+    def _entry(self, key: str, compute: Callable[[], Result]) -> _Entry:
         with self._lock:
             entry = self._entries.get(key)
             if entry is None or entry.fresh_until_s <= self._clock():
@@ -83,17 +82,17 @@ class Computations(Generic[_Result]):
             self._entries[key] = entry
         return entry
 
-    def _wait(self, entry: _Entry, patience_s: float) -> _Result | None:
+    def _wait(self, entry: _Entry, patience_s: float) -> Result | None:
         try:
             with aside():
-                result: _Result | Page = entry.future.result(patience_s)
+                result: Result | Page = entry.future.result(patience_s)
         except TimeoutError:
             return None
         if isinstance(result, Page):
             raise PageError(result)
         return result
 
-    def _start(self, key: str, compute: Callable[[], _Result]) -> _Entry | None:
+    def _start(self, key: str, compute: Callable[[], Result]) -> _Entry | None:
         """Return None if the node cannot afford another computation now."""
         if self._rested_at_s - self._clock() > REST * BURST_CPU_S:
             return None
@@ -108,8 +107,8 @@ class Computations(Generic[_Result]):
         threading.Thread(target=self._run, args=(entry, compute), name="http-compute", daemon=True).start()
         return entry
 
-    def _run(self, entry: _Entry, compute: Callable[[], _Result]) -> None:
-        result: _Result | Page
+    def _run(self, entry: _Entry, compute: Callable[[], Result]) -> None:
+        result: Result | Page
         with self._alone:
             began_s = self._cpu_clock()
             try:

@@ -304,7 +304,7 @@ class EarningsReader:
                 if ended.inputs == inputs:
                     return ended
             payments = Settlement(self._cluster, period).compute(plan).payments
-        except (ConfigError, PlanError, ClusterError):  # the period's dry run shows why
+        except ConfigError, PlanError, ClusterError:  # the period's dry run shows why
             return None
         return _Ended(period.name, plan, {payment.owner: payment.earned for payment in payments}, inputs)
 

@@ -9,7 +9,7 @@ import re
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import wtforms
 from flask import flash, redirect, render_template, request, send_file
@@ -44,7 +44,6 @@ SUGGESTED = 500  # names in the list of a text field
 _PIECE = 1 << 18  # bytes of a CarriedFile; base64 holds the GIL for a whole call
 _LONGEST_MESSAGE = 600  # characters; it travels in a cookie
 _UNSETTLED = "The cluster did not confirm this. Send the form again in a moment: it applies only once."
-_Row = TypeVar("_Row")
 
 
 class Previewed(Form):
@@ -185,10 +184,10 @@ def uploaded(field: wtforms.Field) -> tuple[str, bytes]:
     return field.data.filename[-200:], content
 
 
-class Paged(Generic[_Row]):
+class Paged[Row]:
     """The rows that a parameter of the query asks for. The macro `pager` links to the others."""
 
-    def __init__(self, rows: Sequence[_Row], size: int = ROWS_A_PAGE, parameter: str = "page") -> None:
+    def __init__(self, rows: Sequence[Row], size: int = ROWS_A_PAGE, parameter: str = "page") -> None:
         self.parameter = parameter
         self.total, self.pages = len(rows), max(1, -(-len(rows) // size))
         self.page = min(max(request.args.get(parameter, 1, int), 1), self.pages)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from itertools import islice
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from super_node.commands import RefusedError
 from super_node.database.documents import to_date
@@ -48,7 +48,6 @@ STORED_PATIENCE_S = 0.2  # then a service's page opens without MongoDB's part
 _KEPT = 32  # results for services' pages
 CSV = "text/csv; charset=utf-8"
 _READERS = 4
-_Result = TypeVar("_Result")
 _NOT_HERE = ("follower", "banned_s")
 
 
@@ -94,7 +93,7 @@ class HistoryReader:
             return StoredHistory("this node cannot read MongoDB now")
         return found or StoredHistory("MongoDB has not responded yet", is_pending=True)
 
-    def read(self, read: Callable[[Records], _Result]) -> _Result:
+    def read[Result](self, read: Callable[[Records], Result]) -> Result:
         """Return read(records). Raises RefusedError."""
         if self._records is None:
             raise RefusedError("NODATABASE this node has no database")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TypeVar
 
 import msgspec
 import wtforms
@@ -41,8 +40,6 @@ STALE = "Nothing was done, because something has changed since you opened this p
 _CHANGES_A_PAGE = 25
 _LISTED_BATCHES = 10
 _HASHED_AT_ONCE = 1000  # rows; the encoder holds the interpreter
-
-_Row = TypeVar("_Row")
 
 
 class PayerFields(wtforms.Form):
@@ -144,7 +141,7 @@ def money_refusals(form: Form, fields: dict[str, Field] | None = None) -> Iterat
             refuse(form, fields[key], f"{fields[key].label.text}: {error.problem}.")
 
 
-def searched(rows: Sequence[_Row], owner_of: Callable[[_Row], str]) -> Paged[_Row]:
+def searched[T](rows: Sequence[T], owner_of: Callable[[T], str]) -> Paged[T]:
     """Return a page of the rows whose owner's name or id has the parameter `q`."""
     if wanted := searchable(request.args.get("q", "").strip()):
         rows = [

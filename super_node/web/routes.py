@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from super_node.clients import acl_commands, cluster_commands  # noqa: F401  # they describe commands
 from super_node.commands import COMMANDS, Error, Reach
 from super_node.machine import machine  # noqa: F401  # likewise
 from super_node.security.permissions import NO_AUTH, User
 
-_View = TypeVar("_View", bound=Callable[..., Any])
 NOT_OWN = Error("NOPERM this login has access only to its owner's pages")
 
 
@@ -76,22 +75,28 @@ class Routes:
         self.routes: list[Route] = []
         self._name, self._dashboard = name, dashboard
 
-    def get(self, rule: str, needs: Needs, **options: Any) -> Callable[[_View], _View]:
+    def get[View: Callable[..., Any]](
+        self, rule: str, needs: Needs, **options: Any
+    ) -> Callable[[View], View]:
         """Declare a page. options: see Route."""
         return self._declare(rule, ("GET",), needs, options)
 
-    def post(self, rule: str, needs: Needs, **options: Any) -> Callable[[_View], _View]:
+    def post[View: Callable[..., Any]](
+        self, rule: str, needs: Needs, **options: Any
+    ) -> Callable[[View], View]:
         """Declare an action."""
         return self._declare(rule, ("POST",), needs, options)
 
-    def form(self, rule: str, needs: Needs, **options: Any) -> Callable[[_View], _View]:
+    def form[View: Callable[..., Any]](
+        self, rule: str, needs: Needs, **options: Any
+    ) -> Callable[[View], View]:
         """Declare a page that receives its own form."""
         return self._declare(rule, ("GET", "POST"), needs, options)
 
-    def _declare(
+    def _declare[View: Callable[..., Any]](
         self, rule: str, methods: tuple[str, ...], needs: Needs, options: dict[str, Any]
-    ) -> Callable[[_View], _View]:
-        def add(view: _View) -> _View:
+    ) -> Callable[[View], View]:
+        def add(view: View) -> View:
             endpoint, dashboard = f"{self._name}.{view.__name__}", self._dashboard and "POST" not in methods
             self.routes.append(Route(endpoint, rule, methods, view, needs, dashboard, **options))
             return view

@@ -172,7 +172,7 @@ def a_case(random: Random) -> Case:
         currency="X",
         decimals=decimals,
         basis="time" if random.random() < 0.6 else "points",
-        steps=tuple(map(Step, starts, factors)),
+        steps=tuple(map(Step, starts, factors, strict=False)),
         pool=None if kind == "rate" else pool,
         rate=None if kind == "pool" else rate,
         minimum=to_money(amount(), decimals),

@@ -65,7 +65,6 @@ class Kept:
         )
         self.data = self.cluster.data(1)
         with tarfile.open(archive_of(release)) as archive:
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not before Python 3.11.4
             archive.extractall(self.data.parent)
         noted = json.loads((self.data.parent / "answers.json").read_text())
         self.at_ms: int = noted["at_ms"]

@@ -1,11 +1,9 @@
 """How many inputs a test tries: all in `make proof`, a quarter in CI, and fewer in `make test`."""
 
 from collections.abc import Callable, Collection, Iterable
-from typing import TypeVar
 
 from hypothesis import settings
 
-Case = TypeVar("Case")
 ALL, QUICK, FEW = 100, 25, 5  # `max_examples` of the profiles in tests/conftest.py
 
 
@@ -19,12 +17,12 @@ def all_in_ci(number: int) -> int:
     return min(number, examples(number * ALL // QUICK))
 
 
-def sample(cases: Iterable[Case]) -> list[Case]:
+def sample[Case](cases: Iterable[Case]) -> list[Case]:
     """Return the cases, or every fifth in `make test`. Use it only for a slow test."""
     return list(cases)[:: QUICK // FEW if settings().max_examples < QUICK else 1]
 
 
-def for_each(
+def for_each[Case](
     cases: Collection[Case], name: Callable[[Case], object] = repr
 ) -> Callable[[Callable[[Case], None]], Callable[[], None]]:
     """Like `parametrize`, but in one test, for cases that take less time than pytest needs to report one.

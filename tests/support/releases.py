@@ -18,7 +18,6 @@ def unpack(commit: str, place: Path) -> Path:
     """Write the commit's files into a directory. Raises OSError or CalledProcessError without its history."""
     done = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True)
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not before Python 3.11.4
         archive.extractall(place)
     return place
 
@@ -28,5 +27,5 @@ def checkout(release: str, place: Path) -> Path:
     commit = COMMITS[release]
     try:
         return unpack(commit, place)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         pytest.skip(f"release {release} (commit {commit}) is not here: this needs the whole history of git")

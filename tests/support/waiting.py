@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 import redis
 
-T = TypeVar("T")
 
-
-def eventually(check: Callable[[], T], what: str = "the condition", timeout_s: float = 60.0) -> T:
+def eventually[T](check: Callable[[], T], what: str = "the condition", timeout_s: float = 60.0) -> T:
     """Ask again and again until check() is true; returns what it gave.
 
     OSError, RedisError and AssertionError in it mean: not yet. After timeout_s: AssertionError."""

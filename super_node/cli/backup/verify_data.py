@@ -42,4 +42,4 @@ def to_table(report: DirectoryReport) -> Text:
     styles = ["bold", *("bold red" if each.problem else "" for each in report.files)]
     style = "bold green" if report.sound else "bold red"
     notes = [Text(printable(each), style) for each in (*report.notes, verdict)]
-    return Text("\n").join([Text(printable(title)), *map(Text, table, styles), *notes])
+    return Text("\n").join([Text(printable(title)), *map(Text, table, styles, strict=False), *notes])

@@ -5,7 +5,6 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from super_node.database.client import check_uri
 from super_node.settings import (
@@ -33,12 +32,11 @@ SECURITY = SecuritySettings(
     login=LoginSettings(user=ADMIN),
 )
 DECLINED = ("no", "none", "none yet")
-_Answer = TypeVar("_Answer")
 _LABEL = r"[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?"
 _MONGODBS_OWN = ("admin", "local", "config")
 
 
-def asked(question: str, meaning: Callable[[str], _Answer]) -> _Answer | None:
+def asked[Answer](question: str, meaning: Callable[[str], Answer]) -> Answer | None:
     """Asks until the answer can be used; None for an empty one. Raises EOFError."""
     while typed := input(f"{question}: ").strip():
         try:

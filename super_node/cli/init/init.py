@@ -11,7 +11,6 @@ import os
 import shlex
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -56,7 +55,6 @@ _URI_VARIABLE = "SUPER_NODE_DATABASE__URI"
 _DEFAULTS = Settings()
 # For lines that are typed in another folder.
 _ANYWHERE = PROGRAM if INSTALLED and "/" not in PROGRAM else shlex.join(START)
-_Answer = TypeVar("_Answer")
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -195,7 +193,7 @@ def _answers(options: argparse.Namespace) -> tuple[Settings, bool]:
     return new_settings(nodes, name or _DEFAULTS.cluster.name, uri or _DEFAULTS.database.uri), machines
 
 
-def _given(option: str, typed: str, meaning: Callable[[str], _Answer]) -> _Answer:
+def _given[Answer](option: str, typed: str, meaning: Callable[[str], Answer]) -> Answer:
     try:
         return meaning(typed)
     except ValueError as error:

@@ -6,7 +6,6 @@ from __future__ import annotations
 import argparse
 import errno
 import os
-import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -63,8 +62,6 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     adjust = add("adjust", _adjust, "credit a bonus or a deduction, which the next payout includes")
     adjust.add_argument("owner", metavar="OWNER", help=_OWNER)
     adjust.add_argument("amount", metavar="AMOUNT", help="such as 25, or -12.50 for a deduction")
-    # Before Python 3.14, argparse takes -12,50 for an option.
-    adjust._negative_number_matcher = re.compile(r"-[0-9]")
     move = add("move", _move, "move what one owner is owed to another")
     move.add_argument(
         "source", metavar="FROM", help=f"{_OWNER}, or service:ID for a service without an owner"

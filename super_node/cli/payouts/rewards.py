@@ -41,7 +41,7 @@ def since(text: str) -> datetime:
         if is_age and (seconds := parse_whole(text, "s")):
             return midnight(datetime.now(UTC) - timedelta(seconds=seconds))
         begin = datetime.strptime(text.strip(), "%Y-%m-%d").replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         begin = datetime.max.replace(tzinfo=UTC)
     if begin > datetime.now(UTC):
         raise argparse.ArgumentTypeError(

@@ -8,7 +8,6 @@ import os
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
 from urllib.parse import quote, urlencode
 
 from super_node.cli.init.answers import DECLINED, asked, database_uri
@@ -21,8 +20,6 @@ from super_node.ledger.enrollment.account_syntax import parse_email
 from super_node.settings import ConfigError, Member, settings_from
 from super_node.settings.keys import PUBLIC
 from super_node.settings.shared import valid_value
-
-_Answer = TypeVar("_Answer")
 
 
 @dataclass
@@ -38,7 +35,7 @@ class Answers:
     site: str | None = None
 
 
-def option(options: argparse.Namespace, name: str, meaning: Callable[[str], _Answer]) -> _Answer | None:
+def option[Answer](options: argparse.Namespace, name: str, meaning: Callable[[str], Answer]) -> Answer | None:
     """Return what an option means, or None if it is not given. Raises ConfigError."""
     typed = getattr(options, name)
     try:

@@ -211,7 +211,7 @@ def _check_permission(name: str, config: Any) -> None:
             f"{CADDYFILE} refuses that name with HTTP status {error.code}. Make the endpoint allow it, "
             f"{_OWN_PROXY}"
         ) from None
-    except (OSError, HTTPException, ValueError):
+    except OSError, HTTPException, ValueError:
         return
 
 

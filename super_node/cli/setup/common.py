@@ -106,7 +106,7 @@ def install_and_run(command: str, installation: Installation, prepare: Callable[
                 return 0
     except _FAILURES as error:
         return failed(command, error)
-    except (KeyboardInterrupt, EOFError):
+    except KeyboardInterrupt, EOFError:
         failed(command, "interrupted: run the same command again to continue")
         return 128 + signal.SIGINT
 

@@ -32,7 +32,7 @@ def site_url(typed: str) -> str:
         host = in_url(ascii_host(parts.hostname or "").removesuffix("."))
         port = "" if parts.port in (None, 443) else f":{parts.port}"
         url: str = msgspec.convert(f"https://{host}{port}{parts.path.rstrip('/')}", WebUrl)
-    except (ValueError, msgspec.ValidationError):
+    except ValueError, msgspec.ValidationError:
         raise wrong from None
     if parts.scheme != "https" or "@" in parts.netloc or parts.query or parts.fragment or parts.port == 0:
         raise wrong

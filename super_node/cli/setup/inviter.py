@@ -8,7 +8,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import closing
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -25,7 +25,6 @@ from super_node.security.unverified import unverified_context
 CLOCK_TOLERANCE_S = 2  # beyond this, `status` would report the clock
 _REPLY_S = 40.0
 _MAX_REPLY_BYTES = 64 << 20
-_Reply = TypeVar("_Reply")
 
 
 class MemberError(SetupError):
@@ -72,7 +71,7 @@ class Inviters:
         self._current: Inviter | None = None
         self._failures: list[str] = []
 
-    def run(self, step: Callable[[Inviter], _Reply]) -> _Reply:
+    def run[Reply](self, step: Callable[[Inviter], Reply]) -> Reply:
         """Return the result of an idempotent step with the first member that can serve it."""
         while self._addresses:
             try:
@@ -120,7 +119,9 @@ def _check_greeting(greeting: Greeting, sent_s: float, received_s: float) -> Non
         )
 
 
-def _request(inviter: Inviter, path: str, application: JoinApplication | None, kind: type[_Reply]) -> _Reply:
+def _request[Reply](
+    inviter: Inviter, path: str, application: JoinApplication | None, kind: type[Reply]
+) -> Reply:
     where = shown_address(inviter.address)
     connection = http.client.HTTPSConnection(*inviter.address, timeout=DIAL_S, context=inviter.tls)
     try:
@@ -138,9 +139,9 @@ def _request(inviter: Inviter, path: str, application: JoinApplication | None, k
         refusal = msgspec.json.decode(body, type=_Refusal)
     except ssl.SSLCertVerificationError as error:
         raise MemberError(f"{where} is not a node of the token's cluster: {error.verify_message}") from None
-    except (ConnectionResetError, ssl.SSLEOFError, http.client.IncompleteRead):
+    except ConnectionResetError, ssl.SSLEOFError, http.client.IncompleteRead:
         raise MemberError(f"{where} has closed the connection: repeat this command") from None
-    except (ssl.SSLError, http.client.HTTPException, ValueError, RecursionError):
+    except ssl.SSLError, http.client.HTTPException, ValueError, RecursionError:
         raise MemberError(f"{where} does not reply as a node of the token's cluster") from None
     except OSError as error:
         raise MemberError(

@@ -35,7 +35,7 @@ def set_budget(ledger: Ledger, _context: Context, rules_json: bytes) -> Reply:
     """Announced windows stay, even if they exceed a lower budget."""
     try:
         ledger.terms.away_rules = msgspec.json.decode(rules_json, type=AwayRules)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise RefusedError("ERR invalid rules of maintenance") from None
     return OK
 

@@ -121,7 +121,7 @@ def _condition_mistake(condition: Values) -> str | None:
 def _is_json(value: str) -> bool:
     try:
         msgspec.json.decode(value)
-    except (msgspec.DecodeError, ValueError):
+    except msgspec.DecodeError, ValueError:
         return False
     return True
 

@@ -18,7 +18,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from operator import itemgetter
-from typing import Annotated, Any, NamedTuple, TypeVar
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 from msgspec import UNSET
@@ -122,7 +122,6 @@ Comparison = tuple[str, str, str]  # JSONPath, operator, value
 Secrets = tuple[tuple[tuple[str, str], ...], str | None, str | None]  # the values of _SECRET_FIELDS
 _SECRET_FIELDS = ("headers", "credentials", "secret_url")
 _NO_SECRETS: Secrets = (), None, None
-_Reply = TypeVar("_Reply", bound=EndpointReply)
 
 
 class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -255,7 +254,7 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
             and (stored.insecure or (not self.insecure and self.pin in (None, stored.pin)))
         )
 
-    def _as_reply(self, kind: type[_Reply], rules: int) -> _Reply:
+    def _as_reply[Reply: EndpointReply](self, kind: type[Reply], rules: int) -> Reply:
         reply = kind(
             url=self.url,
             status=self.status,

@@ -256,7 +256,7 @@ class Findings(msgspec.Struct, frozen=True, array_like=True, dict=True):
             return _member_outcome(codes) if is_member else _service_outcome(codes, is_connected)
 
         codes_by_node = [packed[:: FINDING.size] for packed in self.by_node.values()]
-        return dict(zip(self.names, map(decide, self.is_member, *codes_by_node), strict=True))
+        return dict(zip(self.names, map(decide, self.is_member, *codes_by_node, strict=False), strict=True))
 
 
 def _service_outcome(codes: Sequence[int], is_connected: Sequence[bool]) -> int:

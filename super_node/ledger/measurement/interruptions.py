@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Collection, Iterable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.measurement.uptime import DOWN, Timesheet
@@ -22,9 +22,6 @@ class _Span(Protocol):
 
     @property
     def until(self) -> int | None: ...
-
-
-_Part = TypeVar("_Part", bound=_Span)
 
 
 def interruptions_of(follower: Follower) -> list[tuple[int, int]]:
@@ -41,9 +38,11 @@ def note_interruption(follower: Follower, timesheet: Timesheet) -> None:
         follower.interruptions = b"".join(_SPAN.pack(*each) for each in kept)
 
 
-def joined(parts: Iterable[_Part], interruptions: Collection[tuple[int, int]]) -> list[list[_Part]]:
+def joined[Part: _Span](
+    parts: Iterable[Part], interruptions: Collection[tuple[int, int]]
+) -> list[list[Part]]:
     """Return the parts of each outage. Both the argument and the result have the oldest first."""
-    outages: list[list[_Part]] = []
+    outages: list[list[Part]] = []
     for part in parts:
         if outages and (outages[-1][-1].until, part.begins_at) in interruptions:
             outages[-1].append(part)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from msgspec.structs import replace
 
@@ -36,7 +36,6 @@ from super_node.ledger.state import Context, Ledger
 ROWS_A_PAGE = 1000
 _MAX_EXAMINED = 50_000  # rows for one page
 OWN_ENTRIES_A_PAGE = 100
-_Row = TypeVar("_Row", Balance, BookedPayment)
 
 
 def _require_readable(ledger: Ledger, _context: Context) -> None:
@@ -210,9 +209,9 @@ def _listed_payment(ledger: Ledger, payment: BookedPayment, *, with_history: boo
     return replace(listed, takes_bookings=True, history=payment.events(), may_be_repaid=may_be_repaid)
 
 
-def _page(
-    rows: list[_Row], raw_cursor: bytes, fits: Callable[[_Row], bool] | None
-) -> tuple[int | None, list[_Row]]:
+def _page[Row: (Balance, BookedPayment)](
+    rows: list[Row], raw_cursor: bytes, fits: Callable[[Row], bool] | None
+) -> tuple[int | None, list[Row]]:
     """Return the next cursor, and the rows that fit. A page may be empty although more rows follow."""
     cursor: int = min(arguments.integer(raw_cursor, "cursor", low=0), len(rows))
     page = []

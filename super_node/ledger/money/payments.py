@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 from functools import cache
 from operator import attrgetter
-from typing import Annotated, Any, Self, TypeVar
+from typing import Annotated, Any, Self
 
 import msgspec
 from msgspec import Meta
@@ -27,7 +27,6 @@ Signed = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
 Moment = Annotated[int, Meta(ge=0, le=LAST_MS)] | None
 Text = Annotated[str, Meta(max_length=256)]
 
-_Row = TypeVar("_Row", bound=msgspec.Struct)
 
 ROWS_A_PAGE = 500
 MAX_NOTE = 400  # characters of Share.corrections
@@ -209,7 +208,7 @@ def _layout(kind: type[msgspec.Struct]) -> tuple[list[str], tuple[Any, ...]]:
     return names, tuple(field.default for field in optional)
 
 
-def _packed(kind: type[_Row], rows: Sequence[_Row]) -> list[tuple[Any, ...]]:
+def _packed[Row: msgspec.Struct](kind: type[Row], rows: Sequence[Row]) -> list[tuple[Any, ...]]:
     """Return each row's values. The optional fields are left out if all of them have their defaults."""
     names, defaults = _layout(kind)
     required = len(names) - len(defaults)
@@ -253,7 +252,7 @@ def _payment_rows(rows: list[list[Any]]) -> tuple[Payment, ...]:
     return _rows(Payment, rows)
 
 
-def _rows(kind: type[_Row], rows: list[list[Any]]) -> tuple[_Row, ...]:
+def _rows[Row: msgspec.Struct](kind: type[Row], rows: list[list[Any]]) -> tuple[Row, ...]:
     names = _layout(kind)[0]
     return tuple(kind(**dict(zip(names, row, strict=False))) for row in rows)
 

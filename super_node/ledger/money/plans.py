@@ -99,7 +99,7 @@ def read_plan(text: str) -> Plan | None:
     """Return the plan in a JSON text; None if it is no plan."""
     try:
         return msgspec.json.decode(text, type=Plan)
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         return None
 
 

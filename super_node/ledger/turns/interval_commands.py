@@ -87,7 +87,7 @@ def _set_policy(ledger: Ledger, context: Context, policy: Policy) -> None:
 def _findings(data: bytes) -> Findings:
     try:
         return Findings.decode(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise RefusedError("ERR invalid findings") from None
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 from itertools import pairwise
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 from super_node.commands import COMMANDS, MOST, READ, Arguments, Reach, RefusedError, wrong_use
 from super_node.ledger.arguments import FollowerId, integer, integer_named
@@ -32,7 +32,6 @@ from super_node.ledger.views.interval_replies import IntervalInfo
 
 _follower = partial(handler, kind=READ, group="followers")
 _reward = partial(handler, kind=READ, group="rewards")
-_Status = TypeVar("_Status", bound=FollowerStatus)
 
 _STATES: Final = {state.encode(): state for state in FollowerState}
 _LIST_COUNT = 100
@@ -75,9 +74,9 @@ def _outcomes(follower: Follower, count: int, tenure: Tenure) -> list[PastOutcom
     return [outcome for outcome in follower.latest_outcomes(count) if tenure.contains(outcome.closed_at)]
 
 
-def follower_status(
-    reply_type: type[_Status], ledger: Ledger, context: Context, follower: Follower, tenure: Tenure
-) -> _Status:
+def follower_status[Status: FollowerStatus](
+    reply_type: type[Status], ledger: Ledger, context: Context, follower: Follower, tenure: Tenure
+) -> Status:
     """Return a reply with the values that are the same in FOLLOWER INFO and in ~FOLLOWER."""
     policy = ledger.policy_in_force()
     is_active = follower.state == ACTIVE

@@ -152,7 +152,7 @@ def _xlsx(head: list[str], rows: list[list[str | int]]) -> bytes:
 
 def _yaml(head: list[str], rows: list[list[str | int]]) -> bytes:
     """Each follower is dumped by itself, because libyaml holds the GIL for a whole document."""
-    items = ([dict(map(_yaml_item, head, row))] for row in rows)
+    items = ([dict(map(_yaml_item, head, row, strict=False))] for row in rows)
     texts = (yaml.dump(it, Dumper=_DUMPER, allow_unicode=True, sort_keys=False, width=10_000) for it in items)
     return f"followers:\n{''.join(texts)}".encode() if rows else b"followers: []\n"
 

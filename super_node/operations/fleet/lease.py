@@ -5,7 +5,6 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from super_node.ledger.enrollment.roster import RENEWED_MS
 from super_node.ledger_client import LedgerClient
@@ -16,8 +15,6 @@ LEASE_MS = RENEWED_MS  # how long a run waits for a run that was killed
 _POLL_S = 0.2
 _BATCH = 500
 _ATTEMPTS = 5
-
-_Result = TypeVar("_Result")
 
 
 class RejectedError(ClusterError):
@@ -51,7 +48,7 @@ class FleetLease:
         if self._asked_at is not None:  # the lease expires sooner than retries would end
             self._cluster.try_once(*lease_command(self._run, 0))
 
-    def hold(self, work: Callable[[], _Result], waiting: Callable[[], None]) -> _Result:
+    def hold[Result](self, work: Callable[[], Result], waiting: Callable[[], None]) -> Result:
         """Take the lease, and return the result of `work`, during which no other run has changed the fleet.
 
         `work` must call `renew` often, and is repeated if the lease may have lapsed. `waiting` is called when

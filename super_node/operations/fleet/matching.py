@@ -10,15 +10,13 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from decimal import Decimal
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.roster import folded
 from super_node.operations.fleet.sheet import SheetProblem
 
 _NUMBER = re.compile(r"[0-9]+([.,][0-9]+)?(e[+-]?[0-9]{1,3})?", re.IGNORECASE)
-_Item = TypeVar("_Item")
-_Key = TypeVar("_Key", bound=Hashable)
 
 
 class MatchedKind(NamedTuple):
@@ -243,7 +241,7 @@ def likeness(one: Spelling, other: Spelling) -> str:
     return f"differs only in case, spacing or Unicode form from {other.text!r}"
 
 
-def grouped(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key, list[_Item]]:
+def grouped[Item, Key: Hashable](items: Iterable[Item], key: Callable[[Item], Key]) -> dict[Key, list[Item]]:
     """Return the items by their keys, in their order."""
     groups = defaultdict(list)
     for item in items:

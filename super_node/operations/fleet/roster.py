@@ -6,7 +6,6 @@ import difflib
 import unicodedata
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import TypeVar
 
 import msgspec
 
@@ -122,10 +121,9 @@ def did_you_mean(typed: str, known: Iterable[str]) -> str:
     return f"; did you mean {by_key[close[0]]!r}?" if close else ""
 
 
-_Named = TypeVar("_Named", ListedFollower, ListedOwner)
-
-
-def _find(kind: str, name: str, by_id: dict[str, _Named], prefer: Callable[[_Named], bool]) -> _Named:
+def _find[Named: (ListedFollower, ListedOwner)](
+    kind: str, name: str, by_id: dict[str, Named], prefer: Callable[[Named], bool]
+) -> Named:
     """Return the follower or owner with this id or name. prefer: decides between equal names."""
     if name in by_id and (prefer(by_id[name]) or all(other.name != name for other in by_id.values())):
         return by_id[name]

@@ -159,7 +159,7 @@ def _lines(cell: str) -> list[str]:
 def _is_json(cell: str) -> bool:
     try:
         json.loads(cell)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 

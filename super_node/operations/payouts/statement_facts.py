@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import msgspec
 
@@ -29,7 +29,6 @@ from super_node.runtime.asking import Asker
 from super_node.runtime.threads import free_in_steps
 
 _Outages = dict[str, dict[str, list[Downtime]]]  # by owner and follower
-_Row = TypeVar("_Row", Line, Share, BackPay)
 
 
 class Archive(Protocol):
@@ -153,9 +152,9 @@ class Facts:
         )
 
 
-def by_owner(rows: Iterable[_Row]) -> dict[str, list[_Row]]:
+def by_owner[Row: (Line, Share, BackPay)](rows: Iterable[Row]) -> dict[str, list[Row]]:
     """Return each owner's rows, in their order."""
-    grouped: dict[str, list[_Row]] = {}
+    grouped: dict[str, list[Row]] = {}
     for row in rows:
         grouped.setdefault(row.owner, []).append(row)
     return grouped

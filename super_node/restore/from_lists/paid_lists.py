@@ -438,7 +438,7 @@ def _account(row: Row) -> str:
     try:
         account = parse_account(row.cells.get("account", "").removeprefix("'").encode("utf-8", "replace"))
         accounts.verify(account)
-    except (RefusedError, ValueError):
+    except RefusedError, ValueError:
         logger.warning("line %d: the account is invalid, so the owner keeps the one in the backup", row.line)
         return ""
     return account

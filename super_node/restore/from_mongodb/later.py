@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from operator import attrgetter
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import FollowerRow, PastOutcome
@@ -67,9 +67,6 @@ class _Logged(Protocol):
     def applied_index(self) -> int: ...
 
 
-_Row = TypeVar("_Row", bound=_Logged)
-
-
-def in_log_order(rows: Iterable[_Row]) -> list[_Row]:
+def in_log_order[Row: _Logged](rows: Iterable[Row]) -> list[Row]:
     """Return rows in the order of the log entries that wrote them."""
     return sorted(rows, key=attrgetter("applied_index"))

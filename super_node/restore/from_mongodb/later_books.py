@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TypeVar
 
 import msgspec
 
@@ -15,8 +14,6 @@ from super_node.ledger.money.plans import PlanChange, read_plan
 from super_node.ledger.state import Context, InvariantError, Ledger
 from super_node.restore.from_mongodb.later import LaterRows
 from super_node.runtime.rules import Rules
-
-_Row = TypeVar("_Row", PlanChange, Transaction)
 
 
 def take_books(
@@ -46,7 +43,9 @@ def take_books(
         booking.pass_to_owners(ledger, context, currency, [*unowned])
 
 
-def _continuation(in_backup: Sequence[_Row], later: Iterable[_Row]) -> list[_Row]:
+def _continuation[Row: (PlanChange, Transaction)](
+    in_backup: Sequence[Row], later: Iterable[Row]
+) -> list[Row]:
     """Return the rows that follow without a gap. A write that was cut short leaves rows behind a gap, and
     they stay in MongoDB until the restored cluster replaces them."""
     by_serial = {row.serial: row for row in later}

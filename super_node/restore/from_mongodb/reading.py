@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from enum import EnumType
 from itertools import chain
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 from pymongo.database import Database
@@ -61,8 +61,6 @@ _READ_WHOLE = (
     *("rewards", "adjustments", "payouts", "bans", "outages", "claims", "terms", "paid_claims", "owners"),
     *("windows", "corrections", "periods", "shares", "payments", "plans", "journal"),
 )
-
-_Row = TypeVar("_Row", bound=msgspec.Struct)
 
 
 class NothingLaterError(Exception):
@@ -431,7 +429,7 @@ def _check(document: Document) -> Check:
     )
 
 
-def _row(kind: type[_Row], document: Document, **more: Any) -> _Row:
+def _row[Row: msgspec.Struct](kind: type[Row], document: Document, **more: Any) -> Row:
     """The inverse of database/documents.py. more: what a document does not have, or has elsewhere.
 
     A document of an older release lacks the fields that newer rules introduced."""

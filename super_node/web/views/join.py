@@ -71,7 +71,7 @@ def try_database() -> Page:
     try:
         with aside(), new_client(database.uri) as client:
             client[database.name]["projection"].find_one()
-    except (driver.errors.PyMongoError, DatabaseConfigError):
+    except driver.errors.PyMongoError, DatabaseConfigError:
         return json_page(False)
     return json_page(True)
 
@@ -109,7 +109,7 @@ def _application() -> tuple[JoinApplication, NodeInvitation]:
     _require_direct()
     try:
         application = msgspec.json.decode(visit.http.body or b"", type=JoinApplication)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise RefusedError("ERR the request is not from `join` of this release") from None
     return application, sessions.client.node.invitation(*_hashes(application))
 

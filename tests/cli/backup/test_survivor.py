@@ -114,7 +114,6 @@ def test_a_tail_that_another_leader_replaced_is_left_out(
 )
 def test_the_directory_of_every_release_is_restored(tmp_path: Path, name: str) -> None:
     with tarfile.open(HERE / name) as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not before Python 3.11.4
         archive.extractall(tmp_path / "old")
     restored = run(min(tmp_path.rglob("identity.json")).parent, settings_of(tmp_path, ids=(1,)))
     assert restored.followers and restored.index > restored.log.snapshot_index

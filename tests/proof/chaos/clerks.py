@@ -151,7 +151,7 @@ class Cashier(Clerk):
         """Pay the oldest closed period that is not paid yet."""
         try:
             (reply,) = self.client.ask(["PERIOD", "LIST"])
-        except (NotSentError, LostError):
+        except NotSentError, LostError:
             return
         if code_of(reply):
             self.client.hang_up()

@@ -159,7 +159,7 @@ class Client:
         while not stop():
             try:
                 (reply,) = self.ask(once)
-            except (NotSentError, LostError):
+            except NotSentError, LostError:
                 reply = None
             if reply is not None and code_of(reply) not in (*REFUSED, "INDETERMINATE"):
                 return reply, True

@@ -149,7 +149,7 @@ class Follower(threading.Thread):
         """The answer, or None where it is not known or refused for now."""
         try:
             (reply,) = self.client.ask(words)
-        except (NotSentError, LostError):
+        except NotSentError, LostError:
             return None
         if code_of(reply) in (*REFUSED, "INDETERMINATE") or _waits_for_mongodb(reply):
             self.client.hang_up()

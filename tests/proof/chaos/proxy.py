@@ -88,7 +88,7 @@ class Proxy:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._pump((a, b), reader, onward))
                 tasks.create_task(self._pump((b, a), there, writer))
-        except* (OSError, EOFError):
+        except* OSError, EOFError:
             pass
         finally:
             for each in (writer, onward):

@@ -88,13 +88,13 @@ def mutate_packed(data: bytes, rng: random.Random, longest: int) -> bytes:
     """A change of one of the values in a msgpack; of the bytes if they are none."""
     try:
         value = msgspec.msgpack.decode(data)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return mutate_bytes(data, rng, longest)
     for _ in range(rng.randint(1, 3)):
         value = _mutated(value, rng, longest)
     try:
         return msgspec.msgpack.encode(value)[:longest]
-    except (OverflowError, TypeError, RecursionError):
+    except OverflowError, TypeError, RecursionError:
         return mutate_bytes(data, rng, longest)
 
 

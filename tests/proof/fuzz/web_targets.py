@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 import h11
 import msgspec
@@ -57,7 +56,6 @@ SITE = Site(
     submit=web_support.worker(lambda words: _replied(words)),
     board=lambda: SCAN.latest,
 )
-T = TypeVar("T")
 
 
 def http(data: bytes) -> None:
@@ -185,7 +183,7 @@ def raft_arguments(data: bytes) -> None:
         _taken(lambda word=word: raft_commands._parse_position(word))
 
 
-def _taken(parse: Callable[[], T]) -> T | None:
+def _taken[T](parse: Callable[[], T]) -> T | None:
     try:
         return parse()
     except RefusedError as error:

@@ -37,7 +37,7 @@ PACKAGES = {
 }
 NPM_BETA = "redlock-beta@npm:redlock@5.0.0-beta.2"  # not the latest, but many run it
 NPM_OPTIONS = ("--legacy-peer-deps", "--engine-strict", "--ignore-scripts", "--no-audit")
-PYTHON, NODE = "python=3.14", "nodejs=26"
+PYTHON, NODE = "python=3.15", "nodejs=26"
 VARIABLES = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
 VARIABLES["PATH"] = f"{HOME / 'languages' / 'bin'}{os.pathsep}{os.environ['PATH']}"
 

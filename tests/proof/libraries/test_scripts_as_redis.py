@@ -22,7 +22,7 @@ CLOCK_MS = 5000  # how far Redis' times may have run on
 
 def same(ours: Reply, theirs: Reply) -> bool:
     if isinstance(ours, list) and isinstance(theirs, list):
-        return len(ours) == len(theirs) and all(itertools.starmap(same, zip(ours, theirs, strict=True)))
+        return len(ours) == len(theirs) and all(map(same, ours, theirs, strict=True))
     if isinstance(ours, int) and isinstance(theirs, int) and ours > 1_000_000:
         return abs(ours - theirs) < CLOCK_MS
     return (ours.encode() if isinstance(ours, str) else ours) == theirs

@@ -97,7 +97,7 @@ class Trial:
                 try:
                     if len(steps) < self._most_steps and contest.step(me):
                         steps.append(began)
-                except (LibraryError, AssertionError):
+                except LibraryError, AssertionError:
                     if time.monotonic() < self._killed_at or not (me.doomed or use.part == ROAMS):
                         raise
                     if me.doomed:

@@ -40,7 +40,7 @@ def means() -> set[str]:
     with tempfile.TemporaryDirectory() as directory:
         try:
             _mount_new_disk(Path(directory, "disk"))
-        except (RuntimeError, OSError):
+        except RuntimeError, OSError:
             return found
         run("umount", f"{directory}/disk")
     return found | {DISKS}

@@ -35,7 +35,7 @@ def main() -> int:
     chosen = [SCOPES[name] for name in arguments.scopes] or [s for s in SCOPES.values() if s.exhaustible]
     print(COLUMNS, flush=True)
     limits = arguments.states, arguments.seconds
-    # Python 3.14 no longer forks by default, and its workers would not find search() in this module.
+    # Workers that are not forked would not find search() in this module.
     with ProcessPoolExecutor(arguments.jobs, multiprocessing.get_context("fork")) as pool:
         searches = [pool.submit(search, scope, *limits) for scope in chosen]
         bad = [show(*each.result()) for each in as_completed(searches)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import permutations
-from typing import Generic, NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple, TypeAlias
 
 from msgspec import structs
 
@@ -23,14 +23,13 @@ from tests.proof.model.properties import Record, View, view_of
 from tests.proof.model.turns import Sent
 from tests.proof.simulation.checker import violated
 
-T = TypeVar("T")
 Names: TypeAlias = dict[int | None, int | None]
 State: TypeAlias = tuple[tuple[int, ...], tuple[int, ...], int]  # nodes, inboxes, record: as numbers
 Ignores: TypeAlias = Callable[[int, Sent], bool]
 BITS = 22
 
 
-class Numbers(Generic[T]):
+class Numbers[T]:
     """Values and their numbers, in the order in which they came."""
 
     def __init__(self) -> None:

@@ -120,7 +120,7 @@ class Fleet:
                     while self._working.is_set():
                         self._answer(node)
                         time.sleep(0.1)
-                except (redis.ConnectionError, redis.TimeoutError):
+                except redis.ConnectionError, redis.TimeoutError:
                     at += 1  # this node is away
 
     def _answer(self, node: Any) -> None:

@@ -170,7 +170,11 @@ class Office:
     def close_period(self) -> tuple[str, dict[str, Decimal]]:
         """Return the period's name, and what each owner has earned if enrolled for all of it."""
         start = self._points()
-        eventually(lambda: all(map(operator.gt, self._points(), start)), "a passed probe of each service", 60)
+        eventually(
+            lambda: all(map(operator.gt, self._points(), start, strict=True)),
+            "a passed probe of each service",
+            60,
+        )
         before = len(self.closed_periods())
         self._ends.write_text(self._ends.read_text() + " ?")
         self.cluster.lead(self.cluster.followers()[0])

@@ -430,7 +430,7 @@ class SimulatedNode:
         try:
             next(self.child)
             return False
-        except (StopIteration, DiskFullError):
+        except StopIteration, DiskFullError:
             self.child = None
 
         if self.wants_to_replace_snapshot and not self.disk.has_damaged_snapshot:

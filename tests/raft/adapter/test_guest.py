@@ -21,8 +21,6 @@ from super_node.settings import settings_from
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork.*:DeprecationWarning")
-
 # --- child processes ----------------------------------------------------------------------------------
 
 

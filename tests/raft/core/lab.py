@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TypeVar
 
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.core.effects import HardState
@@ -26,7 +25,6 @@ from tests.proof.simulation.disk import Disk
 from tests.proof.simulation.node import Node
 from tests.proof.simulation.streaming import Library
 
-Kind = TypeVar("Kind", bound=Message)
 TIMEOUT_MIN, TIMEOUT_MAX, HEARTBEAT = 300.0, 600.0, 60.0
 
 
@@ -159,7 +157,7 @@ class Lab:
         """The read index with which a read was answered; None if it was not."""
         return dict(self.nodes[node_id].reads_ready).get(request_id)
 
-    def sent(self, sender: int, receiver: int, kind: type[Kind]) -> list[Kind]:
+    def sent[Kind: Message](self, sender: int, receiver: int, kind: type[Kind]) -> list[Kind]:
         """Take everything from a link; the messages of one kind."""
         messages = self.links[sender, receiver]
         self.links[sender, receiver] = []

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 from super_node.raft.application import Application
 from super_node.raft.batch import decode_batch, decode_commands, encode_batch
@@ -47,7 +47,6 @@ from super_node.settings import (
 from tests.raft.tiny import TinyApplication, TinyNode, TinyRequest
 from tests.support.policy import START_MS
 
-Kind = TypeVar("Kind")
 TIMEOUT_MIN, TIMEOUT_MAX, HEARTBEAT = 300.0, 600.0, 60.0
 
 
@@ -203,7 +202,7 @@ class FakeNetwork:
     def wake(self) -> None:
         self.wakes += 1
 
-    def take(self, kind: type[Kind], peer: int | None = None) -> list[Kind]:
+    def take[Kind](self, kind: type[Kind], peer: int | None = None) -> list[Kind]:
         """Remove and return the messages of a kind (to a peer) that were sent so far."""
         taken = []
         remaining = []

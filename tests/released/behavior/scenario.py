@@ -164,7 +164,6 @@ class Installation:
 
     def unpack(self, archive: Path) -> None:
         with tarfile.open(archive) as packed:
-            packed.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
             packed.extractall(self.home)
         self._now = int((self.home / "clock").read_text())
 

@@ -41,5 +41,5 @@ def has_fields(now: Any, recorded: Any) -> bool:
     if isinstance(now, dict) and isinstance(recorded, dict):
         return all(name in now and has_fields(now[name], value) for name, value in recorded.items())
     if isinstance(now, list) and isinstance(recorded, list):
-        return len(now) == len(recorded) and all(map(has_fields, now, recorded))
+        return len(now) == len(recorded) and all(map(has_fields, now, recorded, strict=True))
     return now == recorded

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from fractions import Fraction
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -27,7 +27,6 @@ NO_FIGURES = Share(
 
 
 Ratio = Fraction | int
-_Share = TypeVar("_Share", bound=Share)
 
 
 def ratio(part: Ratio, whole: Ratio) -> Ratio:
@@ -65,9 +64,9 @@ class Inputs:
         return ratio(self.total.up_ms, self.total.up_ms + self.total.down_ms)
 
 
-def by_service(shares: Iterable[_Share]) -> dict[str, list[_Share]]:
+def by_service[T: Share](shares: Iterable[T]) -> dict[str, list[T]]:
     """Return each service's shares; an empty list for any other service."""
-    grouped: dict[str, list[_Share]] = defaultdict(list)
+    grouped: dict[str, list[T]] = defaultdict(list)
     for share in shares:
         grouped[share.follower].append(share)
     return grouped

@@ -18,7 +18,8 @@ def compile_path(text: str) -> JSONPathQuery:
     try:
         return jsonpath_rfc9535.compile(root + text)
     except jsonpath_rfc9535.JSONPathError as error:
-        reason = str(error.args[0])
+        # The library calls a stray character, such as the hyphen of $.block-height, an "internal error".
+        reason = str(error.args[0]).replace("internal error", "unexpected character")
     except RecursionError:
         reason = "it is nested too deeply"
     except ValueError, OverflowError:

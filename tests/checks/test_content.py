@@ -116,3 +116,8 @@ def test_the_garbage_collector_does_not_add_to_the_cost_of_json() -> None:
     finally:
         gc.callbacks.pop()
     assert phases.count("start") <= 2 and gc.isenabled()
+
+
+def test_a_hyphen_in_a_path_is_rejected_with_its_spelling() -> None:
+    with pytest.raises(ValueError, match=r"unexpected character; .*\['block-height'\]"):
+        compile_path("result.block-height")

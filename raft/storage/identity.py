@@ -48,7 +48,7 @@ class Identity(msgspec.Struct, frozen=True):
     format_version: int
     cluster: str  # the cluster's name
     node_id: int
-    created_at: str  # in ISO 8601, for information only
+    created_at: str  # in ISO 8601
 
     # The random id of this directory. A server that presents another identity under the same node id has
     # lost its vote and its log.

@@ -64,6 +64,8 @@ def summary_line(cluster: ClusterReport, overview: FleetOverview, now_s: float) 
     members = [report for report in cluster.nodes if not cluster.healthy or cluster.lists(report)]
     ids = {report.member.id for report in members} | cluster.voters
     unreachable = {problem.subject for problem in cluster.having(Code.NODE_UNREACHABLE)}
+    if cluster.is_paused:  # then the pause is the only problem
+        unreachable = {str(report.member.id) for report in members if not report.info}
     nodes = f"{sum(str(node) not in unreachable for node in ids)} of {counted(len(ids), 'node')}"
 
     if not cluster.healthy:

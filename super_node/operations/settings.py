@@ -170,11 +170,12 @@ def in_force(cluster: Asker, own: Settings, keep: Collection[str] = ()) -> Setti
 class NodeSettings:
     """A node's settings with the shared ones. For a key that was never set, its own file applies.
 
-    is_restored: the node has the backup's status page, unless its file has a value for that page."""
+    restored_at: when a restore wrote the node's data, or 0. Such a node has the backup's status page, unless
+    its file has a value for that page."""
 
-    def __init__(self, own: Settings, *, is_restored: bool = False) -> None:
+    def __init__(self, own: Settings, restored_at: int = 0) -> None:
         self._own = own
-        self._limited = [key for key in (_PUBLIC, _EMBED) if not is_restored or is_written(own, key)]
+        self._restored_at = restored_at
         self._latest: tuple[dict[str, Setting], bool, Settings] = {}, False, own
         self._warned: set[str] = set()
 
@@ -189,10 +190,15 @@ class NodeSettings:
                 if setting.source == FROM_EXPORT and self._own.payouts.payer_iban:
                     continue
                 values[key] = setting.value
-                if key in self._limited and setting.source != FROM_SET:
+                if key in (_PUBLIC, _EMBED) and not self._opens_page(key, setting):
                     values[key] = self._within_own_file(key, setting.value)
             latest = self._latest = shared, has_majority, with_values(self._own, _usable(values, self._own))
         return latest[2]
+
+    def _opens_page(self, key: str, setting: Setting) -> bool:
+        """Return whether a value for the status page applies although this node's file allows less."""
+        is_of_backup = setting.at < self._restored_at
+        return setting.source == FROM_SET or (is_of_backup and not is_written(self._own, key))
 
     def _within_own_file(self, key: str, of_majority: str) -> str:
         """Return the value that shows only what both the majority's files and this node's file allow."""

@@ -16,10 +16,14 @@ from super_node.pay.bank_reports import BankReplyError
 
 _CHUNK_BYTES = 1 << 20
 _LEADING_SPACE = b" \t\r\n" + codecs.BOM_UTF8
-_TRAILING_SPACE = b" \t\r\n\0\x1a"  # with the padding of a block, and DOS's end of file
-# A file that declares UTF-16 in 8-bit characters has been converted since. UTF-8 includes ASCII.
+_TRAILING_SPACE = b" \t\r\n\0"  # with the padding of a block
+# XML forbids these, such as DOS's end of file. Zeros stay an error, because they can be a lost block.
+_CONTROLS = bytes(range(1, 32)).translate(None, b"\t\r\n")
+_CONTROLS_AS_SPACES = bytes.maketrans(_CONTROLS, b" " * len(_CONTROLS))
+# A BOM overrides the declaration. A file that declares UTF-16 in 8-bit characters has been converted since.
+# UTF-8 includes ASCII.
 _DECLARED_ENCODING = re.compile(
-    rb"""[\s\xef\xbb\xbf]*<\?xml\s[^>]*?encoding\s*=\s*["'](?!utf-?16|(?:us-)?ascii)([^"'>]+)""",
+    rb"""\s*<\?xml\s[^>]*?encoding\s*=\s*["'](?!utf-?16|(?:us-)?ascii)([^"'>]+)""",
     re.IGNORECASE,
 )
 
@@ -36,11 +40,11 @@ def repair(content: bytes) -> bytes:
         if declared:
             b"<".decode(encoding)  # raises for a codec such as zlib or punycode, in which no XML is written
         for text in codecs.iterdecode(chunks, encoding, "replace"):
-            converted.write(text.encode())
+            converted.write(text.encode().translate(_CONTROLS_AS_SPACES))
     except LookupError, ValueError:
         raise BankReplyError("declares an encoding that is not supported: download it as UTF-8") from None
 
     repaired = converted.getvalue()
-    if repaired.endswith((b"\0", b"\x1a")):  # a final newline is valid, and not worth a copy of the file
+    if repaired.endswith((b"\0", b" ")):  # a final newline is valid, and not worth a copy of the file
         repaired = repaired.rstrip(_TRAILING_SPACE)
     return repaired.lstrip(_LEADING_SPACE)

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable
+from datetime import datetime
 from typing import Final, cast
 
 from msgspec.structs import replace
@@ -99,8 +100,10 @@ class ServerApplication(Application):
         self._parts = parts
         self._state = parts.core.state
         self._publish = publish
-        is_restored = bool(parts.storage.identity.cluster_id)  # only a restore sets this id
-        self._settings = NodeSettings(node.settings, is_restored=is_restored)
+        identity = parts.storage.identity  # only a restore sets its cluster id
+        restored_s = datetime.fromisoformat(identity.created_at).timestamp() if identity.cluster_id else 0
+        self._settings = NodeSettings(node.settings, restored_at=int(restored_s) * 1000)
+        self._last_index_at_start = self._state.log.last_index
         self.users.follow(machine.users.lines)
 
         # Relay requires each run of the process to number its pub/sub stream from a distant position. 48 bits
@@ -332,6 +335,12 @@ class ServerApplication(Application):
 
         The result is the same object until a setting changes. Any thread may call this."""
         return self._settings.current(self.machine.ledger)
+
+    def has_replayed_log(self) -> bool:
+        """Return whether the state is as new as before the start. Until then, a setting may be outdated.
+
+        That takes a leader, unless the snapshot covers the whole log. Any thread may call this."""
+        return self.machine.applied_index >= min(self._last_index_at_start, self._state.log.last_index)
 
     def rules_in_force(self) -> int:
         """Return the rules version that is in force after the last entry that this node has applied."""

@@ -306,6 +306,7 @@ class Assembly(Services):
             lineage=lambda: machine.ledger.lineage,
             has_logins=lambda: machine.ledger.logins.in_use,
             problems=self.problems.current,
+            has_replayed_log=application.has_replayed_log,
         )
 
         self.ingress_watch = IngressWatch(site, lambda: machine.ledger.pushes)

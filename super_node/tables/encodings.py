@@ -27,9 +27,9 @@ def parse_encoding(name: str) -> str:
 def decode(content: bytes, encoding: str | None = None) -> str:
     """Return the text, without a byte order mark and DOS's end-of-file mark. Raises EncodingError."""
     encoding = encoding or "UTF-8"
-    if content.startswith(codecs.BOM_UTF8) and not codecs.lookup(encoding).name.startswith("utf-8"):
+    if not codecs.lookup(encoding).name.startswith("utf-8") and _is_utf_8(content):
         fix = worded("omit --encoding", page="empty the field “Encoding”")
-        raise EncodingError(f"the file is marked as UTF-8, not as {encoding}: {fix}")
+        raise EncodingError(f"the file is UTF-8, not {encoding}: {fix}")
 
     try:
         text = content.decode(encoding)
@@ -39,6 +39,12 @@ def decode(content: bytes, encoding: str | None = None) -> str:
     if "\0" in text:  # UTF-16 without a byte order mark can be valid UTF-8
         raise _not_text(text.partition("\0")[0], encoding)
     return text.removeprefix("\ufeff").removesuffix("\x1a")
+
+
+def _is_utf_8(content: bytes) -> bool:
+    """A code page would accept such a file, and garble its names."""
+    is_valid = content.decode(errors="replace").encode() == content
+    return content.startswith(codecs.BOM_UTF8) or (is_valid and not content.isascii())
 
 
 def _not_text(text_before: str, encoding: str) -> EncodingError:

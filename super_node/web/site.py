@@ -55,6 +55,7 @@ class Site:
     problems: Callable[[], tuple[Problem, ...]] = lambda: ()
     own_settings: Settings = field(default_factory=Settings)  # this node's config.yaml
     lineage: Callable[[], Lineage] = Lineage
+    has_replayed_log: Callable[[], bool] = lambda: True
 
     def __post_init__(self) -> None:
         settings, status = self.settings, self.status

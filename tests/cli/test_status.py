@@ -15,6 +15,7 @@ from rich.console import Console
 import super_node
 from super_node.cli.output import styled
 from super_node.cli.status import missing, to_table, to_tree
+from super_node.cli.status_summary import FleetOverview, summary_line
 from super_node.notify.alerts import alerts_of
 from super_node.remote.link import Failure
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge
@@ -76,6 +77,7 @@ def test_the_pause_of_an_upgrade_is_the_only_problem(role: str) -> None:
     (problem,) = cluster.problems
     assert problem.code == (Code.UPGRADE_PENDING if role == "leader" else Code.NO_LEADER)
     assert "Upgrade nodes 1 and 2" in problem.sentence() and "paused" in problem.sentence()
+    assert ("2 of 3 nodes" in summary_line(cluster, FleetOverview(), 0)[0]) == (second is None)
     assert missing(cluster, Settings(), Path("config.yaml")) == []
 
 

@@ -341,12 +341,16 @@ def test_only_settings_set_makes_a_private_node_public(rules: int, own: dict[str
 @pytest.mark.parametrize("rules", AGES)
 def test_a_restored_node_has_the_backups_status_page_unless_its_file_has_a_value(rules: int) -> None:
     ledger = cluster_since(rules).ledger
-    omitted = shared.NodeSettings(settings_from({}), is_restored=True).current(ledger).web
+    set_at = ledger.settings.values["web.public"].at
+    omitted = shared.NodeSettings(settings_from({}), restored_at=set_at + 1).current(ledger).web
     assert (omitted.public, omitted.embed) == (True, ("*",))
 
     private = settings_from({"web": {"public": False, "embed": []}})
-    written = shared.NodeSettings(private, is_restored=True).current(ledger).web
+    written = shared.NodeSettings(private, restored_at=set_at + 1).current(ledger).web
     assert (written.public, written.embed) == (False, ())
+
+    restored_earlier = shared.NodeSettings(settings_from({}), restored_at=set_at - 1).current(ledger).web
+    assert (restored_earlier.public, restored_earlier.embed) == (False, ())
 
 
 A, B = "https://a.example", "https://b.example"

@@ -263,12 +263,25 @@ def test_a_reason_is_one_short_line() -> None:
         b"\xef\xbb\xbf<?xml version='1.0'?>\r\n" + DEBIT.replace(b"><", b">\r\n  <"),
         DEBIT.decode().encode("utf-16"),
         b"<?xml version='1.0' encoding='windows-1252'?>" + DEBIT.decode().encode("cp1252"),
+        b"\xef\xbb\xbf<?xml version='1.0' encoding='ISO-8859-1'?>" + DEBIT,
+        DEBIT.replace(b"</Nm>", b"\x1a</Nm>") + b"\0\x1a",
         re.sub(rb"<(/?)", rb"<\1n:", DEBIT).replace(b"xmlns", b"xmlns:n"),
         b"<Envelope><AppHdr xmlns='urn:head.001.001.02'><Fr>x</Fr></AppHdr>%b</Envelope>" % DEBIT,
         DEBIT.replace(b"<Pty>", b"").replace(b"</Pty>", b""),
         DEBIT.replace(b"<Dt>2027-01-04</Dt>", b"<DtTm>2027-01-04T23:30:00-05:00</DtTm>"),
     ],
-    ids=["plain", "bom", "utf-16", "cp1252", "prefix", "envelope", "version 2", "time"],
+    ids=[
+        "plain",
+        "bom",
+        "utf-16",
+        "cp1252",
+        "converted",
+        "control",
+        "prefix",
+        "envelope",
+        "version 2",
+        "time",
+    ],
 )
 def test_spellings_of_one_statement(content: bytes) -> None:
     assert parse(content).kind == "camt.053.001.08"

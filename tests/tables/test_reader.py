@@ -85,11 +85,12 @@ def test_another_encoding_is_read_only_if_it_is_named(name: str, encoding: str, 
 
 def test_a_file_that_contradicts_the_named_encoding_is_refused() -> None:
     with pytest.raises(TableError, match="line 2 is not ascii"):
-        read(CLEAN, encoding="ascii")
+        read(CLEAN.encode("cp1252", "replace"), encoding="ascii")
     with pytest.raises(TableError, match="line 1 is not cp1252"):
         read(CLEAN.encode("utf-16"), encoding="cp1252")
-    with pytest.raises(TableError, match=r"marked as UTF-8.*omit --encoding"):
-        read(CLEAN.encode("utf-8-sig"), encoding="cp1252")
+    for saved_as in ("utf-8", "utf-8-sig"):
+        with pytest.raises(TableError, match="is UTF-8, not cp1252: omit --encoding"):
+            read(CLEAN.encode(saved_as), encoding="cp1252")
     assert [row.cells for row in read(CLEAN.encode("utf-8-sig"), encoding="UTF8").rows] == CELLS
 
 

@@ -21,6 +21,7 @@ from super_node.cli.output import failed
 from super_node.cli.shell.session import ShellSession
 from super_node.cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
 from super_node.commands import READ, WRITE, Command, lookup
+from super_node.raft.failures import PAUSED
 from super_node.remote.cluster import UnavailableError
 from super_node.remote.link import Address, LinkLost, client_address, client_settings
 from super_node.remote.nearest import nearest
@@ -104,7 +105,9 @@ class ShellClient:
                 break
             self.close()
             self.session = other
-            reply = self._ask(words)
+            previous, reply = reply, self._ask(words)
+            if str(previous) == PAUSED and str(reply).startswith("CLUSTERDOWN"):
+                reply = previous  # an old node does not know why it has no leader
         self._used = True
         if name in (b"EXEC", b"DISCARD", b"RESET") or (name == b"MULTI" and reply == b"OK"):
             self.in_transaction = name == b"MULTI"

@@ -17,15 +17,24 @@ from super_node.web.views.dashboard import frame
 from super_node.web.visit import visit
 
 OFF = refusal("ERR the public status page is off: set web.public to true", 404)
+STARTING = refusal("CLUSTERDOWN this node has had no leader since it started: try again later", 503)
 
 pages = Routes("public", dashboard=True)
+
+
+def _refusal() -> Page | None:
+    """A page that was closed after the newest snapshot must stay closed while the node replays its log."""
+    has_replayed_log = visit.site.has_replayed_log()  # first, so that the settings are no older
+    if not visit.site.settings.web.public:
+        return OFF
+    return None if has_replayed_log else STARTING
 
 
 @pages.get("/public/", PUBLIC)
 @pages.get("/public", PUBLIC)
 def page() -> Page:
-    if not visit.settings.web.public:
-        return OFF
+    if refused := _refusal():
+        return refused
     shown = frame("public.html", **_status())
     allowed = " ".join(origin.rstrip("/") for origin in visit.settings.web.embed)
     policy = POLICY.replace("frame-ancestors 'none'", f"frame-ancestors {allowed}") if allowed else POLICY
@@ -53,9 +62,9 @@ def _status() -> dict[str, Any]:
 
 @pages.get("/public/feed.atom", PUBLIC)
 def feed() -> Page:
+    if refused := _refusal():
+        return refused
     site, web = visit.site, visit.settings.web
-    if not web.public:
-        return OFF
     return site.public.feed(
         Publisher(site.status().cluster_id, site.title, f"{web.url or ''}/public", visit.zone)
     )
@@ -63,11 +72,11 @@ def feed() -> Page:
 
 @pages.get("/public/badge/<service>.svg", PUBLIC)
 def badge(service: str) -> Page:
-    return visit.site.public.badge(service) if visit.settings.web.public else OFF
+    return _refusal() or visit.site.public.badge(service)
 
 
 @pages.get("/api/v1/public", PUBLIC)
 def data() -> Page:
-    if not visit.settings.web.public:
-        return OFF
+    if refused := _refusal():
+        return refused
     return visit.site.public.page(page_number(request.query_string.decode("latin-1"))).as_json

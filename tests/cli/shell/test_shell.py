@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 
 import super_node
 from super_node.cli.shell.text import in_one_line, split_line, to_json, to_text
+from super_node.raft.failures import PAUSED
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, encode, fake_cluster
 
 
@@ -86,6 +87,13 @@ def test_it_finds_a_node_that_answers_and_has_a_leader(bench: Bench) -> None:
     code, _, errors = bench.cli("--node", "1", "INCR", "a")
     assert (code, "nothing was sent: node 1: connection refused" in errors) == (1, True)
     assert [each[0] for each in bench.heard] == [2, 3, 2]
+
+
+@pytest.mark.parametrize("upgraded", [1, 3])
+def test_the_pause_of_an_upgrade_is_named_although_old_nodes_reply_too(bench: Bench, upgraded: int) -> None:
+    bench.reply = lambda node, _: FakeError(PAUSED if node.node_id == upgraded else "CLUSTERDOWN no leader")
+    code, _, errors = bench.cli("GET", "a")
+    assert (code, "paused for an upgrade" in errors) == (1, True)
 
 
 @pytest.mark.parametrize("first", [1, 2])

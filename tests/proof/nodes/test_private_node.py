@@ -37,3 +37,23 @@ def test_only_settings_set_opens_a_private_node(tmp_path: Path) -> None:
 
         cluster.execute(1, "SETTINGS", "SET", "web.public", "true")
         eventually(lambda: get(cluster, 3, "/public")[0] == 200, "the status page on node 3", 30)
+
+
+def test_a_closed_page_stays_closed_on_a_node_that_starts_without_a_leader(tmp_path: Path) -> None:
+    # The first SETTINGS SET may overtake the leader's own update, which the leader then repeats.
+    with running(tmp_path, allowed=["the settings have changed in the meantime"]) as cluster:
+        cluster.execute(1, "SETTINGS", "SET", "web.public", "true")
+        eventually(lambda: get(cluster, 1, "/public")[0] == 200, "the status page", 30)
+        cluster.execute(1, "RAFT", "SNAPSHOT")
+        eventually(lambda: int(cluster.info(1)["snapshot_index"]), "the snapshot", 30)
+        cluster.execute(1, "SETTINGS", "SET", "web.public", "false")
+        eventually(lambda: get(cluster, 1, "/public")[0] == 404, "the closed page", 30)
+        for node in cluster.ids:
+            cluster.kill(node)
+
+        cluster.start(1)
+        cluster.ready(1)
+        for path in ("/public", "/public/feed.atom", "/public/badge/a.svg", "/api/v1/public"):
+            assert get(cluster, 1, path)[0] == 503
+        cluster.start(2)
+        eventually(lambda: get(cluster, 1, "/public")[0] == 404, "the setting from the log", 30)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
+from itertools import takewhile
 
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.measurement.intervals import ClosedInterval
@@ -164,12 +165,17 @@ class Books:
         roster, index = self.roster, machine.applied_index
         for follower in machine.ledger.followers.in_order:
             roster.compare(follower, index)
+        rows = takewhile(lambda row: row.applied_index == index, reversed(machine.ledger.outbox.rows))
+        claimed = {row.node for row in rows if isinstance(row, Claim)}
         for follower in touched:
             name = follower.id
             # A check that is set or removed in this entry decides whether a banned follower is absent.
             unclear = not {b"CHECK", b"OFF", b"SET"}.isdisjoint(roster.named.get(name, ()))
             absent = name in self.absent and (self.before[name].gone or not unclear)
-            if measured := self.times.count(follower, at_ms, absent=absent, judged=name in judged):
+            measured = self.times.count(
+                follower, at_ms, absent=absent, judged=name in judged, claimed=name in claimed
+            )
+            if measured:
                 self.measured[name] = measured
             if self.times.began and name in self.before and self.before[name].is_banned:
                 self._check_ban(name, at_ms, judged=name in judged)

@@ -42,7 +42,7 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "closed periods corrected": 1.5, "closed periods in MongoDB": 10, "claims of a period's points": 15,
     "payouts of what is owed": 20, "entries that leave booking to the leader": 60, "books restored": 1.5,
     "money: adjust": 70, "money: move": 12, "money: approve": 12, "money: export": 7, "money: settle": 3,
-    "money: cancel": 10, "money: confirm": 6, "money: return": 8, "money: debit": 8, "money: reject": 8,
+    "money: cancel": 10, "money: confirm": 6, "money: return": 8, "money: debit": 8,
     "money: take back": 10, "money: revive": 3, "bookings of the bank": 8, "changes of the plan": 20,
     "settings set": 10, "settings changed by the files": 1.5, "settings restored": 0.4,
     "periods: correct": 5, "periods: withdraw": 1.5, "excuses withdrawn": 0.8,

@@ -85,7 +85,9 @@ class Times:
         """Return the follower's enrolled time from the beginning of the count to `until`."""
         return covered(self.roster.standings[name].enrolled, self.began, until)
 
-    def count(self, follower: Follower, at_ms: int, *, absent: bool, judged: bool) -> str | None:
+    def count(
+        self, follower: Follower, at_ms: int, *, absent: bool, judged: bool, claimed: bool
+    ) -> str | None:
         """Check the time that an entry has added to a timesheet.
 
         absent: it could have no turns before the entry. judged: the entry has judged its turn. Returns how
@@ -120,6 +122,8 @@ class Times:
                 violated(f"{told}, though it was absent")
         elif name in self.roster.named:
             return None  # a command may have counted some of the time before the turn did
+        elif judged and claimed:
+            return None  # so may a payout's claim, up to the end of a day or a period
         elif judged and at_ms == self.finished_at and begin < min(self.closed_at[-2:]):
             return None  # so may ~FINISH, if the follower had no turn in the interval before
         elif judged:

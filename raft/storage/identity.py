@@ -7,6 +7,7 @@ other modules call the node's *identity*, and the *founding members*, with which
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
@@ -165,7 +166,7 @@ def new_identity(
         format_version=VERSION,
         cluster=cluster,
         node_id=node_id,
-        created_at=datetime.now(UTC).isoformat(timespec="seconds"),
+        created_at=datetime.fromtimestamp(int(time.time()), UTC).isoformat(),  # the clock of the log
         identity=name or os.urandom(16).hex(),
         founding=_founders(founding),
         cluster_id=cluster_id,

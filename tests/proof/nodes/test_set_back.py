@@ -73,7 +73,7 @@ def test_it_makes_no_majority_with_the_node_that_has_missed_writes(tmp_path: Pat
         take_image(cluster, victim)
         write(cluster, 5)
         identity = json.loads((cluster.data(victim) / "identity.json").read_text())["identity"]
-        notes, index = cluster.data(away) / "confirmed.json", int(cluster.info(victim)["commit_index"])
+        notes, index = cluster.data(away) / "confirmed.json", cluster.digests()[victim][0]
         eventually(
             lambda: json.loads(notes.read_text())["marks"].get(identity, [0, 0])[1] >= index, "a note", 20
         )

@@ -162,8 +162,8 @@ PREVIOUS := $(PREVIOUS_VENV)/bin/super-node
 $(PREVIOUS):
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && git archive $(PREVIOUS_COMMIT) | tar -x -C "$$directory" && \
 	$(PYTHON) -m venv --clear $(PREVIOUS_VENV) && \
-	$(PREVIOUS_VENV)/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock -r "$$directory/requirements.txt" && \
-	$(PREVIOUS_VENV)/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock "$$directory"
+	$(PREVIOUS_VENV)/bin/pip install --quiet --disable-pip-version-check --constraint "$$directory/requirements.lock" -r "$$directory/requirements.txt" && \
+	$(PREVIOUS_VENV)/bin/pip install --quiet --disable-pip-version-check --constraint "$$directory/requirements.lock" "$$directory"
 
 BENCH ?=
 bench: bench-peers installed $(PREVIOUS)  ## run all benchmarks, and write docs/benchmarks.md; to select one: BENCH="--only million"

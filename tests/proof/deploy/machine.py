@@ -22,12 +22,16 @@ from tests.support.waiting import eventually
 
 HOSTS = ("one", "two", "three")  # names of the machine
 _PYTHON = Path("/opt/python", Path(sys.executable).resolve().relative_to(Path(sys.base_prefix).resolve()))
+# A portable Python looks for its libraries and its CAs where it was installed.
+_SHELL = (
+    "#!/bin/sh\nexport LD_LIBRARY_PATH=/opt/python/lib SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt\n"
+)
 _OWN_FILES = {
     "etc/machine-id": "",
     "etc/passwd": "root:x:0:0::/root:/bin/sh\nanna:x:1000:1000::/home/anna:/bin/sh\n",
     "etc/group": "root:x:0:\nanna:x:1000:\n",
     "etc/hosts": f"127.0.0.1 localhost {' '.join(HOSTS)}\n",
-    "usr-local-bin/super-node": "#!/bin/sh\nexport LD_LIBRARY_PATH=/opt/python/lib PYTHONPATH=/opt/packages\n"
+    "usr-local-bin/super-node": f"{_SHELL}export PYTHONPATH=/opt/packages\n"
     f'exec {_PYTHON} /opt/super-node/super_node.py "$@"\n',
 }
 _COPIED = ("os-release", "login.defs", "ld.so.cache")  # of /etc
@@ -130,8 +134,7 @@ class Machine:
         (packages,) = environment.glob("lib/*/site-packages")
         shutil.copytree(packages, self.root / "opt/installed")
         (self.root / "usr-local-bin/super-node").write_text(
-            "#!/bin/sh\nexport LD_LIBRARY_PATH=/opt/python/lib PYTHONPATH=/opt/installed\n"
-            f'exec {_PYTHON} -P -m super_node "$@"\n'
+            f'{_SHELL}export PYTHONPATH=/opt/installed\nexec {_PYTHON} -P -m super_node "$@"\n'
         )
 
     def pid_of(self, unit: str) -> int:

@@ -304,6 +304,7 @@ def test_every_failure_heals_or_reaches_a_person(tmp_path: Path) -> None:
     sections: dict[str, Any] = {
         "payouts": PAYOUTS,
         "database": {"enabled": False},
+        "backup": {"keep": 0},  # a backup takes a snapshot; the last failure turns backups on
         "rewards": {"interval_ms": 1000},
         "storage": {"segment_bytes": 1 << 18},
     }

@@ -138,7 +138,7 @@ def test_an_upgrade_from_0_13_0_leaves_no_import_hook_and_no_other_name(
     subprocess.run(["tar", "-xf", "0.13.0.tar"], cwd=tmp_path, check=True)
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(empty.variables, "CC", "false")  # compiling takes minutes
-        empty.pip("install", "--constraint", str(tmp_path / "requirements.lock"), str(tmp_path))
+        empty.install("--no-deps", str(tmp_path))
     assert "super_node.pth" in names(empty)
 
     empty.install("--force-reinstall", "--no-deps", built("*.whl"))

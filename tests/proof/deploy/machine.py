@@ -22,10 +22,11 @@ from tests.support.waiting import eventually
 
 HOSTS = ("one", "two", "three")  # names of the machine
 _PYTHON = Path("/opt/python", Path(sys.executable).resolve().relative_to(Path(sys.base_prefix).resolve()))
-# A portable Python looks for its libraries and its CAs where it was installed.
-_SHELL = (
-    "#!/bin/sh\nexport LD_LIBRARY_PATH=/opt/python/lib SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt\n"
-)
+# A portable Python looks for its libraries, CAs and time zones where it was installed.
+_SHELL = """#!/bin/sh
+export LD_LIBRARY_PATH=/opt/python/lib SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
+export PYTHONTZPATH=/usr/share/zoneinfo:/etc/zoneinfo
+"""
 _OWN_FILES = {
     "etc/machine-id": "",
     "etc/passwd": "root:x:0:0::/root:/bin/sh\nanna:x:1000:1000::/home/anna:/bin/sh\n",

@@ -114,8 +114,8 @@ MUTANTS = (
     Mutant(
         0,
         "raft/worker/versions.py",
-        "        return min([newest, *self._of_peers()])\n",
-        "        return newest if self._of_peers() else 0\n",
+        "min([newest, *map(self._network.newest_rules, peers)])",
+        "newest",
         "a leader raises the rules though a member does not know them",
     ),
     Mutant(

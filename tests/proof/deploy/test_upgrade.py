@@ -212,7 +212,7 @@ def what_must_stay(network: Network, corrected: str, program: str = OLD) -> dict
     """Return the books with their payment ids, the plan, the corrected amounts and the settings."""
     lines = ("money balances", "money payments", "money entries", "plan show")
     reports = {line: network.treasurer(line, program) for line in lines}
-    for line in ("payout Second", f"payout Third --period {corrected} --dry-run"):
+    for line in ("payout Second", f"payout Third --period {corrected} --pool 700 --dry-run"):
         reports[line] = network.treasurer(line, program)["owners"]
     settings = network.operator("settings show", program)["settings"]
     reports["settings"] = {setting["key"]: setting["value"] for setting in settings}

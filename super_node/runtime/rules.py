@@ -177,6 +177,14 @@ class Rules(IntEnum):
     FREE_OVERCLAIMS = 14  # a claim above the balance costs no penalty
     UNPAID_POINTS = 14  # REWARD CLAIM is refused while the pay plan pays for time
 
+    LOCAL_ALLOWANCE = 14  # the month or year of the maintenance budget is in the network's time zone
+    FORMER_DISPUTES = 14  # a former owner can dispute an outage of that owner's own time
+    CHANGED_ROLES = 14  # LOGIN ROLE
+    REVOKED_LOGINS = 14  # the audit trail has a revoked user's removed address; a restored user is logged out
+    REJOINED_OUTAGES = 14  # a running outage is in one piece again once its excuse is undone
+
+    ACTS = 14  # an audit entry names its sheet, form or undo; FLEET EDIT, FLEET UNDO and OWNER REMOVE
+
     ALL_NOTICE_KINDS = 14  # a notice is kept whichever release has sent the last notices
 
 

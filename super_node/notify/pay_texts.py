@@ -5,7 +5,7 @@ from __future__ import annotations
 from urllib.parse import quote
 
 from super_node.ledger.enrollment.account_syntax import OTHER
-from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.journal import as_decimal, decimals_of, exact, is_zero
 from super_node.ledger.money.payments import UNOWNED, HoldReason
 from super_node.ledger.notification.notice_kinds import (
     AccountNotice,
@@ -69,7 +69,9 @@ def money_in_payout(event: Event, part: MoneyInPayout, network: NetworkFacts) ->
     """Return the letter about a payee's part of a payout of money."""
     payment = part.payment
     service = as_text(network.name(event.follower))
-    pay = f"The pay of {service}" if service else "Your pay"
+    composition = _composition(part)
+    noun = "payment" if composition else "pay"
+    pay = f"The {noun} of {service}" if service else f"Your {noun}"
     if part.period:
         pay += f" for {period_title(part.period, year=False)}"
     with_amount = f"{pay}, {_money(payment.amount, payment.currency)},"
@@ -95,7 +97,22 @@ def money_in_payout(event: Event, part: MoneyInPayout, network: NetworkFacts) ->
         advice = "Nothing was earned, or the pay has repaid a negative balance."
 
     reader = "" if service else payment.name or payment.payee
-    return Letter(subject, [paragraph(f"{subject}.", advice)], _payout_link(event, part), reader)
+    return Letter(subject, [paragraph(f"{subject}.", composition, advice)], _payout_link(event, part), reader)
+
+
+def _composition(part: MoneyInPayout) -> str:
+    """Return how the amount of a letter differs from its period's pay; "" if it does not."""
+    payment = part.payment
+    total = exact(payment.amount) + exact(payment.carried)
+    if not (part.period and payment.earned and total) or total == exact(payment.earned):
+        return ""
+
+    other = total - exact(payment.earned)
+    amount = _money(as_decimal(abs(other), decimals_of(payment.earned)), payment.currency)
+    pay = f"The pay for {period_title(part.period, year=False)} is {_money(payment.earned, payment.currency)}"
+    if other < 0:
+        return f"{pay}, of which {amount} was set off against a negative balance."
+    return f"{pay}. The other {amount} is from earlier periods or bonuses."
 
 
 def _why_held(payment: NotifiedPayment) -> str:

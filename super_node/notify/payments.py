@@ -66,5 +66,5 @@ def _by_address(
             yield address, replace(total, is_for_payee=address == total.payment.email)
             continue
         for line in visible_lines:
-            earned = replace(total.payment, amount=line.amount)
+            earned = replace(total.payment, amount=line.amount, carried="0", earned=line.amount)
             yield address, replace(total, payment=earned, only_follower=line.follower)

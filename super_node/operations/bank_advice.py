@@ -26,6 +26,28 @@ def keep_advice(payment: ListedPayment) -> str:
     return worded(f"repeat `money {command} --reason`", page="save its state again, with a reason")
 
 
+def by_hand_advice(payment: ListedPayment, transfers: int) -> str:
+    """Return what to do if the bank's reports lack a change by hand. transfers: how many more they have.
+
+    A later statement usually has the booking that the change anticipates. So the advice depends on where the
+    money is, and not on whether the bank's reports are right."""
+    dismiss = f"to dismiss this, {keep_advice(payment)}"
+    if transfers < 0:
+        return (
+            "was marked as paid, but the bank's reports end with its return or rejection: "
+            f"if the owner does not have the money, {return_advice()}; {dismiss}"
+        )
+
+    if payment.state.is_owed_again:
+        fix = confirm_advice()
+    else:  # a further debit was marked as returned
+        fix = worded("deduct it with `money adjust`", page="add a deduction")
+    return (
+        "was marked as returned, so a later statement should have the return. "
+        f"Only if the money has not come back, {fix}; {dismiss}"
+    )
+
+
 def fee_advice(payment: ListedPayment, fee: int) -> str:
     """Return the steps that are left after a return of another amount. fee: what is not deducted yet."""
     if not fee:

@@ -36,6 +36,7 @@ from super_node.ledger.money.transfer_count import (
 from super_node.ledger_client import LedgerClient
 from super_node.operations import lost_bookings
 from super_node.operations.bank_advice import (
+    by_hand_advice,
     confirm_advice,
     fee_advice,
     keep_advice,
@@ -93,11 +94,20 @@ class PaymentChange(msgspec.Struct, frozen=True):
 
 class Unmatched(msgspec.Struct, frozen=True):
     """A report that the balances do not reflect, and why. difference: how much more than the books the bank
-    may have paid because of it; "" if the report does not say."""
+    may have paid because of it; "" if the report does not say. payment: the one that it is about."""
 
     report: BankReport
     why: str
     difference: str = ""
+    payment: ListedPayment | None = None
+
+    @property
+    def fee(self) -> str:
+        """How much less than its payment has come back; "" if this is no such return."""
+        if self.payment is None or self.report.outcome != BankOutcome.RETURNED or not self.report.amount:
+            return ""
+        fee = Decimal(self.payment.amount) - Decimal(self.report.amount)
+        return f"{fee:f}" if fee > 0 else ""
 
 
 class Reconciliation(msgspec.Struct):
@@ -232,7 +242,7 @@ class _Preview:
             listed = self._listed_since(payment.payout)
             difference = listed.difference(payment, self._returns[payment_id])
             if difference and not listed.is_difference_accepted(payment):
-                why = _why(difference.cause, payment)
+                why = _why(difference.cause, payment, difference.transfers)
                 self._list_payment(report, booking, payment, why, difference.transfers)
 
     def _list_renumbered(self) -> None:
@@ -241,7 +251,9 @@ class _Preview:
             payment = self._matcher.payment(payment_id)
             if TransferCount(payment.events).surplus_references() > surplus_before:
                 why = _why(_ListingCause.RENUMBERED, payment)
-                self._result.unmatched.append(Unmatched(report, f"payment {payment_id} {why}"))
+                self._result.unmatched.append(
+                    Unmatched(report, f"payment {payment_id} {why}", payment=payment)
+                )
 
     def _list_rejections(self) -> None:
         """List the rejections of debited payments. The books have them in the payments' histories."""
@@ -252,7 +264,9 @@ class _Preview:
             )
             if is_late and (is_new or payment_id in self._awaited):
                 why = _why(_ListingCause.LATE, payment)
-                self._result.unmatched.append(Unmatched(report, f"payment {payment_id} {why}"))
+                self._result.unmatched.append(
+                    Unmatched(report, f"payment {payment_id} {why}", payment=payment)
+                )
             else:
                 self._result.known += 1
 
@@ -380,8 +394,8 @@ class _Preview:
         elif not is_new and self._listed_since(payment.payout).is_difference_accepted(payment):
             self._result.known += 1
         else:
-            why = _why(DifferenceCause.BY_HAND, payment)
-            self._result.unmatched.append(Unmatched(report, f"payment {payment.id} {why}"))
+            why = _why(DifferenceCause.BY_HAND, payment, transfers=-1)
+            self._result.unmatched.append(Unmatched(report, f"payment {payment.id} {why}", payment=payment))
 
     def _obstacle(self, event: PaymentEvent, payment: ListedPayment, kind: JournalEntryKind) -> str:
         """Return why a new report must not be recorded for a payment; "" if it may be."""
@@ -414,7 +428,8 @@ class _Preview:
             why += f": {fee_advice(payment, fee)}"
         if report.date and report.outcome != BankOutcome.DUPLICATE:
             self._keep(match.payout, booking, why)
-        self._result.unmatched.append(Unmatched(report, why, _difference_of(report, payment)))
+        only_payment = payment if len(match.payments) == 1 else None
+        self._result.unmatched.append(Unmatched(report, why, _difference_of(report, payment), only_payment))
 
     def _list_lost(self, report: BankReport, booking: Booking) -> None:
         """List and keep a booking of a payout that the books lack."""
@@ -455,7 +470,7 @@ class _Preview:
         """List and keep a payment's booking. transfers: how many more the bank may have made."""
         why = f"payment {payment.id} {why}"
         difference = f"{Decimal(payment.amount) * transfers:f}"
-        self._result.unmatched.append(Unmatched(report, why, difference))
+        self._result.unmatched.append(Unmatched(report, why, difference, payment))
         self._keep(payment.payout, replace(booking, subject=payment.id, amount=payment.amount), why)
 
     def _keep(self, payout: str, booking: Booking, why: str, currency: str = "") -> None:
@@ -503,8 +518,8 @@ def _overpayment(payment: ListedPayment) -> str:
     )
 
 
-def _why(cause: DifferenceCause | _ListingCause, payment: ListedPayment) -> str:
-    """Return the text that follows "payment ID"."""
+def _why(cause: DifferenceCause | _ListingCause, payment: ListedPayment, transfers: int = 0) -> str:
+    """Return the text that follows "payment ID". transfers: how many more the bank's reports have."""
     match cause:
         case DifferenceCause.DUPLICATE:
             text = (
@@ -522,11 +537,7 @@ def _why(cause: DifferenceCause | _ListingCause, payment: ListedPayment) -> str:
                 "statement again"
             )
         case DifferenceCause.BY_HAND:
-            fix = confirm_advice() if payment.state.is_owed_again else return_advice()
-            text = (
-                f"was changed by hand, and the bank reports otherwise: if the bank is right, {fix}; "
-                f"if not, {keep_advice(payment)}"
-            )
+            text = by_hand_advice(payment, transfers)
         case _ListingCause.REPEATED:
             fix = worded("deduct it with `money adjust`", page="add a deduction")
             text = (

@@ -12,11 +12,11 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.books import Balance
 from super_node.ledger.money.journal import JournalEntry
-from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
+from super_node.ledger.money.pay_history import Fate, PayHistory, fate_of
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import year_start
-from super_node.operations.payouts.movements import adjustment_text
-from super_node.operations.repayments import repayment_dates
+from super_node.pay.history_texts import entry_title
 from super_node.runtime.asking import Asker
 from super_node.runtime.titles import payout_title, short_account
 
@@ -58,7 +58,7 @@ def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Yearl
     begin = year_start(year, zone)
     end = year_start(year + 1, zone)
     entries = list(LedgerClient(cluster).money.all_entries(owner))
-    repaid = repayment_dates(entries)
+    history = PayHistory(entries)
     entries.sort(key=lambda pair: pair[0].date)
     mistakes = _undone([pair for pair in entries if begin <= pair[0].date < end])
 
@@ -74,7 +74,8 @@ def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Yearl
         if transaction.date < begin:
             statement.opening += change.credited - change.paid
         elif transaction.date < end and (change.credited or change.paid):
-            text = _text(transaction, entry, is_repaid=entry.payment in repaid)
+            is_repaid = fate_of(history.after_return(entry.payment)) == Fate.PAID
+            text = _text(transaction, entry, is_repaid=is_repaid)
             line = YearlyLine(transaction.date, text, change.credited, change.paid)
             statement.lines.append(line)
             statement.credited += change.credited
@@ -121,15 +122,13 @@ def _text(transaction: ListedTransaction, entry: JournalEntry, *, is_repaid: boo
     """Describe an entry that changes what the owner was credited or paid."""
     payout = payout_title(transaction.payout)
     reason = transaction.reason
-    is_credit = entry.credit == BookAccount.OWED
-    carried = f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}"
     since = ", and paid again since" if is_repaid else ""
     texts = {
         JournalEntryKind.EARNED: f"Earned for {payout}",
         JournalEntryKind.BACK_PAY: f"Back pay with {payout}",
-        JournalEntryKind.CARRIED: carried,
-        JournalEntryKind.ADJUSTMENT: adjustment_text(transaction, entry),
-        JournalEntryKind.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
+        JournalEntryKind.CARRIED: entry_title(transaction, entry),
+        JournalEntryKind.ADJUSTMENT: entry_title(transaction, entry),
+        JournalEntryKind.MOVED: entry_title(transaction, entry),
         JournalEntryKind.PAID: f"Paid to {short_account(entry.account)} for {payout}",
         JournalEntryKind.RETURNED: f"Returned from payout {payout}{since}: {reason}",
         JournalEntryKind.OVERPAID: f"Paid once more to {short_account(entry.account)} for {payout}",

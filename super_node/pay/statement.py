@@ -15,10 +15,12 @@ from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.money.journal import as_decimal, exact
+from super_node.ledger.money.pay_history import Outcome
 from super_node.ledger.money.payments import BackPay, Line, Payment
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
 from super_node.pay.explanation import Calculation, number
+from super_node.pay.history_texts import told
 from super_node.pay.plan import Plan
 from super_node.pay.record import Anonymous, PeriodInfo
 from super_node.pay.statement_style import TEMPLATE, statement_style
@@ -58,7 +60,9 @@ class Movement(NamedTuple):
 
 
 class Statement(NamedTuple):
-    """The facts about one owner. outages: by follower."""
+    """The facts about one owner. outages: by follower.
+
+    outcomes: what became of a payment that came back, or of the pay that the payout has held back."""
 
     payment: Payment
     lines: Sequence[Line]
@@ -68,7 +72,7 @@ class Statement(NamedTuple):
     movements: Sequence[Movement] = ()
     returned_at: int | None = None  # when its payment came back
     interruptions: Mapping[str, Sequence[tuple[int, int]]] = {}  # of the outages, by follower
-    paid_again_at: int | None = None  # when a later payment has made up for that return
+    outcomes: Sequence[Outcome] = ()
 
     def unlisted_ms(self, line: Line) -> int:
         """Return how much of a line's downtime is not among the outages."""
@@ -146,6 +150,7 @@ class Renderer:
             statement=statement,
             payment=payment,
             lines=lines,
+            story=told(statement.outcomes, self._day, of_return=statement.returned_at is not None),
             additions=self._additions(statement),
             cap=calculation.cap_sentence(payment, lines),
             terms=calculation.terms(lines),
@@ -168,9 +173,13 @@ class Renderer:
         rows: list[tuple[str, int | None, int]] = [
             ("Rounding" if beyond_lines > 0 else "Above the cap", None, beyond_lines),
             ("Back pay for excused outages in earlier periods", None, back_pay),
-            ("Owed from earlier payouts" if opening > 0 else "Earlier negative balance", None, opening),
+            ("Held back by earlier payouts" if opening > 0 else "Earlier negative balance", None, opening),
             *((movement.text, movement.at, movement.units) for movement in statement.movements),
-            ("Stays owed to you" if closing > 0 else "Left to deduct from a later payout", None, -closing),
+            (
+                "Held back for a later payout" if closing > 0 else "Left to deduct from a later payout",
+                None,
+                -closing,
+            ),
         ]
         return [(text, at, as_decimal(units, self._plan.decimals)) for text, at, units in rows if units]
 

@@ -20,7 +20,6 @@ from werkzeug.exceptions import HTTPException, MethodNotAllowed
 
 from super_node.commands import RefusedError
 from super_node.operations import effects
-from super_node.operations.repayments import PAID_AGAIN
 from super_node.pay.currency_units import display
 from super_node.raft.failures import BUSY
 from super_node.runtime.asking import ClusterError
@@ -125,7 +124,6 @@ def flask_app() -> Flask:
     jinja.globals["DAY_KINDS"] = day_bars.KINDS
     jinja.globals.update(may=may, navigation=navigation)
     jinja.filters["roughly"] = lambda ms: short_duration(ms // 1000, in_minutes=True)
-    jinja.globals["PAID_AGAIN"] = PAID_AGAIN
     jinja.globals.update(MAX_EFFECTS=effects.MAX_EFFECTS)
     jinja.globals.update(program=PROGRAM, visit=visit, page_url=_page_url, csrf_token=sessions.csrf_token)
     return app

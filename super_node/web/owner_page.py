@@ -22,7 +22,6 @@ from super_node.web.forms import Paged
 from super_node.web.outage_rows import OutageRow, open_disputes
 from super_node.web.outlook import Outlook, maintenance_of
 from super_node.web.overview import is_measuring
-from super_node.web.owner_periods import ended_periods
 from super_node.web.pages import PageError
 from super_node.web.visit import visit
 
@@ -70,9 +69,11 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
             money = {"is_pending": True}
             if earnings:
                 figures = earnings.summary(owner, balances, payments)
+                amounts = visit.site.owners.amounts(owner).rows(figures)
                 money = {
                     "figures": figures,
-                    "ended": ended_periods(figures, visit.site.owners.repaid(payments)),
+                    "amounts": amounts,
+                    "ended": [row for row in amounts if row.period],
                     "forecast": earnings.forecast(owner),
                 }
 

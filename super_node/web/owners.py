@@ -7,7 +7,7 @@ part a user gets: an owner's login gets only its own, and learns nothing about w
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 
 from super_node.commands import RefusedError
@@ -15,13 +15,18 @@ from super_node.database.report import Records
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
+from super_node.ledger.money.journal_kinds import JournalEntryKind
+from super_node.ledger.money.pay_history import PayHistory
+from super_node.ledger.money.payments import BackPay
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger.state import OWNER
 from super_node.ledger_client import LedgerClient
-from super_node.operations.repayments import Repayments
+from super_node.operations.pay_histories import PayHistories, read_back_pay
 from super_node.settings import Settings
 from super_node.web.boards import Boards
 from super_node.web.computations import PATIENCE_S, Computations
 from super_node.web.earnings import Earnings, EarningsReader, has_statements
+from super_node.web.owner_amounts import OwnerAmounts
 from super_node.web.pages import Page, PageError, json_page, refusal
 from super_node.web.reader import WorkerAsker, client_for
 from super_node.web.routes import NOT_OWN, Needs
@@ -52,6 +57,7 @@ class OwnerPages:
         alone = threading.Lock()
         self._earnings = Computations[Earnings](alone)
         self._statements = Computations[StatementPages](alone, KEPT_PAYOUTS, STATEMENTS_FRESH_S)
+        self._back_pay: dict[tuple[str, str | None], dict[str, list[BackPay]]] = {}
 
     def find(self, typed: str, own: str) -> ListedOwner:
         """Return the owner with this id or name. own: the owner whose login asks; "" for a user who may read
@@ -89,10 +95,21 @@ class OwnerPages:
         payments = money.payments(owner=owner, latest=True).payments
         return balances, payments
 
-    def repaid(self, payments: Iterable[ListedPayment]) -> dict[str, int]:
-        """Return when each of an owner's returned payments was paid again, by payout."""
-        repayments = Repayments(self._cluster)
-        return {payment.payout: at for payment in payments if (at := repayments.paid_again_at(payment))}
+    def amounts(self, owner: str, history: PayHistory | None = None) -> OwnerAmounts:
+        """Return an owner's amounts. They are read for each request, unless the caller has the history."""
+        history = history or PayHistories(self._cluster).of(owner)
+        payouts = {payout.name: payout for payout in LedgerClient(self._cluster).reward.all_payouts()}
+        names = {}
+        if any(credit.entry.kind == JournalEntryKind.BACK_PAY for credit in history.credits):
+            names = {row.id: row.name for row in self._boards.recent().rows if row.owner == owner}
+        return OwnerAmounts(owner, history, payouts, partial(self._back_pay_of, owner), names)
+
+    def _back_pay_of(self, owner: str, payout: PayoutDescription) -> list[BackPay]:
+        """A payout's result never changes, so its back pay is read once."""
+        key = payout.name, payout.sha256
+        if key not in self._back_pay:
+            self._back_pay[key] = read_back_pay(self._cluster, payout)
+        return self._back_pay[key].get(owner, [])
 
     def figures(self, page: int, owner: ListedOwner) -> Page:
         """Return /api/v1/owners/OWNER."""
@@ -100,7 +117,7 @@ class OwnerPages:
         shown = earnings.summary(owner.id, *books) | earnings.services(owner.id, page)
         return json_page({"id": owner.id, "name": owner.name} | shown)
 
-    def statement(self, name: str, owner: ListedOwner) -> Page:
+    def statement(self, name: str, owner: ListedOwner, *, as_file: bool = False) -> Page:
         """Return a statement. The payout is looked up each time, because it may have been undone."""
         try:
             arguments.claim_id(name.encode())
@@ -112,7 +129,7 @@ class OwnerPages:
         settings = self._settings()
         payer = settings.payouts.payer_name or settings.web.title or self._cluster_name()
         compute = partial(StatementPages, self._cluster, self._records, settings.web, payer, payout)
-        return self._statements.result(payout.sha256, compute).page(owner.id)
+        return self._statements.result(payout.sha256, compute).page(owner.id, as_file=as_file)
 
 
 def is_id(typed: str) -> bool:

@@ -12,7 +12,6 @@ from werkzeug import Response
 
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
 from super_node.ledger.money.journal import is_zero, sum_of
-from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import OPEN_STATES
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.periods import PeriodState
@@ -22,14 +21,13 @@ from super_node.operations.payouts.downloads import PlannedFile, plan_sending
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.period_totals import earned_in, left_by_rounding
 from super_node.operations.payouts.review import PayoutStep
-from super_node.operations.repayments import Repayments
 from super_node.pay.plan import in_words
 from super_node.runtime.wording import owner_label
 from super_node.web.acknowledgements import unacknowledged
 from super_node.web.file_form import FileForm, file_form
 from super_node.web.forms import refuse, show
 from super_node.web.money_pages import STALE, Reviewed, searched
-from super_node.web.payment_labels import LAST_RANK, RANKS, STAFF_LABELS, count_by_label
+from super_node.web.payment_labels import LAST_RANK, RANKS, PaymentStories
 from super_node.web.visit import visit
 from super_node.web.wording import listed_owners
 
@@ -153,7 +151,6 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         left_by_rounding=left_by_rounding(payout.result),
         earlier=earlier,
         pending=_pending_part(payout),
-        reopened_by={payment.user for payment in payout.payments if payment.action == JournalAction.REOPEN},
         amounts_before=amounts_before,
         total_before=sum_of(amounts_before.values()),
         shown_amount=shown_amount,
@@ -165,8 +162,6 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         holders=holders,
         difference=reviews.difference,
         name_of=owner_label,
-        state_labels=STAFF_LABELS,
-        repayments=Repayments(visit.cluster),
-        count_by_label=count_by_label,
+        stories=PaymentStories(visit.cluster),
         **more,
     )

@@ -12,8 +12,9 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.settlement import Settlement
-from super_node.operations.payouts.statement_facts import Facts
+from super_node.operations.payouts.statement_facts import Facts, as_booked
 from super_node.pay import record
+from super_node.pay.history_texts import told
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Statement
 from super_node.pay.statement_style import statement_style
@@ -40,6 +41,9 @@ class StatementPages:
     def __init__(
         self, cluster: Asker, records: Records | None, web: WebSettings, payer: str, payout: PayoutDescription
     ) -> None:
+        self._cluster = cluster
+        self._payout = payout.name
+        self._period = payout.period
         self._root = urlsplit(web.url or "").path
         self._statements: dict[str, Statement] = {}
         periods = LedgerClient(cluster).period.all_periods()
@@ -65,17 +69,46 @@ class StatementPages:
                 facts.complete(records)
         self._renderer = facts.renderer
         self._statements = {owner: facts.statement(owner) for owner in facts.payments}
-        self._long = {owner: self._render(each) for owner, each in self._statements.items() if _is_long(each)}
+        self._long = {
+            owner: self._prepared(statement)
+            for owner, statement in self._statements.items()
+            if _is_long(statement)
+        }
 
-    def page(self, owner: str) -> Page:
-        """Return an owner's statement."""
+    def page(self, owner: str, *, as_file: bool = False) -> Page:
+        """Return an owner's statement, with its payment as it is now. as_file: as a download."""
         if owner not in self._statements:
             return NO_STATEMENT
-        return self._long.get(owner) or self._render(self._statements[owner])
+
+        statement = self._current(self._statements[owner])
+        if as_file:
+            name = f"statement-{self._period}.html"
+            headers = (*_HEADERS, ("Content-Disposition", f'attachment; filename="{name}"'))
+            return Page(200, HTML, self._renderer.render(statement).encode(), headers)
+
+        if owner not in self._long:
+            return self._render(statement)
+        if self._long[owner][0] != _since_payout(statement):
+            self._long[owner] = _since_payout(statement), self._render(statement)
+        return self._long[owner][1]
+
+    def _prepared(self, statement: Statement) -> tuple[object, Page]:
+        statement = self._current(statement)
+        return _since_payout(statement), self._render(statement)
+
+    def _current(self, statement: Statement) -> Statement:
+        money = LedgerClient(self._cluster).money
+        payments = money.all_payments(payout=self._payout, owner=statement.payment.owner)
+        return as_booked(self._cluster, statement, self._payout, payments[0] if payments else None)
 
     def _render(self, statement: Statement) -> Page:
         back = f"{self._root}/o/{quote(statement.payment.owner)}"  # url_for needs a request
         return Page(200, HTML, self._renderer.render(statement, back).encode(), _HEADERS)
+
+
+def _since_payout(statement: Statement) -> object:
+    """Return the facts of a statement that can still change."""
+    return statement.payment, statement.returned_at, told(statement.outcomes, str)
 
 
 def _is_long(statement: Statement) -> bool:

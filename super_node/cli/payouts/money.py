@@ -27,7 +27,9 @@ from super_node.cli.payouts.spreadsheet import SpreadsheetError
 from super_node.cli.streams import make_stdout_private
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger_client import LedgerClient
 from super_node.operations import books
+from super_node.operations.pay_histories import PayHistories
 from super_node.operations.reconcile import Reconciliation, reconcile
 from super_node.operations.settings import read_if_possible
 from super_node.operations.undo_entries import entry_with_id, undo_entry
@@ -246,6 +248,7 @@ def _reconcile(cluster: Asker, _settings: Settings, options: argparse.Namespace)
         print_json(shown)
     else:
         _print_reconciliation(found, options)
+        _advise_on_returns(cluster, found, options)
     for warning in found.warnings:
         warn(printable(warning))
     if found.unmatched:
@@ -281,7 +284,11 @@ def _print_reconciliation(found: Reconciliation, options: argparse.Namespace) ->
         f"{changed}, {found.known:,} already recorded, {len(found.unmatched):,} not matched, "
         f"{found.ignored:,} pending or other income"
     )
-    if not options.dry_run and any(each.state == PaymentState.RETURNED for each in found.changes):
+
+
+def _advise_on_returns(cluster: Asker, found: Reconciliation, options: argparse.Namespace) -> None:
+    returned = [change.id for change in found.changes if change.state == PaymentState.RETURNED]
+    if not options.dry_run and PayHistories(cluster).any_owed(LedgerClient(cluster).money.find(returned)):
         command = command_line(options.config, "payout", "NAME", "--owed")
         print(
             f"returned amounts are owed again: correct the accounts, then run `{command}` or the next payout"

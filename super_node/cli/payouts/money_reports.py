@@ -13,9 +13,10 @@ from super_node.database.documents import to_date
 from super_node.database.report import to_csv
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations import book_tables, books
+from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts.money_list import as_csv_text
-from super_node.operations.repayments import PAID_AGAIN, Repayments
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import utc_minute
@@ -75,7 +76,7 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
     if options.json:
         print_json({"payments": [*map(payment_as_json, found)]})
         return
-    repayments = Repayments(cluster)
+    histories = PayHistories(cluster)
     head = ("payment", "payout", "owner", "account", "amount", "state", "since", "file", "reason")
     rows = [
         (
@@ -84,7 +85,7 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
             it.owner,
             it.account,
             display(it.amount, it.currency),
-            _state(it, repayments),
+            _state(it, histories),
             utc_minute(it.at),
             it.file or "",
             it.reason,
@@ -94,10 +95,12 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
     print_table(head, rows, right={"amount"}, title="payments" if rows else "no payments")
 
 
-def _state(payment: ListedPayment, repayments: Repayments) -> str:
+def _state(payment: ListedPayment, histories: PayHistories) -> str:
     if payment.overpaid:
         return f"paid {1 + len(payment.overpaid)} times"
-    return PAID_AGAIN.lower() if repayments.paid_again_at(payment) else payment.state
+    return (
+        histories.return_label(payment).lower() if payment.state == PaymentState.RETURNED else payment.state
+    )
 
 
 def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:

@@ -33,6 +33,7 @@ from super_node.ledger.money.journal import LEDGER_USER, is_zero
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import Line
 from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts import approvals, changes, downloads, exports, money_list
 from super_node.operations.payouts.concern import Concern
 from super_node.operations.payouts.concerns import before_paying, with_files
@@ -42,7 +43,6 @@ from super_node.operations.payouts.payment_files import Export, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
 from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
-from super_node.operations.repayments import PAID_AGAIN, Repayments
 from super_node.operations.settings import Shared, read_if_possible
 from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
@@ -257,7 +257,7 @@ def _print(cluster: Asker, options: argparse.Namespace, kind: str, payout: Perio
         _print_lines(options, [f"plan: {in_words(payout.plan, payout.unit)}"])
     print_state(payout.name, payout.run)
     if not (options.json or options.csv):
-        _print_list(f"{kind} {payout.name}", payout, Repayments(cluster))
+        _print_list(f"{kind} {payout.name}", payout, PayHistories(cluster))
         print(printable(payout.run.note))
 
 
@@ -321,13 +321,13 @@ def _write_lists(
     return shown
 
 
-def _print_list(title: str, payout: PeriodPayout, repayments: Repayments) -> None:
+def _print_list(title: str, payout: PeriodPayout, histories: PayHistories) -> None:
     """Print each owner's amount, and how the sums add up."""
     period, plan, result = payout.period, payout.plan, payout.listed
     states: dict[str, str] = dict(payout.states)
     for booked in payout.payments:
-        if repayments.paid_again_at(booked):
-            states[booked.owner] = PAID_AGAIN.lower()
+        if booked.state == PaymentState.RETURNED:
+            states[booked.owner] = histories.return_label(booked).lower()
     holders = payout.holders
     totals, services = result.totals, dict[str, list[Line]]()
     for line in result.lines:
@@ -372,7 +372,7 @@ def _print_list(title: str, payout: PeriodPayout, repayments: Repayments) -> Non
     print_table(head, table, right=head[1:9], title=f"{title}: {subject}")
     paid = counted(sum(1 for each in result.payments if _unless_zero(each.amount)), "owner")
     print(f"to pay: {display(totals.total, totals.currency)} to {paid}")
-    if returned := [*states.values()].count(PaymentState.RETURNED):
+    if returned := sum(map(histories.is_owed, payout.payments)):
         print(f"that includes {counted(returned, 'returned payment')}, which only a later payout can pay")
     used = {"to pay": totals.total, "carried": totals.carried, "remainder": totals.remainder}
     if totals.withheld:

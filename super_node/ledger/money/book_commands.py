@@ -37,7 +37,7 @@ from super_node.ledger.money.journal import (
 )
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_dates import Noon
-from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.money.payment_states import PaymentState, is_set_off
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger.notification.notice_kinds import BalanceEffect, NoticeKind
@@ -425,7 +425,7 @@ def _effect_of_return(
     owed = ledger.books.owed(payment.owner, payment.changed.currency)
     if owed >= 0 or context.rules < Rules.SET_OFFS:
         return BalanceEffect.USUAL
-    return BalanceEffect.SET_OFF if payment.would_be_set_off(action, owed) else BalanceEffect.IN_DEBT
+    return BalanceEffect.SET_OFF if is_set_off(action, payment.state, owed) else BalanceEffect.IN_DEBT
 
 
 # --- Export

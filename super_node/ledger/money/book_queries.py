@@ -258,6 +258,7 @@ def show_payout(ledger: Ledger, context: Context, name: PayoutName) -> BookedPay
 
 def _approval_status(ledger: Ledger, context: Context, book: PayoutBook) -> ApprovalStatus:
     is_complete = approval.is_current(ledger, context, book, book.approved)
+    approved_at = book.approved.serial if book.approved else 0
     return ApprovalStatus(
         is_required=approval.is_required(ledger, context, book),
         is_complete=is_complete,
@@ -266,6 +267,7 @@ def _approval_status(ledger: Ledger, context: Context, book: PayoutBook) -> Appr
         tokens=[ApprovedToken(token=approved.key, user=approved.user) for approved in book.tokens],
         sole_author="" if is_complete else approval.sole_author(ledger, book),
         has_unknown_maker=approval.has_unknown_maker(context, book),
+        reopened_by=sorted({reopening.user for reopening in book.reopened if reopening.serial > approved_at}),
     )
 
 

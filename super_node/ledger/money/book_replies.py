@@ -154,6 +154,7 @@ class ApprovalStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     tokens: list[ApprovedToken]
     sole_author: str = ""  # the user who has made all changes that wait for approval
     has_unknown_maker: bool = False  # whether a restore has lost who made the payout
+    reopened_by: list[str] = []  # the users who have reopened a payment since the latest approval
 
     def users_of(self, token: str) -> list[str]:
         """Return the users who have approved this token."""

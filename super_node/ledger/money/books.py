@@ -15,10 +15,11 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.commands import MOST
 from super_node.ledger.money import journal
 from super_node.ledger.money.journal import JournalEntry, Transaction, exact
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
-from super_node.ledger.money.payment_states import OPEN_STATES, STATE_AFTER_ENTRY, PaymentState
+from super_node.ledger.money.payment_states import OPEN_STATES, STATE_AFTER_ENTRY, PaymentState, is_set_off
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import DECISIONS, PaymentEvent, late_rejection
 
@@ -80,10 +81,6 @@ class BookedPayment(msgspec.Struct, gc=False):
     def plain_id(self) -> str:
         """The id that does not depend on the cluster: see own_ids.py."""
         return journal.identifier(journal.ID_LENGTH, self.payout, self.owner)
-
-    def would_be_set_off(self, action: JournalAction, owed: int) -> bool:
-        """Whether a return at this balance holds the payment back to repay a debt, and so is no failure."""
-        return action == JournalAction.TAKE_BACK and self.state.is_open and owed < 0
 
     def events(self) -> list[PaymentEvent]:
         """Return the history, as TransferCount takes it."""
@@ -324,7 +321,9 @@ class Books:
         opened = self.payouts[payment.payout].opened
         return opened.serial < self._listed_at.get((payment.owner, opened.currency), 0)
 
-    def entries_of(self, owner: str, begin: int, end: int) -> list[tuple[Transaction, JournalEntry]]:
+    def entries_of(
+        self, owner: str, begin: int = 0, end: int = MOST
+    ) -> list[tuple[Transaction, JournalEntry]]:
         """Return a slice of an owner's entries, oldest first."""
         pairs = self._places.get(owner, array("I"))[2 * begin : 2 * end]
         entries = []
@@ -424,7 +423,7 @@ class Books:
         if entry.kind == JournalEntryKind.RETURNED:
             payment = book.payments[owner]
             owed = self.owed(owner, transaction.currency)
-            payment.is_set_off = payment.would_be_set_off(transaction.action, owed)
+            payment.is_set_off = is_set_off(transaction.action, payment.state, owed)
             payment.was_paid = payment.state == PaymentState.PAID
             self.returned[owner] = payment
         if transaction.action == JournalAction.REJECT:

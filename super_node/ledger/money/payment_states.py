@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple, assert_never
 
 from super_node.ledger.field_types import OpenEnum
-from super_node.ledger.money.journal_kinds import BookAccount, JournalEntryKind
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 
 
 class PaymentState(OpenEnum):
@@ -47,6 +47,12 @@ class PaymentState(OpenEnum):
     def is_sent(self) -> bool:
         """Whether the money has reached the owner, or may be on its way."""
         return self in _MEANINGS and _MEANINGS[self].is_sent
+
+
+def is_set_off(action: JournalAction, state: PaymentState, owed: int) -> bool:
+    """Whether a return in this state and at this balance holds a payment back to repay a debt, and so is no
+    failure."""
+    return action == JournalAction.TAKE_BACK and state.is_open and owed < 0
 
 
 class _StateMeaning(NamedTuple):

@@ -18,6 +18,7 @@ from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import approval, journal
 from super_node.ledger.money.books import BookedPayment, PayoutBook
+from super_node.ledger.money.pay_history import Fate, PayHistory, fate_of
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.notification.work_replies import (
@@ -211,7 +212,9 @@ def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[OwedOwner]:
         change = payment.changed
         if payment.state != PaymentState.RETURNED or change.serial < swept or not (owner and owner.account):
             continue
-        if ledger.books.owed(owner.id, change.currency) >= journal.exact(payment.amount):
+        if ledger.books.owed(owner.id, change.currency) <= 0:  # this saves reading the history
+            continue
+        if fate_of(PayHistory(ledger.books.entries_of(owner.id)).after_return(payment.id)) == Fate.OWED:
             is_new = owner.account != payment.account
             yield replace(
                 _owed_owner(ledger, owner, change.currency), since=change.at, has_new_account=is_new

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date
-from itertools import chain
+from itertools import chain, filterfalse
 from typing import NamedTuple
 
 import msgspec
@@ -26,6 +26,7 @@ from super_node.ledger.money.book_replies import (
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, WITH_OWN_IDS, PaymentFile
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
+from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts import approvals, payment_files, runs, token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import recorded_details
@@ -137,7 +138,7 @@ def _draft_booked(
     files = payment_files.assemble(
         request, order, _transfers(waiting), contracts=contracts, already_exported=already_exported
     )
-    files.export.left_out.extend(_left_out(payment) for payment in waiting if not _may_send(payment))
+    files.export.left_out.extend(_left_out(cluster, waiting))
     files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated))
 
     unrecorded = [
@@ -326,11 +327,13 @@ def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Pa
     return latest.issue + 1
 
 
-def _left_out(payment: ListedPayment) -> LeftOut:
-    why = f"it is {payment.state}"
-    if payment.state == PaymentState.RETURNED:
-        why += worded("; `payout NAME --owed` pays it", page=", and owed again")
-    return LeftOut(payment.owner, payment.amount, why)
+def _left_out(cluster: Asker, payments: Iterable[ListedPayment]) -> Iterator[LeftOut]:
+    histories = PayHistories(cluster)
+    for payment in filterfalse(_may_send, payments):
+        why = f"it is {payment.state}"
+        if histories.is_owed(payment):
+            why += worded("; `payout NAME --owed` pays it", page=", and owed again")
+        yield LeftOut(payment.owner, payment.amount, why)
 
 
 def overdrawn(
@@ -509,7 +512,7 @@ def _draft_imported(
         order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
     payment_files.check(request, order.settings, payout.plan, payout.plan_origin)
     files = payment_files.assemble(request, order, _transfers(payout.payments), contracts=contracts)
-    files.export.left_out.extend(_left_out(payment) for payment in payout.payments if not _may_send(payment))
+    files.export.left_out.extend(_left_out(cluster, payout.payments))
 
     accounts = {owner.id: owner.account for owner in LedgerClient(cluster).owner.list_all()}
     payees = {transfer.owner for transfer in files.all_transfers}

@@ -6,11 +6,12 @@ from collections import defaultdict
 
 from super_node.commands import MOST
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import UNDO_OF, JournalEntry, undo_key
-from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.journal import JournalEntry, undo_key
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import totals_of
+from super_node.pay.history_texts import entry_title
 from super_node.pay.statement import Movement
 from super_node.runtime.asking import Asker
 from super_node.runtime.titles import payout_title
@@ -77,27 +78,13 @@ def _journal_range(
     return after_serial, last_serial
 
 
-def adjustment_title(transaction: ListedTransaction, entry: JournalEntry) -> str:
-    """Name a bonus, a deduction, or the entry that undoes either."""
-    is_credit = entry.credit == BookAccount.OWED
-    if transaction.key.startswith(UNDO_OF):
-        return f"Earlier {'deduction' if is_credit else 'bonus'} undone"
-    return "Bonus" if is_credit else "Deduction"
-
-
-def adjustment_text(transaction: ListedTransaction, entry: JournalEntry) -> str:
-    """Return `adjustment_title` with the reason."""
-    return f"{adjustment_title(transaction, entry)}: {transaction.reason}"
-
-
 def _explain(transaction: ListedTransaction, entry: JournalEntry) -> str:
     """Return the statement's text for an entry that changes what is owed."""
     payout = payout_title(transaction.payout)
     reason = transaction.reason
-    is_credit = entry.credit == BookAccount.OWED
     texts = {
-        JournalEntryKind.ADJUSTMENT: adjustment_text(transaction, entry),
-        JournalEntryKind.MOVED: f"Moved to you: {reason}" if is_credit else f"Moved from you: {reason}",
+        JournalEntryKind.ADJUSTMENT: entry_title(transaction, entry),
+        JournalEntryKind.MOVED: entry_title(transaction, entry),
         JournalEntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
         JournalEntryKind.CARRIED: "Balance taken over in a restore",
         JournalEntryKind.BACK_PAY: f"Back pay with payout {payout}",

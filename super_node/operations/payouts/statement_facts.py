@@ -12,13 +12,14 @@ from typing import Protocol
 import msgspec
 
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import BackPay, Line, Share
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
+from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts.lookups import read_names
 from super_node.operations.payouts.movements import read_movements
-from super_node.operations.repayments import Repayments
 from super_node.pay import record, statement_history
 from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan
@@ -79,10 +80,6 @@ class Facts:
         self._outages, self._interruptions = _listed_outages(client, period, self._down)
 
         self.payments = {payment.owner: payment for payment in result.payments}
-        self._returned_at: dict[str, int] = {}
-        self._paid_again_at: dict[str, int | None] = {}
-        if complete_at and client.money.payout(name):
-            self._follow_books(cluster, name)
         self._movements = read_movements(cluster, period.name, plan.currency)
 
         self.anonymous = record.anonymous(name, period, plan, result)
@@ -100,19 +97,6 @@ class Facts:
             contact=contact,
         )
         self.renderer = Renderer(shared_facts)
-
-    def _follow_books(self, cluster: Asker, payout: str) -> None:
-        """Note the returned payments, and the accounts that were replaced before the export."""
-        repayments = Repayments(cluster)
-        for booked in LedgerClient(cluster).money.all_payments(payout=payout):
-            if booked.state == PaymentState.RETURNED:
-                self._returned_at[booked.owner] = booked.at
-                self._paid_again_at[booked.owner] = repayments.paid_again_at(booked)
-            recorded = self.payments[booked.owner]
-            if booked.account != recorded.account:
-                self.payments[booked.owner] = msgspec.structs.replace(
-                    recorded, account=booked.account, account_changed_at=None
-                )
 
     def lacking(self) -> list[Line]:
         """Return the lines whose outages do not add up to their downtime."""
@@ -138,7 +122,7 @@ class Facts:
             )
 
     def statement(self, owner: str) -> Statement:
-        """Return the facts about an owner that is in `payments`."""
+        """Return the facts about an owner that is in `payments`, as of the payout."""
         return Statement(
             self.payments[owner],
             self._lines.get(owner, ()),
@@ -146,10 +130,27 @@ class Facts:
             self._outages.get(owner, {}),
             self._changes.get(owner, ()),
             self._movements.get(owner, ()),
-            self._returned_at.get(owner),
             interruptions=self._interruptions,
-            paid_again_at=self._paid_again_at.get(owner),
         )
+
+
+def as_booked(cluster: Asker, statement: Statement, payout: str, booked: ListedPayment | None) -> Statement:
+    """Add what has happened since the payout: a new account, a return, or the payment of held pay.
+
+    Raises ClusterError."""
+    histories = PayHistories(cluster)
+    recorded = statement.payment
+    if booked is None:
+        if recorded.held:
+            return statement._replace(outcomes=histories.of(recorded.owner).of_payout(payout))
+        return statement
+
+    if booked.account != recorded.account:
+        recorded = msgspec.structs.replace(recorded, account=booked.account, account_changed_at=None)
+    returned_at = booked.at if booked.state == PaymentState.RETURNED else None
+    return statement._replace(
+        payment=recorded, returned_at=returned_at, outcomes=histories.after_return(booked)
+    )
 
 
 def by_owner[Row: (Line, Share, BackPay)](rows: Iterable[Row]) -> dict[str, list[Row]]:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from super_node.database.report import DisabledError, Records, ReportError
 from super_node.ledger.money.payments import UNOWNED
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.operations.payouts.statement_facts import Facts
+from super_node.operations.payouts.statement_facts import Facts, as_booked
 from super_node.pay import record
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import PREVIEW_FILE, RECORD_FILE
@@ -87,15 +87,20 @@ def assemble_statements(
         RECORD_FILE if recorded else PREVIEW_FILE,
         content,
         facts.anonymous.content,
-        _render(facts, progress),
+        _render(cluster, facts, payout, progress),
         warnings,
     )
 
 
-def _render(facts: Facts, progress: Progress) -> Iterator[StatementFile]:
+def _render(
+    cluster: Asker, facts: Facts, payout: PeriodPayout, progress: Progress
+) -> Iterator[StatementFile]:
+    booked = {payment.owner: payment for payment in payout.payments}
     names = file_names(facts.payments)
     for done, (owner, name) in enumerate(names.items(), 1):
         statement = facts.statement(owner)
+        if payout.books:
+            statement = as_booked(cluster, statement, payout.name, booked.get(owner))
         is_partial = bool(facts.changes_from) or any(map(statement.unlisted_ms, statement.lines))
         yield StatementFile(name, facts.renderer.render(statement).encode(), is_partial)
         progress("writing statements", done, len(names))

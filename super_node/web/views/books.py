@@ -24,13 +24,12 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import downloads
-from super_node.operations.payouts.movements import adjustment_title
 from super_node.operations.reconcile import PaymentChange, Reconciliation, reconcile
-from super_node.operations.repayments import Repayments
 from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry, undo_warnings
 from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
 from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.currency_units import display
+from super_node.pay.history_texts import adjustment_title
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import owner_label
 from super_node.web.forms import (
@@ -47,8 +46,9 @@ from super_node.web.forms import (
     uploaded,
 )
 from super_node.web.money_pages import READ, PaidForm, money_refusals, payout_url, searched
+from super_node.web.owners import is_id
 from super_node.web.pages import number
-from super_node.web.payment_labels import STAFF_LABELS
+from super_node.web.payment_labels import STATE_LABELS, PaymentStories
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -76,7 +76,12 @@ def balances() -> Response:
 @pages.get("/payouts/entries", Needs(*READ, "MONEY ENTRIES"), slow=True)
 def entries() -> Response:
     owner = request.args.get("owner") or abort(404, "choose an owner in the list of balances")
-    journal = LedgerClient(visit.cluster).money.all_entries(owner)
+    client = LedgerClient(visit.cluster)
+    balances = client.money.all_balances(owner=owner)
+    if not balances and not (is_id(owner) and visit.site.owners.by_id(owner)):
+        abort(404, "there is no such owner")
+
+    journal = client.money.all_entries(owner)
     rows = [(transaction, entry) for transaction, entry in journal if entry.debit != entry.credit]
     keys = {transaction.key for transaction, _ in rows}
     by_hand = [transaction.serial for transaction, _ in rows if can_be_undone(transaction)]
@@ -85,9 +90,10 @@ def entries() -> Response:
         undoable={serial for serial in by_hand if undo_key(serial) not in keys},
         owner=owner,
         name=owner_label(owner),
+        balances=balances,
         paged=Paged(rows[::-1]),
         adjustment_title=adjustment_title,
-        state_after={state.entry_kind: label for state, label in STAFF_LABELS.items()},
+        state_after={state.entry_kind: label for state, label in STATE_LABELS.items()},
     )
 
 
@@ -219,8 +225,7 @@ def payment() -> Response:
         form=form,
         payment=payment,
         name=owner_label(payment.owner),
-        state_labels=STAFF_LABELS,
-        paid_again_at=Repayments(visit.cluster).paid_again_at(payment),
+        stories=PaymentStories(visit.cluster),
     )
 
 
@@ -265,7 +270,8 @@ def _change(payment: ListedPayment, outcome: _PaymentChoice, reason: str, paid_o
             after, _ = books.settle(visit.cluster, payment.id, is_paid=False, reason=reason)
             if after.state == PaymentState.PAID:
                 return "The overpayment is returned. The payment stays paid."
-            return f"The payment to {owner_label(payment.owner)} is marked as returned, and is owed again."
+            story = PaymentStories(visit.cluster).of_return(after)
+            return f"The payment to {owner_label(payment.owner)} is marked as returned. {story}".strip()
         case _:
             assert_never(outcome)
 
@@ -314,7 +320,8 @@ def _reconcile(form: BankForm, name: str, content: bytes) -> Response:
         changes=paid_last,
         most=MAX_SHOWN,
         name_of=owner_label,
-        state_labels=STAFF_LABELS,
+        state_labels=STATE_LABELS,
+        stories=PaymentStories(visit.cluster),
     )
 
 
@@ -326,7 +333,10 @@ def _final_changes(reconciliation: Reconciliation) -> list[PaymentChange]:
 
 def _summary(reconciliation: Reconciliation) -> str:
     changes = _final_changes(reconciliation)
-    if not changes:
-        return "nothing was new"
-    debits = [change for change in changes if change.action == JournalAction.DEBIT]
-    return f"{counted(len(debits), 'payment')} paid, {len(changes) - len(debits):,} returned"
+    parts = []
+    if changes:
+        debits = [change for change in changes if change.action == JournalAction.DEBIT]
+        parts.append(f"{counted(len(debits), 'payment')} paid, {len(changes) - len(debits):,} returned")
+    if reconciliation.unmatched:
+        parts.append(f"{counted(len(reconciliation.unmatched), 'line')} not matched")
+    return ", ".join(parts) or "no payment has changed"

@@ -16,13 +16,12 @@ from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
 from super_node.ledger.enrollment.requests import RequestKind
 from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
-from super_node.operations.repayments import Repayments
 from super_node.operations.yearly_statement import read_year
 from super_node.web.earnings import has_statements
 from super_node.web.forms import Form, Paged, done, one_line, refusals, show
 from super_node.web.owners import is_id
 from super_node.web.pages import NOT_FOUND, PageError, number
-from super_node.web.payment_labels import OWNER_LABELS
+from super_node.web.payment_labels import PaymentStories
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -52,17 +51,19 @@ class AccountForm(Form):
 def payments(owner: str) -> Response:
     client = LedgerClient(visit.site.reader)
     money = client.money
+    details = _find(owner)
+    stories = PaymentStories(visit.site.reader)
     return show(
         "own/payments.html",
-        owner=_find(owner),
+        owner=details,
         balances=money.all_balances(owner=owner),
         payments=Paged(money.all_payments(owner=owner)[::-1]),
         waiting=requests.open_requests(visit.cluster, owner, RequestKind.ACCOUNT),
         periods={
             payout.name: payout.period for payout in client.reward.all_payouts() if has_statements(payout)
         },
-        state_labels=OWNER_LABELS,
-        repayments=Repayments(visit.site.reader),
+        stories=stories,
+        amounts=visit.site.owners.amounts(owner, stories.of(owner)),
     )
 
 

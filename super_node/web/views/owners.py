@@ -32,11 +32,9 @@ def page(typed: str) -> Page | Response:
 @pages.get("/o/<typed>/<path:payout>", OWNERS)
 def statement(typed: str, payout: str) -> Page | Response:
     owner = visit.site.owners.find(typed, visit.user.owner)
-    return (
-        visit.site.owners.statement(payout, owner)
-        if payout
-        else redirect(url_for("owners.page", typed=owner.id))
-    )
+    if not payout:
+        return redirect(url_for("owners.page", typed=owner.id))
+    return visit.site.owners.statement(payout, owner, as_file="download" in request.args)
 
 
 @pages.get("/api/v1/owners/<path:typed>", OWNERS)

@@ -22,10 +22,9 @@ from super_node.operations.payouts.concerns import of_undoing
 from super_node.operations.payouts.expected_payout import as_expected
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.owed_payout import pay_owed
-from super_node.operations.payouts.payout_overview import read_overview
+from super_node.operations.payouts.payout_overview import open_steps, read_overview
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.people import read_proposals
-from super_node.operations.repayments import Repayments
 from super_node.pay.compute import PlanError
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.titles import payout_phrase
@@ -45,7 +44,7 @@ from super_node.web.money_pages import (
     payout_url,
     searched,
 )
-from super_node.web.payment_labels import STAFF_LABELS, count_by_label
+from super_node.web.payment_labels import PaymentStories
 from super_node.web.payout_page import payout_page, sending_of, warning_rows
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -90,7 +89,14 @@ class ApprovalForm(Reviewed):
 def index() -> Response:
     overview = read_overview(visit.cluster, visit.progress, with_left_due=False)
     rows: list[ListedPeriod | PayoutDescription] = [*overview.payouts, *overview.unpaid_periods]
-    paged = Paged(sorted(rows, key=lambda row: _FINISHED.get(row.state, 0)), _LISTED)
+    steps = open_steps(visit.cluster, overview.payouts)
+
+    def rank(row: ListedPeriod | PayoutDescription) -> int:
+        if isinstance(row, PayoutDescription) and row.state == PayoutStatus.TO_PAY and row.totals:
+            return 0 if steps.get(row.name) else _FINISHED[PayoutStatus.PAID]  # it may have nothing to send
+        return _FINISHED.get(row.state, 0)
+
+    paged = Paged(sorted(rows, key=rank), _LISTED)
 
     periods = []
     payouts = []
@@ -115,8 +121,7 @@ def index() -> Response:
         back_pay=waiting_back_pay(visit.cluster, visit.progress),
         owed=owed_by_currency,
         sum_of=sum_of,
-        count_by_label=count_by_label,
-        repayments=Repayments(visit.cluster),
+        stories=PaymentStories(visit.cluster),
         totals=work.period_totals(work.current_facts()),
     )
 
@@ -245,7 +250,7 @@ def payout() -> Response:
         warnings=warnings,
         paged=searched(payments, attrgetter("owner")),
         name_of=owner_label,
-        state_labels=STAFF_LABELS,
+        stories=PaymentStories(visit.cluster),
     )
 
 

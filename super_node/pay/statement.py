@@ -73,6 +73,7 @@ class Statement(NamedTuple):
     returned_at: int | None = None  # when its payment came back
     interruptions: Mapping[str, Sequence[tuple[int, int]]] = {}  # of the outages, by follower
     outcomes: Sequence[Outcome] = ()
+    former_names: Mapping[str, str] = {}  # of the services that it no longer has, as of the transfer
 
     def unlisted_ms(self, line: Line) -> int:
         """Return how much of a line's downtime is not among the outages."""
@@ -106,7 +107,8 @@ class Renderer:
     """Renders the statements of one payout with templates/statement.html."""
 
     def __init__(self, payout: PayoutFacts) -> None:
-        from jinja2 import Environment, FileSystemLoader  # here, because most commands render no statement
+        # Here, because most commands render no statement.
+        from jinja2 import Environment, FileSystemLoader, pass_context
 
         self._payout = payout
         self._plan = payout.plan
@@ -125,7 +127,7 @@ class Renderer:
             explained=calculation.of,
             grouped="{:,}".format,
             money=lru_cache(maxsize=256)(self._money),
-            name=lambda follower: payout.names.get(follower, follower),
+            name=pass_context(lambda page, follower: self._name(page["statement"], follower)),
             time=lru_cache(maxsize=256)(self._time),  # every statement has the period's times
             uptime=calculation.uptime,
             weight=lambda line: number(line.weight_ms, line.enrolled_ms, 2) if line.enrolled_ms else "–",
@@ -182,6 +184,9 @@ class Renderer:
             ),
         ]
         return [(text, at, as_decimal(units, self._plan.decimals)) for text, at, units in rows if units]
+
+    def _name(self, statement: Statement, follower: str) -> str:
+        return statement.former_names.get(follower) or self._payout.names.get(follower, follower)
 
     def _money(self, amount: str) -> str:
         return f"{display(amount).replace('-', '−')}\u00a0{self._plan.currency}"

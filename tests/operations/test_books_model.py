@@ -42,6 +42,7 @@ from tests.operations.books_cluster import FragileCluster
 from tests.operations.books_model import LIVE, OPEN, ZERO, Model, Payment, Payout, pools_of
 from tests.support.examples import examples
 from tests.support.local_cluster import IBAN, OTHER_IBAN, TURNS
+from tests.support.pay_histories import check_histories
 
 ACCOUNTS = {"ann": IBAN, "bob": OTHER_IBAN, "cy": "cy@example.org", "dee": ""}
 OTHER_ACCOUNTS = IBAN, "NL91ABNA0417164300", "AT611904300234573201", "new@example.org", ""
@@ -204,6 +205,10 @@ class Office(FaultyOffice):
             for owner, credited in model.credited.items()
         }
         assert found == {owner: amounts for owner, amounts in wanted.items() if any(amounts)}
+
+    @invariant()
+    def the_histories_add_up(self) -> None:
+        check_histories(self.cluster.machine.ledger.books)
 
     # --- Choosing what to work on
 
@@ -400,7 +405,8 @@ class Office(FaultyOffice):
             self._mark(payout)
 
     def _mark(self, payout: Payout) -> None:
-        is_allowed = payout.is_marked or payout.has_export or not self._lacks_approval(payout)
+        is_repetition = payout.is_marked and all(payment.state != "due" for payment in payout.payments)
+        is_allowed = is_repetition or payout.has_export or not self._lacks_approval(payout)
         if self._run(lambda: self._payout(payout, mark_paid=True), is_allowed=is_allowed):
             self.model.mark(payout)
             self.cases["marks that leave a payment due"] += any(it.state == "due" for it in payout.payments)

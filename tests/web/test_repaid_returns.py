@@ -1,15 +1,26 @@
-"""A returned payment is called owed until a later payment that includes it is paid."""
+"""What the pages say of returned, carried and deducted amounts, and of back pay."""
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
+
 import pytest
 
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger_client import LedgerClient
-from super_node.operations.repayments import Repayments
+from super_node.operations.pay_histories import PayHistories
+from super_node.operations.reconcile import reconcile
+from super_node.runtime.titles import period_title
 from super_node.web import owner_page
+from tests.pay import test_bank_replies as bank
 from tests.support.local_cluster import SLOW_POLICY, LocalCluster
 from tests.support.local_network import LocalNetwork
+
+
+def statement_of(payment: ListedPayment, *, is_return: bool, amount: str = "200") -> bytes:
+    details = bank.at("NtryDtls", bank.transfer(payment.id, bank.CLOSED if is_return else ""))
+    return bank.statement(bank.entry("CRDT" if is_return else "DBIT", details, amount=amount))
 
 
 def payments_of_bob(cluster: LocalCluster) -> list[ListedPayment]:
@@ -31,32 +42,50 @@ def take(cluster: LocalCluster, steps: str) -> None:
                 cluster.ok("REWARD", "PAID", payments[-1].payout)
             case "deduct":
                 cluster.ok("MONEY", "ADJUST", "bob", "-200.00", "EUR", "paid in cash", "cash")
+            case "fee":
+                cluster.ok("MONEY", "ADJUST", "bob", "-5.00", "EUR", "bank fee", "fee")
+            case "undeduct":
+                assert cluster.command("money", "undo", "cash").code == 0
+            case "revive" | "return-first":
+                cluster.ok("MONEY", "CONFIRM" if step == "revive" else "RETURN", payments[0].id, "a reason")
+            case "debit" | "credit":
+                reconcile(cluster, statement_of(payments[0], is_return=step == "credit"))
             case _:
                 cluster.ok("MONEY", step.upper(), payments[-1].id, "a reason")
         cluster.finish_booking()
 
 
 @pytest.mark.parametrize(
-    ("steps", "is_repaid"),
+    ("steps", "label"),
     [
-        ("", False),
-        ("owed", False),
-        ("owed paid", True),
-        ("period paid", True),
-        ("owed paid return", False),
-        ("owed paid reopen", False),
-        ("owed paid return period paid", True),
-        ("period undo", False),
-        ("period undo owed paid", True),
-        ("deduct period paid", False),
+        ("", "Returned"),
+        ("fee", "Returned"),
+        ("owed", "Returned, and pending again"),
+        ("owed paid", "Returned, and paid again"),
+        ("fee owed paid", "Returned, and paid again"),
+        ("period paid", "Returned, and paid again"),
+        ("owed paid return", "Returned"),
+        ("owed paid reopen", "Returned, and pending again"),
+        ("owed paid return period paid", "Returned, and paid again"),
+        ("owed paid debit credit", "Returned, and paid again"),
+        ("owed paid revive return-first", "Returned, and paid again"),
+        ("period undo", "Returned"),
+        ("period undo owed paid", "Returned, and paid again"),
+        ("deduct", "Returned, and set off"),
+        ("deduct period paid", "Returned, and set off"),
+        ("deduct undeduct", "Returned"),
     ],
 )
-def test_a_return_is_repaid_by_the_next_payment_that_arrives(steps: str, is_repaid: bool) -> None:
+def test_what_becomes_of_a_return(steps: str, label: str) -> None:
     cluster = LocalCluster(**SLOW_POLICY)
     cluster.begin_periods()
     cluster.add_fleet()
     take(cluster, f"period paid return {steps}")
-    assert Repayments(cluster).is_outstanding(payments_of_bob(cluster)[0]) != is_repaid
+    assert PayHistories(cluster).return_label(payments_of_bob(cluster)[0]) == label
+
+    tasks = [payee.id for payee in LedgerClient(cluster).notice.work().returned]
+    if "period" not in steps:  # a period's payout ends the task
+        assert tasks == (["bob"] if label == "Returned" else [])
 
 
 def test_every_page_and_table_says_so(local: LocalNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -80,3 +109,104 @@ def test_every_page_and_table_says_so(local: LocalNetwork, monkeypatch: pytest.M
             words in text for words in ("owed again", "to your balance", "pay what is", "later payout")
         )
     assert cluster.command("money", "payments", "--json").json["payments"][1]["state"] == "returned"
+
+
+@pytest.fixture
+def fleet(local: LocalNetwork, monkeypatch: pytest.MonkeyPatch) -> LocalCluster:
+    monkeypatch.setattr(owner_page, "PATIENCE_S", 60)
+    local.cluster.add_fleet()
+    return local.cluster
+
+
+def test_a_pending_repayment_is_shown_at_once(local: LocalNetwork, fleet: LocalCluster) -> None:
+    bob = local.visitor(owner="bob")
+    take(fleet, "period paid")
+    statement = f"/o/bob/{payments_of_bob(fleet)[0].payout}"
+    assert "returned" not in bob.get(statement).text
+
+    take(fleet, "return")
+    assert "Owed again" in bob.get(statement).text
+    take(fleet, "owed")
+    for url in (statement, "/o/bob", "/owners/bob/payments"):
+        assert "pending again" in bob.get(url).text.lower()
+
+
+def test_an_owner_downloads_only_their_own_statement(local: LocalNetwork, fleet: LocalCluster) -> None:
+    take(fleet, "period")
+    bob = local.visitor(owner="bob")
+    url = f"/o/bob/{payments_of_bob(fleet)[0].payout}"
+    url += bob.get(url).links["Download the statement"]
+
+    file = bob.get(url)
+    assert file.headers["Content-Disposition"].startswith("attachment") and not file.links
+    assert "200.00" in file.text and "How to verify" in file.text
+    assert local.visitor(owner="ann").get(url).code == 403
+
+
+def test_early_back_pay_keeps_its_explanation(local: LocalNetwork, fleet: LocalCluster) -> None:
+    begin = fleet.now_ms
+    period = fleet.close_period({"mill": 1})
+    fleet.pay(period)
+    fleet.ok("FLEET", "EXCUSE", "cut", begin, fleet.now_ms, "power cut", "FOLLOWER", "mill")
+    assert fleet.command("payout", "early", "--owed", "--back-pay").code == 0
+
+    amount = payments_of_bob(fleet)[-1].amount
+    for url in ("/o/bob", "/owners/bob/payments"):
+        text = local.visitor(owner="bob").get(url).text
+        assert amount in text.partition(f"Back pay for excused outages: mill in {period_title(period)}")[2]
+
+
+def test_a_deduction_above_the_pay_shows_what_remains(local: LocalNetwork, fleet: LocalCluster) -> None:
+    fleet.ok("MONEY", "ADJUST", "bob", "-250.00", "EUR", "a lost router", "router")
+    period = fleet.close_period()
+    treasurer = local.visitor("treasurer")
+    assert "-200.00 deducted 50.00 left to deduct" in treasurer.get(f"/payouts/periods/{period}").text
+
+    fleet.pay(period)
+    assert "50.00 EUR is left to deduct" in local.visitor(owner="bob").get("/o/bob").text
+    assert "Balance -50.00 EUR" in treasurer.get("/payouts/entries?owner=bob").text
+    assert treasurer.get("/payouts/entries?owner=nobody").code == 404
+
+
+def test_the_day_of_a_payment_is_shown(local: LocalNetwork, fleet: LocalCluster) -> None:
+    take(fleet, "period")
+    payment = payments_of_bob(fleet)[0]
+    sent = datetime.fromtimestamp(fleet.now_ms / 1000, UTC) + timedelta(days=2)
+    fleet.now_ms += 5 * DAY_MS
+    treasurer = local.visitor("treasurer")
+    payout = treasurer.send(f"/payouts/payment?id={payment.id}", "Save", outcome="paid", paid_on=f"{sent:%F}")
+
+    assert f"Paid {sent:%-d %b %Y}" in payout.text
+    assert f"paid on {sent:%-d %b %Y}" in treasurer.get("/payouts/entries?owner=bob").text
+
+
+def test_a_payout_with_nothing_to_send_is_listed_in_its_order(
+    local: LocalNetwork, fleet: LocalCluster
+) -> None:
+    for owner in ("ann", "bob"):
+        fleet.ok("MONEY", "ADJUST", owner, "-200.00", "EUR", "an advance", owner)
+    take(fleet, "period period paid")
+    newer, older = (period_title(payout.period) for payout in LedgerClient(fleet).reward.all_payouts())
+    text = local.visitor("treasurer").get("/payouts").text
+    assert text.index(newer) < text.index(older)
+
+
+def test_a_return_less_a_fee_names_the_fee_and_the_owner(local: LocalNetwork, fleet: LocalCluster) -> None:
+    take(fleet, "period paid")
+    payment = payments_of_bob(fleet)[0]
+    reply = statement_of(payment, is_return=True, amount="195")
+    treasurer = local.visitor("treasurer")
+    preview = treasurer.send("/payouts/bank", "Show", file=("reply.xml", reply))
+
+    assert "Bob" in preview.text and "5.00 less than the payment" in preview.text
+    assert payment.id in preview.links["See the payment"]
+    assert "1 line not matched" in treasurer.send(preview, "Keep").text
+
+
+def test_a_mail_does_not_call_a_repayment_the_periods_pay(local: LocalNetwork, fleet: LocalCluster) -> None:
+    take(fleet, "period paid return")
+    local.start_notifier()
+    take(fleet, "period")
+    (mail,) = (mail for mail in local.mails() if mail.to == "bob@example.org" and "400.00" in mail.title)
+    assert "Your payment for" in mail.title
+    assert "is 200.00 EUR. The other 200.00 EUR is from earlier" in mail.body

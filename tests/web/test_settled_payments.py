@@ -74,6 +74,14 @@ def test_a_reopened_payment_that_is_debited_needs_no_second_review(desk: Desk, o
     assert LedgerClient(desk.club).money.payout("second").lacks_approval, "a new file still requires approval"
 
 
+def test_a_new_approval_is_blamed_on_the_undo_after_a_rejection_too(desk: Desk, otto: Visitor) -> None:
+    desk.do(plan(approval=True), BONUS, "MONEY ADJUST o-1 5 EUR disk ann", pay("second", "--owed"))
+    otto.send(PAYOUT, "Approve")
+    desk.do("MONEY CONFIRM {payment}", "MONEY REOPEN {payment} misclick", "MONEY RETURN {payment} AC04")
+    page = otto.get(PAYOUT).text
+    assert "as paid was undone, so the payout needs a new approval" in page
+
+
 def test_the_list_does_not_ask_to_pay_what_is_unapproved_or_returned(desk: Desk) -> None:
     desk.do(BONUS, pay("second", "--owed"))
     assert "--paid" in listing(desk)

@@ -16,9 +16,11 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
 from enum import IntEnum, auto
 from typing import NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.journal import JournalEntry, Transaction, as_decimal, undo_key
@@ -37,17 +39,15 @@ class Fate(IntEnum):
     SET_OFF = auto()  # against a deduction or a move, or against a payment that was made before its return
 
 
-@dataclass(eq=False)
-class Credit:
+class Credit(Struct, eq=False):
     """An amount that an owner has earned. The transaction has its payout, its date and its reason."""
 
     transaction: Posted
     entry: JournalEntry
-    parts: list[Part] = field(default_factory=list)
+    parts: list[Part] = []
 
 
-@dataclass(eq=False)
-class Charge:
+class Charge(Struct, eq=False):
     """What takes money out of a balance. lacking: how much of it no credit has covered yet.
 
     state, date: of a payment; the date is that of the state. is_set_off: as for BookedPayment."""
@@ -58,7 +58,7 @@ class Charge:
     date: int
     state: PaymentState | None = None
     is_set_off: bool = False
-    parts: dict[Part, None] = field(default_factory=dict)  # an ordered set
+    parts: dict[Part, None] = {}  # an ordered set
 
     @property
     def units(self) -> int:
@@ -66,8 +66,7 @@ class Charge:
         return -self.entry.owed_units
 
 
-@dataclass(eq=False)
-class Part:
+class Part(Struct, eq=False):
     """A part of a credit. charge: None while it is owed. returns: the payments from which it came back."""
 
     credit: Credit

@@ -44,6 +44,7 @@ class MoneyInPayout(msgspec.Struct, frozen=True):
     payment: NotifiedPayment
     only_follower: str = ""
     is_for_payee: bool = False  # only the owner's own mailbox may see the account
+    is_only_pay: bool = True  # the amount is what the services have earned in the period
 
 
 class DroppedNotices(msgspec.Struct, frozen=True):

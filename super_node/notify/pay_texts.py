@@ -5,7 +5,7 @@ from __future__ import annotations
 from urllib.parse import quote
 
 from super_node.ledger.enrollment.account_syntax import OTHER
-from super_node.ledger.money.journal import as_decimal, decimals_of, exact, is_zero
+from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED, HoldReason
 from super_node.ledger.notification.notice_kinds import (
     AccountNotice,
@@ -24,6 +24,7 @@ from super_node.runtime.titles import payout_title, period_title
 
 IF_NOT_REQUESTED = "If you did not ask for this change, contact the operator now, before the next payout."
 _IF_MISSING = "If the money has not arrived in a few days, please contact the operator."
+_NOT_ONLY_PAY = "This differs from what the services have earned in the period. The statement shows why."
 _UNTIL_SENT = "We will write again when the money is sent."
 
 
@@ -69,8 +70,7 @@ def money_in_payout(event: Event, part: MoneyInPayout, network: NetworkFacts) ->
     """Return the letter about a payee's part of a payout of money."""
     payment = part.payment
     service = as_text(network.name(event.follower))
-    composition = _composition(part)
-    noun = "payment" if composition else "pay"
+    noun = "pay" if part.is_only_pay or not part.period else "payment"
     pay = f"The {noun} of {service}" if service else f"Your {noun}"
     if part.period:
         pay += f" for {period_title(part.period, year=False)}"
@@ -96,23 +96,11 @@ def money_in_payout(event: Event, part: MoneyInPayout, network: NetworkFacts) ->
         subject = f"There is no payment for {service or 'you'} in the {_payout(part.payout)}"
         advice = "Nothing was earned, or the pay has repaid a negative balance."
 
+    if noun == "payment" and event.kind != NoticeKind.UNDONE:
+        advice = paragraph(_NOT_ONLY_PAY, advice)
+
     reader = "" if service else payment.name or payment.payee
-    return Letter(subject, [paragraph(f"{subject}.", composition, advice)], _payout_link(event, part), reader)
-
-
-def _composition(part: MoneyInPayout) -> str:
-    """Return how the amount of a letter differs from its period's pay; "" if it does not."""
-    payment = part.payment
-    total = exact(payment.amount) + exact(payment.carried)
-    if not (part.period and payment.earned and total) or total == exact(payment.earned):
-        return ""
-
-    other = total - exact(payment.earned)
-    amount = _money(as_decimal(abs(other), decimals_of(payment.earned)), payment.currency)
-    pay = f"The pay for {period_title(part.period, year=False)} is {_money(payment.earned, payment.currency)}"
-    if other < 0:
-        return f"{pay}, of which {amount} was set off against a negative balance."
-    return f"{pay}. The other {amount} is from earlier periods or bonuses."
+    return Letter(subject, [paragraph(f"{subject}.", advice)], _payout_link(event, part), reader)
 
 
 def _why_held(payment: NotifiedPayment) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.journal import decimals_of, exact, is_zero, rounded_down
 from super_node.ledger.notification.notice_kinds import NoticeKind, PayoutNotice
 from super_node.ledger.notification.notice_replies import NotifiedLine, NotifiedPayment
 from super_node.notify.addresses import Addresses
@@ -42,10 +42,17 @@ def in_money(
     for payment in payments:
         if notice.kind != NoticeKind.PAYOUT and is_zero(payment.amount):
             continue
-        total = MoneyInPayout(notice.payout, notice.period, payment)
+        is_only_pay = _is_only_pay(payment, lines[payment.payee])
+        total = MoneyInPayout(notice.payout, notice.period, payment, is_only_pay=is_only_pay)
         for address, part in _by_address(total, lines[payment.payee], addresses):
             addressed.append((address, event._replace(content=part)))
     return addressed
+
+
+def _is_only_pay(payment: NotifiedPayment, lines: Sequence[NotifiedLine]) -> bool:
+    """Each line is rounded down by itself, so the pay can exceed their sum by less than a unit for each."""
+    beyond_lines = exact(payment.amount) + exact(payment.carried) - sum(exact(line.amount) for line in lines)
+    return 0 <= rounded_down(beyond_lines, decimals_of(payment.amount)) < max(len(lines), 1)
 
 
 def _by_address(
@@ -66,5 +73,5 @@ def _by_address(
             yield address, replace(total, is_for_payee=address == total.payment.email)
             continue
         for line in visible_lines:
-            earned = replace(total.payment, amount=line.amount, carried="0", earned=line.amount)
-            yield address, replace(total, payment=earned, only_follower=line.follower)
+            earned = replace(total.payment, amount=line.amount)
+            yield address, replace(total, payment=earned, only_follower=line.follower, is_only_pay=True)

@@ -208,5 +208,4 @@ def test_a_mail_does_not_call_a_repayment_the_periods_pay(local: LocalNetwork, f
     local.start_notifier()
     take(fleet, "period")
     (mail,) = (mail for mail in local.mails() if mail.to == "bob@example.org" and "400.00" in mail.title)
-    assert "Your payment for" in mail.title
-    assert "is 200.00 EUR. The other 200.00 EUR is from earlier" in mail.body
+    assert "Your payment for" in mail.title and "differs from what the services have earned" in mail.body

@@ -294,7 +294,6 @@ def list_payments(
                 currency=of_period.totals.currency,
                 amount=payment.amount,
                 carried=payment.carried,
-                earned=payment.earned,
                 held=payment.held,
             )
         )

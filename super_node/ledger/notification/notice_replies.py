@@ -100,7 +100,6 @@ class NotifiedPayment(Struct, frozen=True, array_like=True, gc=False):
     amount: str
     carried: str
     held: str
-    earned: str = ""  # in the payout's own period
 
 
 class NotifiedLine(Struct, frozen=True, array_like=True, gc=False):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from unittest import mock
 
 import pytest
 
@@ -209,3 +210,18 @@ def test_a_mail_does_not_call_a_repayment_the_periods_pay(local: LocalNetwork, f
     take(fleet, "period")
     (mail,) = (mail for mail in local.mails() if mail.to == "bob@example.org" and "400.00" in mail.title)
     assert "Your payment for" in mail.title and "differs from what the services have earned" in mail.body
+
+
+def test_a_review_does_not_repeat_the_advice_that_an_earlier_release_has_stored(
+    local: LocalNetwork, fleet: LocalCluster
+) -> None:
+    take(fleet, "period paid return owed paid")
+    with mock.patch("super_node.operations.reconcile.by_hand_advice", return_value="if the bank is right, …"):
+        take(fleet, "debit")
+    review = f"/payouts/periods/{fleet.close_period()}"
+    treasurer = local.visitor("treasurer")
+    text = treasurer.get(review).text
+    assert "a later statement should have the return" in text and "if the bank is right" not in text
+
+    take(fleet, "credit")
+    assert "in no balance" not in treasurer.get(review).text

@@ -9,8 +9,9 @@ from itertools import chain
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
 from super_node.ledger.money.journal import Booking, JournalEntry, exact, hash_in
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction
+from super_node.ledger.money.transfer_count import DifferenceCause
 from super_node.ledger_client import LedgerClient
-from super_node.operations.bank_advice import fee_advice, late_rejection_advice, lost_advice
+from super_node.operations.bank_advice import by_hand_advice, fee_advice, late_rejection_advice, lost_advice
 from super_node.operations.bank_ids import BankIds
 from super_node.operations.listed_bookings import ListedBookings, Listing, is_counted
 from super_node.operations.lost_bookings import unsettled_by_owner
@@ -152,8 +153,12 @@ def unsettled(cluster: Asker, transactions: Iterable[ListedTransaction]) -> list
 
 
 def _reason(listed: ListedBookings, listing: Listing, payment: ListedPayment | None) -> str:
-    """Return why a booking is listed. The stored advice is outdated once a fee has been deducted."""
+    """Return why a booking is listed. The stored advice is outdated once the payment or a balance changes."""
     booking = listing.booking
+    difference = listed.difference(payment) if payment and is_counted(booking, payment) else None
+    if payment and difference and difference.cause == DifferenceCause.BY_HAND:
+        return f"payment {payment.id} {by_hand_advice(payment, difference.transfers)}"
+
     is_less = payment is not None and 0 < exact(booking.amount) < exact(payment.amount)
     if payment and is_less and booking.is_return and not listed.fee_to_deduct(booking, payment):
         return f"the fee for payment {payment.id} is already deducted: {fee_advice(payment, 0)}"

@@ -35,16 +35,19 @@ def entry_title(transaction: Posted, entry: JournalEntry) -> str:
 
 
 def told(outcomes: Sequence[Outcome], day: DayFormat, *, of_return: bool = False) -> str:
-    """Return what became of an amount, in sentences. of_return: the reader knows that it was returned."""
-    sentences = []
+    """Return what became of an amount, as a sentence. of_return: the reader knows of its return."""
+    if len(outcomes) == 1:
+        (outcome,) = outcomes
+        returned = "returned, and " if outcome.was_returned and not of_return else ""
+        return capitalized(f"{returned}{_story(outcome, day)}.")
+
+    clauses = []
     for outcome in outcomes:
-        text = _story(outcome, day)
+        verb = "is" if outcome.fate in (Fate.OWED, Fate.PENDING) or outcome.charge is None else "was"
         if outcome.was_returned and not of_return:
-            text = f"returned, and {text}"
-        if len(outcomes) > 1:
-            text = f"{display(outcome.amount, outcome.currency)}: {text}"
-        sentences.append(f"{capitalized(text)}.")
-    return " ".join(sentences)
+            verb = f"was returned, and {verb}"
+        clauses.append(f"{display(outcome.amount, outcome.currency)} {verb} {_story(outcome, day)}")
+    return f"Of this, {'; '.join(clauses)}." if clauses else ""
 
 
 def _story(outcome: Outcome, day: DayFormat) -> str:

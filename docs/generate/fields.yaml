@@ -825,6 +825,15 @@ commands:
     reply: OK
     errors: &login_errors
       ERR: An argument is invalid, or the user is revoked.
+  LOGIN ROLE:
+    sent by: program
+    notes: The user keeps its address and passwords, and is logged out.
+    arguments:
+      role: "`operator`, `treasurer` or `auditor`."
+      rule: The ACL rules of that role. They replace the user's permissions.
+    reply: OK
+    errors:
+      ERR: An argument is invalid, or the user is unknown, revoked, an owner's, in the users file, or the last operator.
   LOGIN INVITE:
     sent by: users
     reply: mailed
@@ -1624,7 +1633,7 @@ commands:
         `name`, the `obstacle` to accepting it, the spans of `downtime` to excuse, and `probes` as in `FOLLOWER OUTAGES`.
         If they are set, it also has `follower`, `note`, `from`, `until`, the proposed `value` and `holder`, `old`,
         `old_holder`, `closed_at`, `closed_by` and `reason`. An open request has `email_replaced` if the owner's address
-        was replaced after it or up to 60 days before it
+        was replaced after it or up to 60 days before it. An accepted dispute has the downtime that it has excused, as `excused_ms`
     errors: *invalid
   NOTICE CONTEXT:
     sent by: program
@@ -2938,3 +2947,4 @@ since:
   0.12.0: [NOTICE DETAILS, NOTICE HEALTH,
     NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, MONEY REPEAT, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]
   0.13.0: [MONEY SENT, PERIOD GAPS, REWARD SENT]
+  0.14.0: [LOGIN ROLE]

@@ -34,9 +34,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     who = parser.add_mutually_exclusive_group(required=True)
     who.add_argument("user", nargs="?", metavar="USER", help="the user's name")
     who.add_argument("--owner", help="the name or id of an owner, whose user is created if necessary")
-    parser.add_argument(
-        "--role", choices=[str(role) for role in people.STAFF_RULES], help="create USER with this role"
-    )
+    roles = [str(role) for role in people.STAFF_RULES]
+    role = parser.add_mutually_exclusive_group()
+    role.add_argument("--role", choices=roles, help="create USER with this role")
+    role.add_argument("--new-role", choices=roles, help="change the role of USER, whose sessions then end")
     parser.add_argument("--email", metavar="ADDRESS", help="let USER request further links by mail")
     parser.add_argument(
         "--valid",
@@ -50,8 +51,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the link. Raises ConfigError."""
-    if options.owner is not None and (options.role or options.email):
-        raise ConfigError("", "--role and --email are for USER; an owner's address is in the fleet", _COMMAND)
+    if options.owner is not None and (options.role or options.new_role or options.email):
+        problem = "--role, --new-role and --email are for USER; an owner's address is in the fleet"
+        raise ConfigError("", problem, _COMMAND)
     settings = client_settings(options.config)
     nodes = settings.cluster.nodes
     try:
@@ -81,6 +83,9 @@ def _user(cluster: Asker, settings: Settings, options: argparse.Namespace) -> st
         return people.add_owner(cluster, read_roster(cluster).owner(options.owner).id)
 
     user = str(options.user)
+    if options.new_role:
+        people.change_role(cluster, user, options.new_role)
+
     role = options.role
     if role and _is_revoked(cluster, user):
         fix = command_line(options.config, "cli", "LOGIN", "RESTORE", user)

@@ -189,11 +189,12 @@ def _login(connection: Connection, arguments: Arguments) -> Error | None:
         return denied
 
     name = arguments[2]
-    rules = arguments[5:]  # only `LOGIN ADD user role email [rule ...]` has ACL rules
+    # The ACL rules of `LOGIN ROLE user role rule ...` and of `LOGIN ADD user role email [rule ...]`
+    rules = arguments[4:] if arguments[1].upper() == b"ROLE" else arguments[5:]
     if rules and name.decode("latin-1") in connection.server.users.by_name:
         return Error(f"ERR the user {name.decode()} already exists in the users file")
     if any(rule.startswith((b">", b"<")) for rule in rules):  # a password must not reach the log
-        return Error("ERR LOGIN ADD takes no password: use ACL SETUSER")
+        return Error(f"ERR LOGIN {arguments[1].upper().decode()} takes no password: use ACL SETUSER")
 
     try:
         for rule in filter(None, rules):
@@ -237,7 +238,7 @@ def _settings_set(connection: Connection, arguments: Arguments) -> Error | None:
 
 
 _VERIFIERS: dict[bytes, Callable[[Connection, Arguments], Error | None]] = {
-    **dict.fromkeys((b"LOGIN ADD", b"LOGIN LINK", b"LOGIN REVOKE", b"LOGIN RESTORE"), _login),
+    **dict.fromkeys((b"LOGIN ADD", b"LOGIN ROLE", b"LOGIN LINK", b"LOGIN REVOKE", b"LOGIN RESTORE"), _login),
     b"FOLLOWER CHECK": _follower_check,
     b"FOLLOWER SET": _follower_set,
     b"FOLLOWER REPORT": _follower_report,

@@ -19,6 +19,11 @@ class LoginCommands(ClientSection):
         reply = self._cluster.ask(*add_command(user, role, email, rules))
         return bool(reply != PROPOSED)
 
+    def role(self, user: str, role: str, rules: Sequence[str]) -> bool:
+        """Replace a user's role and permissions. Return False if the change waits for a second user."""
+        reply = self._cluster.ask("LOGIN", "ROLE", user, str(role), *rules)
+        return bool(reply != PROPOSED)
+
     def invite(self, user: str) -> bool:
         """Have an invitation mailed. Return False if the user has no address, or has just had a mail."""
         return self._ask(bool, *invite_command(user))

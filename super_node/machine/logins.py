@@ -20,7 +20,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from functools import partial
-from itertools import islice
+from itertools import filterfalse, islice
 from typing import Annotated, NamedTuple
 
 from super_node.commands import OK, READ, WRITE, Error, RefusedError, Reply
@@ -65,6 +65,8 @@ MAX_MAILS = 3
 MAX_USERS_OF_ADDRESS = 20  # the most users that ~USERSOF returns for one email address
 MAX_PROPOSALS = 20  # the most logins that can wait for a second user's confirmation (machine/staff.py)
 USERS_PER_PAGE = 1000
+_STAFF_ROLES = (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.AUDITOR)
+_NO_PERMISSIONS = (b"resetkeys", b"resetchannels", b"-@all")  # unlike `reset`, these keep the passwords
 _ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # an ACL key pattern for one owner or one service
 # Internal writes that the leader accepts from other nodes (clients/loggable.py). Despite the name, not all of
 # them come from web pages.
@@ -197,6 +199,9 @@ class Directory(NamedTuple):
             is_on = after is not None and not after.startswith("off")
             notify_staff(self.ledger, self.context, StaffNews.USER if is_on else StaffNews.REVOKED, user)
 
+        if self.is_revoked(user) or after is None:
+            self.note_removed_address(user)
+
         # A created or deleted user loses any stored login, because a name can pass to another person.
         if before is None or after is None:
             logins.by_user.pop(user, None)
@@ -207,6 +212,13 @@ class Directory(NamedTuple):
         if after is None or after.startswith("off"):
             void_proposals(self.ledger, self.context, user)  # the user's proposed payment accounts and URLs
         logins.log_out(user)
+
+    def note_removed_address(self, user: str) -> None:
+        """Record in the audit trail that a user is about to lose the address for login links."""
+        email = self.login(user).email
+        if email and self.context.rules >= Rules.REVOKED_LOGINS:
+            old = {"name": user, "email": email}
+            self.ledger.audit(self.context, AuditAction.USER_EMAIL, old, {"name": user, "email": ""})
 
     def mail(self, kind: NoticeKind, user: str) -> bool:
         """Ask `notify`, the separate program that sends mail, to mail a login link.
@@ -330,7 +342,7 @@ def _is_sole_staff_member(directory: Directory) -> bool:
 
 
 def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
-    """Store a LOGIN ADD as a proposal, which a second user must confirm (machine/staff.py)."""
+    """Store a LOGIN ADD or LOGIN ROLE as a proposal, which a second user must confirm (machine/staff.py)."""
     ledger = directory.ledger
     context = directory.context
     waiting = {proposal.user: proposal for proposal in ledger.logins.open_proposals(context.at_ms)}
@@ -343,7 +355,9 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
     if any(rule.decode(errors="replace").encode() != rule for rule in rules):
         raise RefusedError("ERR an ACL rule must be UTF-8 text")
 
-    ledger.audit(context, AuditAction.USER_PROPOSE, None, {"name": user, "email": email})
+    ledger.audit(
+        context, AuditAction.USER_PROPOSE, None, audited_proposal(directory, user, role, email, rules)
+    )
     waiting[user] = Proposal(
         serial=ledger.audit_trail.newest,  # the number of the audit entry above
         by=context.actor.user,
@@ -356,6 +370,21 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
     )
     ledger.logins.proposals = waiting
     notify_staff(ledger, context, StaffNews.PROPOSED, f"{user} {email}")
+
+
+def is_role_change(directory: Directory, user: str, role: str, rules: Sequence[bytes | str]) -> bool:
+    """Return whether a proposal is a LOGIN ROLE. LOGIN ADD with rules refuses another role for a user."""
+    is_existing = user in directory.users.lines and directory.context.rules >= Rules.CHANGED_ROLES
+    return is_existing and bool(rules) and directory.login(user).role != role
+
+
+def audited_proposal(
+    directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes | str]
+) -> dict[str, str]:
+    """Return a proposal as the audit trail has it."""
+    if is_role_change(directory, user, role, rules):
+        return {"name": user, "role": role}
+    return {"name": user, "email": email}
 
 
 def check_login(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
@@ -395,7 +424,7 @@ def _is_invitation(directory: Directory, role: str, rules: Sequence[bytes]) -> b
     old log can have a sender that lacked this notice, so the result also depends on sends_details()."""
     # These ACL rules set a password, set a password's hash, or accept any password.
     has_password = any(rule.lower().startswith((b">", b"#", b"nopass")) for rule in rules)
-    is_staff = role in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.AUDITOR)
+    is_staff = role in _STAFF_ROLES
     return is_staff and not has_password and directory.ledger.notices.sends_details(directory.context)
 
 
@@ -426,6 +455,49 @@ def set_login(directory: Directory, user: str, role: str, email: str, rules: Seq
 
     login.role = role
     login.email = email
+
+
+@_admin(
+    "LOGIN ROLE user role rule [rule ...]",
+    WRITE,
+    rules=Rules.CHANGED_ROLES,
+    help="Gives a member of the staff another role, and replaces its permissions by these ACL rules",
+)
+def set_role(directory: Directory, context: Context, user: UserName, raw_role: bytes, *rules: bytes) -> Reply:
+    role = _parse_role(context, raw_role).value
+    if role not in _STAFF_ROLES:
+        raise RefusedError(f"ERR invalid role: give one of {', '.join(_STAFF_ROLES)}")
+    _check_new_role(directory, user, role)
+    if role == directory.login(user).role:
+        return OK
+
+    if directory.requires_second_user and not _is_sole_staff_member(directory):
+        _propose(directory, user, role, directory.login(user).email, rules)
+        return PROPOSED
+    change_role(directory, user, role, rules)
+    return OK
+
+
+def _check_new_role(directory: Directory, user: str, role: str) -> None:
+    if user.startswith(OWNER_PREFIX):
+        raise RefusedError("ERR an owner's user has no other role: invite that person under another name")
+    if user not in directory.users.lines:
+        raise RefusedError(f"ERR {user} is unknown, or has its permissions from the users file")
+    if directory.is_revoked(user):
+        raise RefusedError(f"ERR the access of {user} was revoked: restore it first")
+
+    staff = directory.ledger.logins.staff()
+    operators = [name for name, login in staff.items() if login.role == LoginRole.OPERATOR]
+    if role != LoginRole.OPERATOR and list(filterfalse(directory.is_revoked, operators)) == [user]:
+        raise RefusedError(f"ERR {user} is the last operator: first make somebody else an operator")
+
+
+def change_role(directory: Directory, user: str, role: str, rules: Sequence[bytes]) -> None:
+    """Apply LOGIN ROLE without asking for a second user. The user's sessions and links end."""
+    _check_new_role(directory, user, role)
+    login = directory.admitted(user)
+    directory.change_user(user, [*_NO_PERMISSIONS, *rules])
+    login.role = role
 
 
 @_admin("LOGIN INVITE user", WRITE, help="Mails an invitation with a login link to a user")
@@ -463,6 +535,7 @@ def revoke(directory: Directory, context: Context, user: UserName) -> Reply:
     elif not directory.is_revoked(user) and user in ledger.logins.by_user:
         notify_staff(ledger, context, StaffNews.REVOKED, user)
         ledger.logins.drop_proposals(user)
+        directory.note_removed_address(user)
         del ledger.logins.by_user[user]
         ledger.audit(context, AuditAction.USER_LOGOUT, None, {"name": user})
 
@@ -480,6 +553,8 @@ def restore(directory: Directory, _context: Context, user: UserName) -> Reply:
 
 def restore_user(directory: Directory, user: str) -> None:
     """Undo a user's revocation, as LOGIN RESTORE does, but without asking for a second user."""
+    if directory.is_revoked(user) and directory.context.rules >= Rules.REVOKED_LOGINS:
+        directory.login(user).logged_in_at = None
     directory.login(user).deleted = False
     if user in directory.users.lines:
         directory.change_user(user, [b"on"])

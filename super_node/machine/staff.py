@@ -4,12 +4,12 @@ The *staff* are the users who operate the cluster. A *login* is a user's account
 role and the email address to which sign-in links are mailed.
 
 A cluster can be set to require a second user's approval for each payout of money. A second user must then
-also confirm two changes that are made on a web page: a new staff login, and a colleague's new email address.
-Otherwise one operator could approve payouts alone, by creating a second login or by having a colleague's
-sign-in links mailed to the operator.
+also confirm three changes that are made on a web page: a new staff login, another role, and a colleague's new
+email address. Otherwise one operator could approve payouts alone, by creating a second login or by having a
+colleague's sign-in links mailed to the operator.
 
-`LOGIN ADD` in machine/logins.py stores the proposal. Nothing else changes until a user confirms the proposal
-with `LOGIN DECIDE`.
+`LOGIN ADD` or `LOGIN ROLE` in machine/logins.py stores the proposal. Nothing else changes until a user
+confirms the proposal with `LOGIN DECIDE`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,15 @@ from super_node.ledger.enrollment.logins import Proposal
 from super_node.ledger.handlers import handler
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.state import Context
-from super_node.machine.logins import Directory, check_login, restore_user, set_login
+from super_node.machine.logins import (
+    Directory,
+    audited_proposal,
+    change_role,
+    check_login,
+    is_role_change,
+    restore_user,
+    set_login,
+)
 
 # The decorator for this module's commands. commands.py explains its options.
 _proposal_command = partial(
@@ -73,11 +81,12 @@ def decide(directory: Directory, context: Context, serial: Serial, is_confirmed:
     if proposal is None:
         return False
 
+    audited = audited_proposal(directory, proposal.user, proposal.role, proposal.email, proposal.rules)
     if is_confirmed:
         _confirm(directory, context, proposal)
     ledger.logins.proposals.pop(proposal.user, None)
     action = AuditAction.USER_CONFIRM if is_confirmed else AuditAction.USER_REJECT
-    ledger.audit(context, action, None, {"name": proposal.user, "email": proposal.email})
+    ledger.audit(context, action, None, audited)
     return True
 
 
@@ -86,6 +95,9 @@ def _confirm(directory: Directory, context: Context, proposal: Proposal) -> None
         raise RefusedError(f"ERR {proposal.by} has proposed this login: another user must confirm it")
 
     acl_rules = [rule.encode() for rule in proposal.rules]
+    if is_role_change(directory, proposal.user, proposal.role, acl_rules):
+        change_role(directory, proposal.user, proposal.role, acl_rules)
+        return
     check_login(directory, proposal.user, proposal.role, proposal.email, acl_rules)
 
     # The proposed user may exist already, but be disabled or deleted. set_login rejects such a user, so the

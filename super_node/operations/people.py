@@ -119,6 +119,11 @@ def add_staff(cluster: Asker, user: str, role: str | None, email: str | None = N
     return logins.add(user, _current_role(cluster, user, existing), email)
 
 
+def change_role(cluster: Asker, user: str, role: str) -> bool:
+    """Give a user a role of STAFF_RULES, and log it out. Return False if that waits for a second user."""
+    return LedgerClient(cluster).login.role(user, role, STAFF_RULES[LoginRole(role)].split())
+
+
 def _current_role(cluster: Asker, user: str, login: LoginRow | None) -> LoginRole:
     """Return the role of an existing user: that of its login, or else what its permissions suggest."""
     if login and login.role != LoginRole.OTHER:

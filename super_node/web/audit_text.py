@@ -82,9 +82,9 @@ SENTENCES = {
     },
     "Logins": {
         AuditAction.USER: "{did} the user {login}{role}",
-        AuditAction.USER_EMAIL: "changed the email address of {login}",
+        AuditAction.USER_EMAIL: "{did} the email address of {login}",
         AuditAction.USER_LINK: "created a login link for {login}",
-        AuditAction.USER_LOGOUT: "logged {login} out",
+        AuditAction.USER_LOGOUT: "revoked the login of {login}",
         AuditAction.USER_PROPOSE: "asked a second user to confirm the invitation of {login}",
         AuditAction.USER_CONFIRM: "confirmed the invitation of {login}",
         AuditAction.USER_REJECT: "rejected the invitation of {login}",
@@ -99,6 +99,11 @@ SENTENCES = {
     },
 }
 _TOPICS = {action: topic for topic, actions in SENTENCES.items() for action in actions}
+_PROPOSED_ROLE = {
+    AuditAction.USER_PROPOSE: "asked a second user to confirm the role {role} for {login}",
+    AuditAction.USER_CONFIRM: "confirmed the role {role} for {login}",
+    AuditAction.USER_REJECT: "rejected the role {role} for {login}",
+}
 _VERBS: dict[str, str] = {  # by the new state of a payout or a request
     AuditedPayoutState.BEGUN: "began",
     AuditedPayoutState.COMPLETE: "made",
@@ -156,6 +161,8 @@ def describe_entry(entry: ListedAuditEntry) -> AuditDescription:
         values["login"] = _login_label(values["name"])
     if "{money}" in template:
         values["money"] = display(values["amount"], values["currency"])
+    if entry.action == AuditAction.USER_EMAIL and not new.get("email"):
+        values["did"] = "removed"
     if entry.action == AuditAction.USER:
         values["role"] = ""
         if not old:
@@ -163,7 +170,7 @@ def describe_entry(entry: ListedAuditEntry) -> AuditDescription:
             values["role"] = {_CUSTOM: " with custom permissions", LoginRole.OWNER: ""}.get(
                 role, f" as {role}"
             )
-        elif old["permissions"] == new.get("permissions") and entry.old["rules"] != entry.new["rules"]:
+        elif old["permissions"] == new.get("permissions") and _rules_of(entry.old) != _rules_of(entry.new):
             new["permissions"] = "other custom permissions"
 
     placeholders = {name for _, name, _, _ in Formatter().parse(template)}
@@ -188,6 +195,14 @@ def _template(entry: ListedAuditEntry) -> str:
         if is_negative:
             return "entered a deduction for {owner}: {money}"
 
+    if entry.action == AuditAction.USER and entry.old and entry.new:
+        if _is_off(entry.old) != _is_off(entry.new):
+            return f"{'revoked' if _is_off(entry.new) else 'restored'} the access of {{login}}"
+        if _role(entry.old) != _role(entry.new) != _CUSTOM:
+            return "changed the role of {login}"
+    if entry.action in _PROPOSED_ROLE and "role" in entry.new:
+        return _PROPOSED_ROLE[entry.action]
+
     if template := SENTENCES[topic_of(entry)].get(entry.action):
         return template
     if entry.follower:
@@ -202,9 +217,19 @@ def _login_label(user: str) -> str:
     )
 
 
-def _role(user: str, rules: str) -> str:
-    """Return the role that has exactly these ACL rules."""
-    if set(owner_rules(user.removeprefix(OWNER_PREFIX))) == set(rules.split()) - _DEFAULT_RULES:
+def _is_off(user: dict[str, Any]) -> bool:
+    return bool(user["rules"].startswith("off"))
+
+
+def _rules_of(user: dict[str, Any]) -> str:
+    """Return an audited user's ACL rules as they are while it is turned on."""
+    return "on" + user["rules"].removeprefix("off") if _is_off(user) else str(user["rules"])
+
+
+def _role(user: dict[str, Any]) -> str:
+    """Return the role that has exactly an audited user's ACL rules."""
+    rules = _rules_of(user)
+    if set(owner_rules(user["name"].removeprefix(OWNER_PREFIX))) == set(rules.split()) - _DEFAULT_RULES:
         return LoginRole.OWNER
     return _ROLE_BY_RULES.get(rules, _CUSTOM)
 
@@ -214,7 +239,7 @@ def _by_key(action: AuditAction, value: Any) -> dict[str, Any]:
         return {}
     if action == AuditAction.USER:
         shown = {key: item for key, item in value.items() if item and key != "rules"}
-        return shown | {"permissions": _role(value["name"], value["rules"])}
+        return shown | {"permissions": _role(value)}
     return value if isinstance(value, dict) else {action.rpartition(".")[2]: value}
 
 
@@ -255,7 +280,7 @@ def _text(key: str, value: Any) -> str:
             return moment_label(value)
         case int() | float() if key == "seconds" or key.endswith("_s"):
             return short_duration(int(value))
-        case str() if key == "owner":
+        case str() if key == "owner" and value != "…":
             return owner_label(value)
         case str() if key == "period":
             return period_label(value)

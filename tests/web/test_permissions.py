@@ -52,6 +52,7 @@ ADMITTED = {
     "books.adjust books.undo books.payment books.bank": STAFF,
     "sheet.upload services.* requests.decide plan.change announcements.* settings.*": OPERATOR,
     "people.index people.invite* people.link people.revoke people.restore leaving.leave": OPERATOR,
+    "people.role": OPERATOR,
     "people.proposals people.decide": STAFF,
     "corrections.index": BOOKS,
     "corrections.new corrections.withdraw excuses.*": OPERATOR,
@@ -59,6 +60,7 @@ ADMITTED = {
     "push.edit push.revoke": OPERATOR,
 }
 NAMES = {"owner": "ann", "typed": "ann", "follower": "roof", "request_id": "of-ann", "node": "1"}
+NAMES["service"] = NAMES["follower"]
 IBAN, PROPOSED = "DE89370400440532013000", "AT611904300234573201"
 PRIVATE = (IBAN, PROPOSED, "Ann Meyer", "ann@example.org")
 

@@ -27,6 +27,18 @@ _NO_MAIL = (
 
 pages = Routes("people")
 
+_ROLES = [
+    SelectChoice(LoginRole.TREASURER, "Treasurer: reviews and pays"),
+    SelectChoice(LoginRole.OPERATOR, "Operator: may change everything"),
+    SelectChoice(LoginRole.AUDITOR, "Auditor: reads, and changes nothing"),
+]
+
+
+class RoleForm(Form):
+    """Changes the role of a member of the staff."""
+
+    role = SelectField("Role", choices=_ROLES)
+
 
 class StaffForm(Form):
     """Invites a treasurer, an operator or an auditor."""
@@ -36,13 +48,7 @@ class StaffForm(Form):
     )
     email = EmailField("Email address", description="Login links go to this address.")
     role = SelectField(
-        "Role",
-        choices=[
-            SelectChoice(LoginRole.TREASURER, "Treasurer: reviews and pays"),
-            SelectChoice(LoginRole.OPERATOR, "Operator: may change everything"),
-            SelectChoice(LoginRole.AUDITOR, "Auditor: reads, and changes nothing"),
-            SelectChoice("", "An existing user: changes only the address"),
-        ],
+        "Role", choices=[*_ROLES, SelectChoice("", "An existing user: changes only the address")]
     )
 
 
@@ -95,11 +101,9 @@ def proposals() -> Response:
 def decide() -> Response:
     decision = request.form.get("decision", "")
     if not LedgerClient(visit.cluster).login.decide(request.form.get("serial", ""), decision):
-        message = "This invitation no longer waits for a decision."
+        message = "This proposal no longer waits for a decision."
     else:
-        message = (
-            "You have confirmed the invitation." if decision == "CONFIRM" else "The invitation is rejected."
-        )
+        message = "You have confirmed the proposal." if decision == "CONFIRM" else "The proposal is rejected."
     return done(message, url_for("people.proposals"))
 
 
@@ -150,6 +154,26 @@ def revoke(user: str) -> Response:
     if user in visit.site.users.by_name:
         return _done(f"{user} is logged out. Their password works until you change the users file.")
     return _done(f"{person.name} no longer has access.")
+
+
+@pages.form("/people/<user>/role", _NEEDS, slow=True)
+def role(user: str) -> Response:
+    person = _find(user)
+    if user == visit.user.name:
+        raise RefusedError("ERR you cannot change your own role: ask another operator")
+
+    form = RoleForm(role=person.role)
+    if form.validate_on_submit():
+        if form.role.data == person.role:
+            return _done(f"{user} already has this role.")
+        with refusals(form, form.role):
+            if not people.change_role(visit.cluster, user, form.role.data):
+                return done("Another user must confirm the new role.", url_for("people.proposals"))
+            return _done(f"{user} now has the role {form.role.data}, and must log in again.")
+
+    staff = people.read_people(visit.cluster)
+    is_last = staff.is_last_approver(user, visit.user.name)
+    return show("role.html", person=person, form=form, approval=staff.approval, is_last_approver=is_last)
 
 
 @pages.post("/people/<user>/restore", _NEEDS, slow=True)

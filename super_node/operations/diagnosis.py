@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from super_node.ledger.field_types import LAST_MS
-from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
+from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW, OVERLOADED
 from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasured
 from super_node.runtime.formatting import capitalized, short_duration, utc_minute
 from super_node.runtime.node_names import Sites, node_label, node_labels
@@ -308,9 +308,14 @@ def _differences(cluster: ClusterFacts) -> Iterator[Problem]:
 
 
 def _measurement(cluster: ClusterFacts) -> Iterator[Problem]:
+    unreachable = [node.id for node in cluster.nodes if node.unreachable]
     for services in parse_unmeasured(cluster.unmeasured):
-        _, fix = explain_unmeasured(services.cause)
-        yield Problem(code=Code.UNMEASURED, subject=services.cause, text=services.problem(), fix=fix)
+        why, fix = explain_unmeasured(services.cause)
+        if services.cause == OVERLOADED and unreachable:  # the ledger sees only that results are missing
+            lost = node_labels(cluster.sites, unreachable)
+            why = f"there is no majority without the results of {lost}"
+            fix = f"Start {lost}, or repair the connection"
+        yield Problem(code=Code.UNMEASURED, subject=services.cause, text=services.problem(why), fix=fix)
     if cluster.excused_intervals >= EXCUSED_IN_ROW:
         yield Problem(
             code=Code.INTERVALS_EXCUSED,

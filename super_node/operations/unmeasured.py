@@ -82,9 +82,9 @@ class UnmeasuredServices(msgspec.Struct, frozen=True):
         """Whether the cause affects only some of each service's checks."""
         return self.cause.startswith(unmeasured.PARTLY)
 
-    def problem(self) -> str:
-        """Return how many services cannot be measured, and why."""
-        why, _ = explain_unmeasured(self.cause)
+    def problem(self, why: str = "") -> str:
+        """Return how many services cannot be measured, and why. why: replaces the cause's explanation."""
+        why = why or explain_unmeasured(self.cause)[0]
         measured = "fully measured" if self.is_partial else "measured"
         return f"{self.services:,} of {counted(self.probed, 'service')} cannot be {measured}: {why}"
 

@@ -20,6 +20,7 @@ from super_node.server.problems import ProblemList
 from super_node.server.reload import CertificateWatch
 from super_node.server.successor_watch import SuccessorWatch
 from super_node.status import Figures, NodeStatus, why_no_quorum
+from super_node.status.member_events import MemberEvents
 from super_node.status.meter import BAN, NO_QUORUM, Meter
 from super_node.status.problems import Problem
 from super_node.web.ingress_watch import IngressWatch
@@ -60,6 +61,7 @@ class Monitor:
         self._backups = backups
         self._managed_files = managed_files
         self._expiring_certificates: list[Problem] = []
+        self._member_events = MemberEvents()
         self._next_certificate_check_s = 0.0
         self._samples_until_lost = 0  # after this many samples in a row without a quorum, an alert is raised
         self._samples_without_quorum = 0
@@ -69,6 +71,8 @@ class Monitor:
         """Take one sample. The meter thread calls this every SAMPLE_INTERVAL_S seconds."""
         status = self._parts.board.current
         self._check_quorum(status)
+        for event in self._member_events.since_last(status):
+            self._meter.event(event)
         self._meter.look(time.monotonic(), self._sample(status))
         self._meter.problems = self._problems.current()
         self._managed_files.refresh(status)

@@ -15,11 +15,13 @@ from msgspec.structs import replace
 from super_node.raft.meter import (
     CLOCK,
     FULL_DISK,
+    KEPT_ALERTS,
     SAMPLE_INTERVAL_S,
     SLOW_FSYNC,
     SLOW_S,
     Histogram,
     RaftMeter,
+    RaisedAlert,
 )
 from super_node.runtime.program import VERSION, how_it_runs
 from super_node.status import Figures, History
@@ -93,6 +95,7 @@ class Meter(RaftMeter):
         self.database_state = "ok"  # see Projector
 
         self.problems: tuple[Problem, ...] = ()  # the cluster's, at the last look
+        self.events: deque[RaisedAlert] = deque(maxlen=KEPT_ALERTS)  # the newest last
         self.history = History()
         self.alert_counts = dict.fromkeys(
             (SLOW_COMMAND, SLOW_FSYNC, NO_QUORUM, BAN, FULL_DISK, DATABASE, CERTIFICATE, CLOCK), 0
@@ -117,6 +120,10 @@ class Meter(RaftMeter):
         self.errors[code] = self.errors.get(code, 0) + 1
 
     # --- what people should know ------------------------------------------------------------------------
+
+    def event(self, text: str) -> None:
+        """Keep an event for the cluster's page. Unlike an alert, it is neither counted nor logged here."""
+        self.events.append(RaisedAlert(time.time_ns() // 1_000_000, text))
 
     def allow_for_distance(self, round_trip_ms: float) -> None:
         """Raise the threshold for a slow command by two round trips and a retransmission in each."""

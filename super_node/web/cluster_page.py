@@ -204,6 +204,7 @@ class ClusterView(msgspec.Struct):
     ledger_age_s: float | None
     troubles: list[_Event]
     history: _Samples
+    member_events: list[_Event] = msgspec.field(name="events", default_factory=list)
 
     @property
     def tone(self) -> str:
@@ -228,7 +229,7 @@ class ClusterView(msgspec.Struct):
 
     def events(self) -> list[_Event]:
         """Return the latest events, newest first."""
-        return sorted(self.troubles, key=lambda event: -event.at)[:_EVENTS]
+        return sorted(self.troubles + self.member_events, key=lambda event: event.at)[::-1][:_EVENTS]
 
     def columns(self) -> list[_Column]:
         """Return a column for each interval, in a picture of 600 by 100 with the newest at the right."""

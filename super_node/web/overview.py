@@ -25,6 +25,7 @@ from super_node.web.reader import WorkerAsker
 
 FRESH_S = 1.0
 PATIENCE_S = 0.5  # a worker that hangs: show what it said before
+_OF_RUNNING_NODE = ("fsync_p99_ms", "latency_p99_ms", "commands_s", "clients")  # an unreachable node has none
 
 
 class ClusterOverview:
@@ -77,6 +78,7 @@ class ClusterOverview:
             "database": {"waiting_rows": status.database_lag, "enabled": status.database_state != "disabled"},
             "ledger_age_s": round(now_s - self._read_at_s, 3) if self._read_at_s else None,
             "troubles": [{"at": alert.at_ms, "what": alert.text} for alert in tuple(self._meter.alerts)],
+            "events": [{"at": event.at_ms, "what": event.text} for event in tuple(self._meter.events)],
             "history": {"step_s": History.STEP_S, "next": history.next, **history.since(since)},
         }
         return json_page(shown)
@@ -92,6 +94,7 @@ class ClusterOverview:
         heard_s = round(now_s - heard.heard_monotonic_s, 3) if heard is not None else None
         if member.id == status.node_id:
             figures, heard_s = status.figures, 0.0
+        round_trip_ms = round(heard.round_trip_ms, 3) if heard is not None and answers else None
         host = f"[{member.host}]" if ":" in member.host else member.host
         return {
             "id": member.id,
@@ -101,9 +104,10 @@ class ClusterOverview:
             "waiting": member.id in status.waiting,
             "answers": answers,
             "heard_s": heard_s,
-            "behind": _behind(status, member.id, figures),
-            "round_trip_ms": round(heard.round_trip_ms, 3) if heard is not None else None,
+            "behind": _behind(status, member.id, figures) if answers else None,
+            "round_trip_ms": round_trip_ms,
             **_measured(figures),
+            **({} if answers else dict.fromkeys(_OF_RUNNING_NODE)),
             "url": f"{self._scheme}://{host}:{member.http_port}/",
         }
 

@@ -11,7 +11,10 @@ from urllib.request import urlopen
 import pytest
 
 from super_node.raft.status import Heard
+from super_node.server.problems import ProblemList
+from super_node.settings import Settings
 from super_node.status import Figures, why_not_ready
+from super_node.status.member_events import MemberEvents
 from super_node.status.meter import Meter
 from super_node.web.overview import ClusterOverview, health
 from super_node.web.reader import WorkerAsker
@@ -65,6 +68,31 @@ def test_a_member_is_shown_with_what_it_said_last() -> None:
     assert shown[2]["heard_s"] == pytest.approx(3, abs=1) and shown[2]["url"] == "https://h:3/"
     assert (shown[3]["role"], shown[3]["answers"], shown[3]["heard_s"]) == ("silent", False, None)
     assert shown[1]["version"] == "8" and shown[3]["version"] is None
+
+
+def test_an_unreachable_member_has_no_figures_of_a_running_node() -> None:
+    heard = (Heard(3, 0.25, time.monotonic() - 3, Figures(version="9", commands_s=5.0)),)
+    lost = members(role="leader", leader_id=1, match=((2, 6), (3, 0)), heard=heard, silent=(3,))[3]
+    assert [lost[key] for key in ("behind", "round_trip_ms", "commands_s")] == [None] * 3
+    assert lost["version"] == "9"
+
+
+def test_a_lost_node_and_a_new_leader_are_events() -> None:
+    events = MemberEvents()
+    assert events.since_last(status(leader_id=None, silent=(2, 3))) == []  # they have not started yet
+    assert events.since_last(status()) == ["Node 2 is the leader, in term 7"]
+    assert events.since_last(status(leader_id=None, silent=(2,))) == ["Node 2 became unreachable"]
+    assert events.since_last(status(leader_id=3, term=8, silent=(2,))) == [
+        "Node 3 is the new leader, in term 8"
+    ]
+    assert events.since_last(status(leader_id=3, term=8)) == ["Node 2 is reachable again"]
+
+
+@pytest.mark.parametrize(("silent", "cause"), [((), "overloaded"), ((3,), "without the results of node 3")])
+def test_missing_results_are_blamed_on_a_lost_node(silent: tuple[int, ...], cause: str) -> None:
+    seen = status(silent=silent, unmeasured="overloaded=2/4")
+    problems = ProblemList(lambda: seen, Settings).current()
+    assert [cause in problem.text for problem in problems if problem.code == "unmeasured"] == [True]
 
 
 def test_the_leader_knows_how_far_each_member_is() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter
@@ -14,13 +15,16 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.parameters import KnownFollower, Moment
 from super_node.ledger.enrollment.term_changes import put_terms
 from super_node.ledger.enrollment.terms import Away, AwayRules
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import handler
+from super_node.ledger.measurement.uptime_replies import MaintenanceSpan
 from super_node.ledger.state import Context, Ledger
 from super_node.ledger.times import JUST_NOW_MS, YEAR_S, moment, month_begins
 from super_node.runtime.rules import Rules
 
 MAX_ANNOUNCED = 100  # in the budget's month or year, and after it
 _MEAN_MONTH_MS = 2_629_746_000
+_PERIOD_DATE = re.compile(r"(?P<year>\d{4})-(W(?P<week>\d\d)|(?P<month>0[1-9]|1[0-2])(-(?P<day>\d\d))?)")
 
 _follower = partial(handler, kind=WRITE, reach=Reach.FOLLOWER, group="followers")
 
@@ -77,7 +81,7 @@ def announce(
             f"FOLLOWER BACK {follower.id} {other.begins_at} ends that"
         )
 
-    needed_from, _ = _period(rules, context.at_ms)
+    needed_from, _ = _period(ledger, context, rules, context.at_ms)
     if context.rules >= Rules.LATE_WINDOWS and not ledger.timesheet_of(follower).retired:
         needed_from = min(needed_from, counted_until)
     kept = [earlier for earlier in terms.away if earlier.until > needed_from]
@@ -124,8 +128,8 @@ def _require_budget(ledger: Ledger, context: Context, rules: AwayRules, name: st
     min_cost_ms = _min_cost_ms(ledger, context)
     at_ms = window.begins_at
     while at_ms < max(window.until, window.begins_at + min_cost_ms):
-        begin, end = _period(rules, at_ms)
-        wanted_s = _spent_s([window], min_cost_ms, begin, end)
+        begin, end = _period(ledger, context, rules, at_ms)
+        wanted_s = spent_s([window], min_cost_ms, begin, end)
         left_s = seconds_left(ledger, context, announced, begin)
         if wanted_s > left_s:
             raise RefusedError(
@@ -183,9 +187,8 @@ def seconds_left(ledger: Ledger, context: Context, announced: Sequence[Away], at
     if rules is None:
         return 0
 
-    begin, end = _period(rules, at_ms)
-    spent_s = _spent_s(announced, _min_cost_ms(ledger, context), begin, end)
-    return max(0, rules.away_budget_s - spent_s)
+    begin, end = _period(ledger, context, rules, at_ms)
+    return max(0, rules.away_budget_s - spent_s(announced, _min_cost_ms(ledger, context), begin, end))
 
 
 def _min_cost_ms(ledger: Ledger, context: Context) -> int:
@@ -196,7 +199,8 @@ def _min_cost_ms(ledger: Ledger, context: Context) -> int:
     return policy.interval_ms * policy.turn_every
 
 
-def _spent_s(announced: Sequence[Away], min_cost_ms: int, begin_ms: int, end_ms: int) -> int:
+def spent_s(announced: Sequence[Away | MaintenanceSpan], min_cost_ms: int, begin_ms: int, end_ms: int) -> int:
+    """Return how much of the budget these windows take between two moments."""
     spent_ms = 0
     for window in announced:
         until = max(window.until, window.begins_at + min_cost_ms)
@@ -204,11 +208,43 @@ def _spent_s(announced: Sequence[Away], min_cost_ms: int, begin_ms: int, end_ms:
     return -(-spent_ms // 1000)
 
 
-def _period(rules: AwayRules, at_ms: int) -> tuple[int, int]:
+def _period(ledger: Ledger, context: Context, rules: AwayRules, at_ms: int) -> tuple[int, int]:
     """Return when the budget's month or year of at_ms begins and ends."""
+
+    def begin_of(months: int) -> int:
+        midnight = month_begins(months)
+        if context.rules < Rules.LOCAL_ALLOWANCE:
+            return midnight
+        return midnight - _utc_offset_ms(ledger, midnight)
+
     months = 1970 * 12 + at_ms // _MEAN_MONTH_MS + 1
-    while month_begins(months) > at_ms:
+    while begin_of(months) > at_ms:
         months -= 1
     length = 1 if rules.away_budget_per == "month" else 12
     months -= months % length
-    return month_begins(months), month_begins(months + length)
+    return begin_of(months), begin_of(months + length)
+
+
+def _utc_offset_ms(ledger: Ledger, day_ms: int) -> int:
+    """Return how far the network's clocks are ahead of UTC when a day begins. day_ms: its start in UTC.
+
+    The ledger has no time zone data. But a whole period begins at a local midnight, and its name has that
+    date. Beyond the planned periods, the last offset continues."""
+    periods = ledger.periods
+    number = periods.number_at(day_ms + DAY_MS // 2)
+    for period in periods.in_order[number : number + 3] or periods.in_order[-1:]:
+        date = _PERIOD_DATE.match(period.name)
+        if date and period.until - period.begins_at == period.length_ms:
+            return _first_day_ms(date) - period.begins_at
+    return 0
+
+
+def _first_day_ms(date: re.Match[str]) -> int:
+    """Return when the first day of a month, an ISO week or a day begins in UTC."""
+    january = 12 * int(date["year"])
+    if date["week"] is None:
+        return month_begins(january + int(date["month"]) - 1) + (int(date["day"] or 1) - 1) * DAY_MS
+
+    fourth_day = month_begins(january) // DAY_MS + 3  # it is always in week 1
+    first_monday = fourth_day - (fourth_day + 3) % 7  # 1 January 1970 was a Thursday
+    return (first_monday + 7 * (int(date["week"]) - 1)) * DAY_MS

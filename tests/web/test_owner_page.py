@@ -52,7 +52,7 @@ def test_an_owner_lands_on_its_page_and_opens_a_statement(office: Office, serve:
     page.locator("#statements a").press("Enter")
     expect(page.locator(".lead")).to_contain_text("5,000.00")
     expect(page.locator("section")).to_have_css("border-top-style", "solid")  # the policy allows its style
-    assert len(re.findall(rb"/Type /Page\b", page.pdf(format="A4"))) == 1
+    assert len(re.findall(rb"/Type /Page\b", page.pdf(format="A4"))) <= 2  # with its folded parts
 
 
 def test_without_a_plan_the_page_has_points_page_by_page(

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from super_node.ledger.enrollment.account_syntax import ETHEREUM, IBAN, OTHER
 
-_ADVICE = "compare it with the owner's own record"
+_ADVICE = "check it for a typo"
 
 
 def verify(account: str) -> None:

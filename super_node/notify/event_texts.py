@@ -398,6 +398,8 @@ def _request(event: Event, notice: RequestNotice, network: NetworkFacts) -> Lett
     request = request_of(notice)
     owner = as_text(notice.owner_name)
     service = as_text(network.name(request.follower))
+    if event.address and event.details.owner not in ("", request.owner):
+        service = as_text(request.follower)  # a former owner does not learn the new name
 
     if_declined = "Nothing has changed."
     if request.kind == RequestKind.DISPUTE:

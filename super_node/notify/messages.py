@@ -50,7 +50,7 @@ _FOR_TITLE = (
 )
 # No number of other events can hide these.
 _LISTED_FIRST = (NoticeKind.STAFF, NoticeKind.ACCOUNT, NoticeKind.EMAIL)
-_WITH_DETAILS = (*OF_OWNER, NoticeKind.CORRECTED)
+_WITH_DETAILS = (*OF_OWNER, NoticeKind.CORRECTED, NoticeKind.REQUEST)
 _ALARMING = (
     *_FOR_TITLE,
     NoticeKind.CERTIFICATE,

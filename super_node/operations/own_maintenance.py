@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from datetime import datetime, tzinfo
+from datetime import datetime, timedelta, tzinfo
+from typing import NamedTuple
 
-from super_node.ledger.measurement.away import MAX_ANNOUNCED
+from super_node.ledger.measurement.away import MAX_ANNOUNCED, spent_s
 from super_node.ledger.measurement.uptime_replies import MaintenanceSpan
 from super_node.ledger.times import YEAR_S
+from super_node.ledger.views.follower_replies import FollowerDetails
 from super_node.ledger_client import LedgerClient
 from super_node.runtime.asking import TRY_AGAIN, Asker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import short_duration
@@ -20,6 +22,37 @@ class BeginError(ClusterError):
 
 class AllowanceError(ClusterError):
     """A window is more than an owner may plan without the operator."""
+
+
+class MaintenanceAllowance(NamedTuple):
+    """What is left in a month or a year. when: such as "this month" or "in February 2028"."""
+
+    when: str
+    left_s: int
+
+
+def allowance_at(service: FollowerDetails, at_ms: int, now: int, zone: tzinfo) -> MaintenanceAllowance:
+    """Return the allowance of the month or year of a moment that is not past."""
+    rules = service.away_rules
+    if rules is None:
+        return MaintenanceAllowance("", 0)
+
+    local = datetime.fromtimestamp(at_ms // 1000, zone)
+    if rules.away_budget_per == "month":
+        first = datetime(local.year, local.month, 1, tzinfo=zone)
+        following = (first + timedelta(days=31)).replace(day=1)
+        name = f"{first:%B %Y}"
+    else:
+        first = datetime(local.year, 1, 1, tzinfo=zone)
+        following = first.replace(year=first.year + 1)
+        name = f"{first:%Y}"
+
+    begin, end = (1000 * int(day.timestamp()) for day in (first, following))
+    if begin <= now:
+        return MaintenanceAllowance(f"this {rules.away_budget_per}", service.away_left_s or 0)
+    turn_ms = service.policy.interval_ms * service.policy.turn_every
+    left_s = rules.away_budget_s - spent_s(service.away, turn_ms, begin, end)
+    return MaintenanceAllowance(f"in {name}", max(0, left_s))
 
 
 def local_ms(local: datetime, zone: tzinfo) -> int:
@@ -39,8 +72,11 @@ def announce(
     *,
     now: int,
     notice_s: int,
+    left_s: int,
 ) -> None:
-    """Announce a window; by default as early as rewards.away_notice_s allows. A retry changes nothing."""
+    """Announce a window; by default as early as rewards.away_notice_s allows. A retry changes nothing.
+
+    left_s: of the allowance at the window's start. It only explains a refusal."""
     earliest = now + 1000 * notice_s
     begin = str(begins_at)
     if begins_at is None or earliest - _MINUTE_MS < begins_at <= earliest:
@@ -57,8 +93,7 @@ def announce(
         if isinstance(error, NoPermissionError) or str(error).startswith(TRY_AGAIN):
             raise
         wanted = MaintenanceSpan(begins_at=begins_at, until=begins_at + 1000 * seconds, reason=reason)
-        info = client.follower.info(follower)
-        _explain(info.away, wanted, info.away_left_s or 0)
+        _explain(client.follower.info(follower).away, wanted, left_s)
 
 
 def _explain(windows: list[MaintenanceSpan], wanted: MaintenanceSpan, left_s: int) -> None:

@@ -7,7 +7,7 @@ the ids of other owners.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -94,6 +94,25 @@ class StatementHistory:
                 names[entry.follower] = entry.old
         return names
 
+    def former_names(self, names: Mapping[str, str]) -> dict[str, dict[str, str]]:
+        """Return the names of the followers that an owner had transferred by the time of the payout, as they
+        were at the transfer. names: at the time of the payout. The result is by owner and follower."""
+        earlier_names: dict[str, str] = {}
+        seen: set[tuple[str, str]] = set()
+        by_owner: dict[str, dict[str, str]] = defaultdict(dict)
+        for entry in reversed(self._entries):
+            follower = entry.follower
+            if not follower or entry.at > self._complete_at:
+                continue
+            if entry.action == AuditAction.NAME:
+                earlier_names[follower] = entry.old
+            elif entry.action == AuditAction.OWNER:
+                if entry.old and (entry.old, follower) not in seen:
+                    name = earlier_names.get(follower) or names.get(follower, follower)
+                    by_owner[entry.old][follower] = name
+                seen.update([(entry.old, follower), (entry.new, follower)])
+        return by_owner
+
     def spans(self, follower: str, owner: str) -> list[Span]:
         """Return the parts of the period in which the follower is known to have been this owner's."""
         whole = self._period.begins_at, self._period.until
@@ -154,13 +173,17 @@ class StatementHistory:
             if entry.action == AuditAction.EXCUSE and entry.new["id"] in windows:
                 changes = self._excused(entry, windows[entry.new["id"]])
             elif entry.at < self._period.until or entry.action == AuditAction.OWNER_ACCOUNT:
-                changes = _changed(entry)
+                changes = _changed(entry, is_inherited=self._follows_transfer(entry))
             else:
                 continue
             for owner, change in changes:
                 if not change.follower or owner in self._owners.get(change.follower, ()):
                     by_owner[owner].append(change)
         return by_owner
+
+    def _follows_transfer(self, entry: ListedAuditEntry) -> bool:
+        transfers = self._transfers.get(entry.follower or "", ())
+        return any(transfer.old and transfer.serial < entry.serial for transfer in transfers)
 
     def _corrected(self, entry: ListedAuditEntry) -> Iterator[tuple[str, Change]]:
         """Yield a correction or a withdrawal for the follower's owners, and for any that it has replaced."""
@@ -203,8 +226,12 @@ class StatementHistory:
                 yield owner, Change(entry.at, follower, text, span)
 
 
-def _changed(entry: ListedAuditEntry) -> Iterator[tuple[str, Change]]:
+def _changed(entry: ListedAuditEntry, *, is_inherited: bool) -> Iterator[tuple[str, Change]]:
+    """is_inherited: the old value can be a former owner's."""
     follower = entry.follower or ""
+    if entry.action == AuditAction.NAME and entry.owner and is_inherited:
+        yield entry.owner, Change(entry.at, follower, f"Name changed to {entry.new}")
+        return
     if entry.action == AuditAction.OWNER:
         if entry.old:
             yield entry.old, Change(entry.at, follower, "Transferred away from you")

@@ -8,7 +8,7 @@ from __future__ import annotations
 import html
 import re
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 from xml.etree.ElementTree import Element, SubElement, tostring
@@ -17,7 +17,7 @@ from zoneinfo import ZoneInfo
 from super_node.ledger.enrollment.terms import Window
 from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement.windows import KEPT_MS
-from super_node.ledger.views.board import Board
+from super_node.ledger.views.board import RETIRED, Board
 from super_node.web.files import tagged
 from super_node.web.pages import Page
 
@@ -43,13 +43,26 @@ class _Entry(NamedTuple):
 
 
 def planned_maintenance(board: Board) -> list[dict[str, Any]]:
-    """Return the current or next occurrence of each window, earliest first."""
-    coming = sorted(
-        (span, it.group, bool(it.zone)) for it in _public_windows(board) if (span := _next(it, board.at))
+    """Return the current or next occurrence of each window for a group or for all, earliest first."""
+    return _coming(
+        [(window, window.group) for window in board.windows if not window.follower], "group", board
     )
+
+
+def service_maintenance(board: Board) -> list[dict[str, Any]]:
+    """Return the current or next occurrence of each window for one service, earliest first."""
+    return _coming(_service_windows(board), "name", board)
+
+
+def _coming(windows: Iterable[tuple[Window, str]], key: str, board: Board) -> list[dict[str, Any]]:
+    """windows: each with its subject, which the result has under this key."""
+    coming = []
+    for window, subject in windows:
+        if span := _next(window, board.at):
+            coming.append((span, subject, bool(window.zone)))
     return [
-        {"group": group, "from": begin, "until": end, "weekly": weekly}
-        for (begin, end), group, weekly in coming
+        {key: subject, "from": begin, "until": end, "weekly": weekly}
+        for (begin, end), subject, weekly in sorted(coming)
     ]
 
 
@@ -89,13 +102,14 @@ def _entries(board: Board, zone: ZoneInfo) -> Iterator[_Entry]:
     for each in board.announcements:
         key = f"announcement {each.posted_at} {each.id}"
         yield _Entry(each.updated_at, key, each.title, each.text or each.title, f"post-{each.id}")
-    for window in _public_windows(board):
+    wide = [(window, window.group or "all services") for window in board.windows if not window.follower]
+    for window, subject in wide + _service_windows(board):
         changed_at = window.changed_at or min(window.begins_at, day_of(board.at))
         if _next(window, board.at) or (window.changed_at and board.at - changed_at < KEPT_MS):
-            yield _window_entry(window, changed_at, board.at, zone)
+            yield _window_entry(window, subject, changed_at, board.at, zone)
 
 
-def _window_entry(window: Window, changed_at: int, at_ms: int, zone: ZoneInfo) -> _Entry:
+def _window_entry(window: Window, subject: str, changed_at: int, at_ms: int, zone: ZoneInfo) -> _Entry:
     spans = [each for each in window.spans if each[0] >= window.begins_at]  # an id can be used again
     coming, first = _next(window, at_ms), (window.begins_at, window.begins_at + 1000 * window.seconds)
     span = coming or (spans[-1] if spans else first)
@@ -104,12 +118,16 @@ def _window_entry(window: Window, changed_at: int, at_ms: int, zone: ZoneInfo) -
     return _Entry(
         max(changed_at, span[1]) if spans and not coming else changed_at,
         f"window {window.begins_at} {window.id}",
-        f"{state} maintenance: {window.group or 'all services'}",
+        f"{state} maintenance: {subject}",
         f"From {begin} to {end}{', and then every week' if window.zone else ''}.",
         "planned-section",
     )
 
 
-def _public_windows(board: Board) -> list[Window]:
-    """A window for one service is not announced, like an owner's own maintenance."""
-    return [each for each in board.windows if not each.follower]
+def _service_windows(board: Board) -> list[tuple[Window, str]]:
+    """Return the operator's windows for one service that is not retired, each with the service's name."""
+    followers = {window.follower for window in board.windows if window.follower}
+    if not followers:
+        return []
+    names = {row.id: row.name for row in board.rows if row.id in followers and row.health != RETIRED}
+    return [(window, names[window.follower]) for window in board.windows if window.follower in names]

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 from weakref import WeakValueDictionary
 
 import msgspec
-from flask import Response, make_response, request, session
+from flask import Response, make_response, request, session, url_for
 
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.logins import TicketKind
@@ -27,6 +27,7 @@ from super_node.web.forms import done
 from super_node.web.lanes import aside
 from super_node.web.pages import MAX_BODY_BYTES, MAX_UPLOAD_BYTES, TEXT, Page, PageError, refusal
 from super_node.web.routes import PUBLIC, Route
+from super_node.web.service_data import read_tenure
 from super_node.web.visit import visit
 from super_node.web.wording import page_words
 
@@ -55,7 +56,26 @@ def admit(route: Route, arguments: Mapping[str, Any]) -> None:
     if denial := route.needs.denial(visit.user, arguments):
         raise PageError(refusal(denial, 0 if visit.is_logged_in or "authorization" in headers else 401))
     if visit.user.owner and "follower" in arguments:  # only the ledger knows whose follower this is
-        visit.read(*info_command(arguments["follower"]))
+        _require_own(route, arguments["follower"])
+
+
+def _require_own(route: Route, follower: str) -> None:
+    """Refuse another owner's service. Old mails link to its pages, so a former owner is led to its card."""
+    try:
+        visit.read(*info_command(follower))
+    except RefusedError as refused:
+        is_page = request.method == "GET" and route.rule.startswith("/f/")
+        if not (is_page and refused.error.startswith("NOPERM") and _was_own(follower)):
+            raise
+        card = url_for("owners.page", typed=visit.user.owner, _anchor=f"service-{follower}")
+        raise PageError(Page(303, TEXT, b"", (("Location", card),))) from None
+
+
+def _was_own(follower: str) -> bool:
+    try:
+        return bool(read_tenure(follower).spans)
+    except RefusedError:
+        return False
 
 
 def run(route: Route, arguments: Mapping[str, Any]) -> Any:

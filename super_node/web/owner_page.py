@@ -10,19 +10,22 @@ from typing import Any, NamedTuple
 from flask import request
 
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.request_replies import ListedRequest
+from super_node.ledger.enrollment.requests import RequestState
 from super_node.ledger.enrollment.terms import Away
-from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.measurement.interruptions import interruptions_of, joined
+from super_node.ledger.field_types import DAY_MS, LAST_MS
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED, Board, BoardRow, Summary
 from super_node.web.day_bars import DayBar, days_of
 from super_node.web.earnings import Earnings, ServiceShares
 from super_node.web.fleet_view import MAX_SEARCH, SORTS, first_rows, searchable
 from super_node.web.forms import Paged
-from super_node.web.outage_rows import OutageRow, open_disputes
+from super_node.web.outage_rows import OutageRow, disputes_of, outages_of
 from super_node.web.outlook import Outlook, maintenance_of
 from super_node.web.overview import is_measuring
 from super_node.web.pages import PageError
+from super_node.web.service_data import tenure_of_owner
+from super_node.web.service_list import all_services_are
 from super_node.web.visit import visit
 
 SERVICES_A_PAGE = 20
@@ -30,6 +33,13 @@ SHOWN_DAYS = 31
 SHOWN_OUTAGES = 2  # on a card
 PATIENCE_S = 1.0  # for the amounts; live.js then asks again
 _NO_BOARD = Board(0, None, (), Summary())
+
+
+class ExcusedOutage(NamedTuple):
+    """An accepted dispute. gain: what it adds to the expected pay; "" if nothing, or in an earlier period."""
+
+    dispute: ListedRequest
+    gain: str
 
 
 class ServiceCard(NamedTuple):
@@ -44,12 +54,13 @@ class ServiceCard(NamedTuple):
     outages: Sequence[OutageRow] = ()
     more_outages: int = 0
     maintenance: Sequence[Away] = ()  # in progress or planned
+    excused: Sequence[ExcusedOutage] = ()
 
     @property
     def is_plain(self) -> bool:
         """Whether the service is up, and has nothing to explain."""
         is_flawless = self.outlook is None or self.outlook.is_flawless
-        return self.health == ServiceHealth.UP and is_flawless and not self.outages
+        return self.health == ServiceHealth.UP and is_flawless and not self.outages and not self.excused
 
 
 def owner_page(owner: str, name: str | None) -> dict[str, Any]:
@@ -79,9 +90,12 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
 
     shares, unpaid_services = earnings.worst_first(owner) if earnings else ({}, 0)
     paged = Paged(_listed(rows, shares), SERVICES_A_PAGE, "part" if "part" in request.args else "page")
-    cards = [
-        _card(follower, rows.get(follower), shares.get(follower), earnings, board) for follower in paged.rows
-    ]
+    disputes = disputes_of(owner) if earnings else []
+    cards = []
+    for follower in paged.rows:
+        share = shares.get(follower)
+        card = _card(owner, follower, rows.get(follower), share, earnings, board)
+        cards.append(card._replace(excused=_excused(follower, disputes, share, earnings, board)))
     return {
         "owner": owner,
         "name": name or board.owner_names.get(owner, owner),
@@ -91,7 +105,7 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
         "has_services": bool(rows or shares),
         "paged": paged,
         "cards": cards,
-        "disputes": open_disputes(owner) if earnings and any(card.outages for card in cards) else [],
+        "disputes": disputes,
         **money,
     }
 
@@ -128,14 +142,23 @@ def _listed(rows: Mapping[str, BoardRow], shares: Mapping[str, ServiceShares]) -
 
 
 def _card(
-    follower: str, row: BoardRow | None, shares: ServiceShares | None, earnings: Earnings | None, board: Board
+    owner: str,
+    follower: str,
+    row: BoardRow | None,
+    shares: ServiceShares | None,
+    earnings: Earnings | None,
+    board: Board,
 ) -> ServiceCard:
     figures = earnings.service(shares.so_far) if earnings and shares and shares.so_far else None
     outlook = earnings.outlook(shares) if earnings and shares else None
     if row is None:  # a former owner does not learn the new name
-        return ServiceCard(follower, follower, figures, outlook)
+        return ServiceCard(
+            follower, follower, figures, outlook, outages=_former_outages(owner, follower, board)
+        )
 
-    outages, more_outages = _latest_outages(row, board.at)
+    since = board.at - SHOWN_DAYS * DAY_MS
+    owned = outages_of(row, ((row.owned_since, LAST_MS),), board.at)
+    outages = [outage for outage in owned if outage.seen_until > since]
     return ServiceCard(
         id=follower,
         name=row.name,
@@ -143,26 +166,39 @@ def _card(
         outlook=outlook,
         health=row.health,
         days=days_of(row, board.at, SHOWN_DAYS, visit.zone),
-        outages=outages,
-        more_outages=more_outages,
+        outages=outages[:SHOWN_OUTAGES],
+        more_outages=len(outages[SHOWN_OUTAGES:]),
         maintenance=[] if row.health == RETIRED else maintenance_of(row, board.windows, board.at),
     )
 
 
-def _latest_outages(row: BoardRow, at_ms: int) -> tuple[list[OutageRow], int]:
-    """Return the newest outages of the owner's time in the shown days, and the number of the others."""
-    timesheet = row.timesheet
-    since = max(row.owned_since, at_ms - SHOWN_DAYS * DAY_MS)
-    recent = [outage for outage in timesheet.past_outages() if (outage.until or at_ms) > since]
-    if timesheet.outage:
-        recent.append(timesheet.outage)
-    outages = joined(recent, interruptions_of(row.follower))
+def _former_outages(owner: str, follower: str, board: Board) -> list[OutageRow]:
+    """Return the outages of a transferred service that count for its former owner in the running period."""
+    row = next((row for row in board.rows if row.id == follower), None)
+    if row is None or board.period is None:
+        return []
+    with suppress(RefusedError):
+        outages = outages_of(row, tenure_of_owner(owner, follower).spans, board.at)
+        return [outage for outage in outages if outage.seen_until > board.period.begins_at]
+    return []
 
-    shown = []
-    for parts in reversed(outages[-SHOWN_OUTAGES:]):
-        spans = [part.as_reply() for part in parts]
-        shown.append(OutageRow.of(row.id, spans, at_ms, row.owned_since))
-    return shown, len(outages) - len(shown)
+
+def _excused(
+    follower: str,
+    disputes: Sequence[ListedRequest],
+    shares: ServiceShares | None,
+    earnings: Earnings | None,
+    board: Board,
+) -> list[ExcusedOutage]:
+    """Return a service's newest disputes that were accepted in the shown days."""
+    excused = []
+    for dispute in disputes:
+        is_recent = dispute.closed_at > board.at - SHOWN_DAYS * DAY_MS
+        if dispute.follower != follower or dispute.state != RequestState.ACCEPTED or not is_recent:
+            continue
+        gain = ""
+        excused.append(ExcusedOutage(dispute, gain))
+    return excused[:SHOWN_OUTAGES]
 
 
 def _health(rows: Iterable[BoardRow]) -> str:
@@ -173,7 +209,7 @@ def _health(rows: Iterable[BoardRow]) -> str:
     def some(health: str) -> str:
         if counts[health] < total:
             return f"{counts[health]:,} of {total:,} services {'is' if counts[health] == 1 else 'are'}"
-        return "The service is" if total == 1 else f"All {total:,} services are"
+        return all_services_are(total)
 
     def also(health: str, text: str) -> str:
         return f", {counts[health]:,} {text}" if counts[health] else ""

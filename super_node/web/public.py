@@ -29,7 +29,7 @@ from super_node.database.documents import to_date
 from super_node.database.report import Records, ReportError
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day
-from super_node.ledger.measurement.interruptions import whole_outages
+from super_node.ledger.measurement.interruptions import downtime_ms, interruptions_of, whole_outages
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED, Board, BoardRow
@@ -38,8 +38,9 @@ from super_node.web.badge import badge_key, draw_badge
 from super_node.web.boards import Boards
 from super_node.web.computations import Computations
 from super_node.web.day_bars import DayBar, Measurements
-from super_node.web.feed import Publisher, atom_feed, planned_maintenance
+from super_node.web.feed import Publisher, atom_feed, planned_maintenance, service_maintenance
 from super_node.web.fleet_view import naturally, newest_outages
+from super_node.web.outlook import maintenance_of
 from super_node.web.overview import is_measuring
 from super_node.web.pages import Page, PageError, json_page, refusal
 
@@ -161,9 +162,13 @@ class PublicStatus:
             "at": board.at,
             "measuring": is_measuring(status),
             "counts": {name: board.summary.counts[name] for name in HEALTH_NAMES},
-            "outages": [{"name": row.name, "group": row.group, "from": row.since} for row in down],
+            "outages": [
+                {"name": row.name, "group": row.group, "from": row.since, "down_ms": row.lasted_ms(board.at)}
+                for row in down
+            ],
             "announcements": board.announcements,
             "maintenance": planned_maintenance(board),
+            "service_maintenance": service_maintenance(board),
             "pages": max(1, -(-len(rows) // PAGE)),
         }
         self._fleet = _Fleet(board, rows, summary, self._clock() + FRESH_S)
@@ -231,7 +236,9 @@ def _shown(row: BoardRow, board: Board, history: _History | None) -> dict[str, A
     kept, since = whole_outages(row.follower, row.timesheet), first_day(board.at)
     outages = [(begin, end) for begin, end in reversed(kept) if end is None or end > since]
     uptime, measured_ms, days = (history.services.get(row.id) if history else None) or (None, None, None)
-    planned = min(((each.begins_at, each.until) for each in row.away if each.until > board.at), default=None)
+    own_windows = [window for window in board.windows if window.follower == row.id]
+    planned = next(iter(maintenance_of(row, own_windows, board.at)), None)
+    interruptions = interruptions_of(row.follower)
     return {
         "name": row.name,
         "group": row.group,
@@ -240,7 +247,10 @@ def _shown(row: BoardRow, board: Board, history: _History | None) -> dict[str, A
         "uptime_percent": uptime,
         "measured_ms": measured_ms,
         "days": days,
-        "maintenance": planned and {"from": planned[0], "until": planned[1]},
+        "maintenance": planned and {"from": planned.begins_at, "until": planned.until},
         "badge": badge_key(row.id),
-        "outages": [{"from": begin, "until": end} for begin, end in outages[:OUTAGES]],
+        "outages": [
+            {"from": begin, "until": end, "down_ms": downtime_ms(begin, end or board.at, interruptions)}
+            for begin, end in outages[:OUTAGES]
+        ],
     }

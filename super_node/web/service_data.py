@@ -5,6 +5,7 @@ The functions raise RefusedError.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -13,6 +14,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import AuditTrailPage
 from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
 from super_node.ledger.measurement.check_types import without_private
+from super_node.ledger.state import OWNER
 from super_node.ledger_client.pages import follower_command
 from super_node.web.owners import OWNERS
 from super_node.web.reader import client_for
@@ -38,6 +40,12 @@ def read_service(follower: str) -> dict[str, Any]:
 def read_tenure(follower: str) -> Tenure:
     """Return the time whose history the user may read. An owner's login gets only its own."""
     return client_for(visit.read).pages.tenure(follower) if visit.user.owner else ALWAYS
+
+
+def tenure_of_owner(owner: str, follower: str) -> Tenure:
+    """Return the time in which a service was an owner's, whoever asks."""
+    as_owner = client_for(partial(visit.site.reader.ask, "~FOR", "http", f"{OWNER}{owner}"))
+    return as_owner.pages.tenure(follower)
 
 
 def read_fleet_audit(before: int, owner: str | None) -> AuditTrailPage:

@@ -48,6 +48,11 @@ class FleetHeadline(NamedTuple):
 UNKNOWN = FleetHeadline("The current status is unknown", "neutral")
 
 
+def all_services_are(total: int) -> str:
+    """Return the beginning of a sentence about all of so many services."""
+    return {1: "The service is", 2: "Both services are"}.get(total, f"All {total:,} services are")
+
+
 def fleet_headline(counts: Mapping[str, int]) -> FleetHeadline:
     """Return the headline for the number of services with each health. It is bad if most are down."""
     total = sum(counts[health] for health in ServiceHealth)
@@ -55,7 +60,7 @@ def fleet_headline(counts: Mapping[str, int]) -> FleetHeadline:
     if not total:
         return FleetHeadline("No services yet", "neutral")
     if up == total:
-        return FleetHeadline("The service is up" if total == 1 else f"All {total:,} services are up", "good")
+        return FleetHeadline(f"{all_services_are(total)} up", "good")
 
     expected = total - counts[ServiceHealth.MAINTENANCE]
     tone = "good" if up == expected else "warning"
@@ -66,8 +71,7 @@ def fleet_headline(counts: Mapping[str, int]) -> FleetHeadline:
     if counts[ServiceHealth.UNKNOWN] == total > 1:
         return FleetHeadline(f"None of the {total:,} services has a current result", tone)
     if not up and len(others) == 1:
-        subject = "The service is" if total == 1 else f"All {total:,} services are"
-        return FleetHeadline(f"{subject} {next(iter(others))}", tone)
+        return FleetHeadline(f"{all_services_are(total)} {next(iter(others))}", tone)
     note = ", ".join(f"{count:,} {word}" for word, count in others.items())
     return FleetHeadline(f"{up:,} of {counted(total, 'service')} {'is' if up == 1 else 'are'} up", tone, note)
 

@@ -22,7 +22,7 @@ from super_node.web.audit_text import AuditDescription, describe_entry
 from super_node.web.charts import TimeChart
 from super_node.web.day_bars import DayBar, Measurements
 from super_node.web.history import HistoryQuery, StoredHistory
-from super_node.web.outage_rows import OutageRow, open_disputes
+from super_node.web.outage_rows import OutageRow, disputes_of
 from super_node.web.outlook import Outlook
 from super_node.web.owners import OWNERS
 from super_node.web.pages import MAX_NUMBER, PageError
@@ -80,7 +80,7 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
         "outlook": outlook_of(service),
         "outages": [_outage_row(service, parts, tenure, now) for parts in outages[:MAX_OUTAGES]],
         "has_more_outages": len(outages) > MAX_OUTAGES,
-        "disputes": open_disputes(service.owner) if outages else [],
+        "disputes": disputes_of(service.owner) if outages else [],
         "stored": stored,
         "days": _days(service, stored, now),
         "before": before,

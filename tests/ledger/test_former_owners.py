@@ -246,7 +246,7 @@ def test_an_owner_who_gets_a_follower_back_reads_both_own_times_and_not_the_time
 
 def test_the_new_owner_sees_the_transfer_and_what_follows(book: Driver) -> None:
     entries = json.loads(with_history(book).by(*BOB, "FOLLOWER AUDIT", "a"))["entries"]
-    assert [(each["action"], each["old"]) for each in entries] == [("check", "…"), ("owner", "ann")]
+    assert [(each["action"], each["old"]) for each in entries] == [("check", "…"), ("owner", "…")]
 
 
 @pytest.mark.parametrize(("rules", "address"), [(9, "annshook://example.org/x"), (10, "bob@example.org")])

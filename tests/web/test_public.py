@@ -108,9 +108,9 @@ def test_it_shows_names_groups_health_and_history_and_nothing_else(visited: Visi
         "maintenance": None,
         "badge": badge_key("db"),
         "days": [None] * 88 + [75, 100],
-        "outages": [{"from": since, "until": None}],
+        "outages": [{"from": since, "until": None, "down_ms": 2000}],
     }
-    assert shown["outages"] == [{"name": "Main database", "group": "south", "from": since}]
+    assert shown["outages"] == [{"name": "Main database", "group": "south", "from": since, "down_ms": 2000}]
     assert shown["counts"] == {"up": 2, "down": 1, "maintenance": 1, "unknown": 1}
     assert shown["first_day"] == (shown["at"] // DAY_MS - 89) * DAY_MS
     assert shown.pop("announcements") == [] and shown["services"][4]["maintenance"]["until"] > shown["at"]

@@ -332,7 +332,10 @@ def test_the_page_does_not_wait_for_mongodb(page: Page) -> None:
 def test_an_outage_is_listed_once_across_restarts(page: Page) -> None:
     book = live("+rr ?r r")
     served = visit(page, book, "web")
-    expect(page.locator("#outages span")).to_have_text([re.compile("2 h so far: connection refused")])
+    expect(page.locator("#outages span")).to_have_text(
+        ["Down for less than a minute so far: connection refused"]
+    )
+    expect(page.locator("#outages small")).to_contain_text("not checked for 2 h")
     expect(page.locator("#health")).to_contain_text(page.locator("#outages time").inner_text())
     assert served.json("fleet")["outages"][0]["since"] == book.info("web")["outages"][-1]["from"]
 

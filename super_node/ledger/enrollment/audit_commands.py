@@ -22,7 +22,8 @@ from super_node.ledger.state import Context, Ledger
 
 ENTRIES_A_PAGE = 1000
 _MAX_EXAMINED = 50_000
-_INHERITED = (AuditAction.CHECK, AuditAction.NOTIFY)  # the old value can be a former owner's URL or address
+# The old value can be a former owner's URL or address, or that owner's name for the service.
+_INHERITED = (AuditAction.CHECK, AuditAction.NOTIFY, AuditAction.NAME)
 _HIDDEN = msgspec.json.encode("…")
 
 _parse_before = arguments.integer_named("before", low=0)
@@ -81,8 +82,8 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
     if not terms.former_owners:
         return entry if owner in (entry.owner, terms.owner) else None
 
-    if entry.action == AuditAction.OWNER and msgspec.json.decode(entry.new) == owner:
-        return entry
+    if entry.action == AuditAction.OWNER:
+        return _own_side(owner, entry)
     if entry.owner != owner and (entry.owner or not Tenure.of(terms, owner).contains(entry.at)):
         return None
 
@@ -97,6 +98,15 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
     if entry.action in _INHERITED and entry.old != b"null" and entry.at >= terms.former_owners[0].until:
         return msgspec.structs.replace(entry, old=_HIDDEN)
     return entry
+
+
+def _own_side(owner: str, transfer: AuditEntry) -> AuditEntry | None:
+    """Return a transfer from or to an owner without the other owner; None if it is between others."""
+    if msgspec.json.decode(transfer.new) == owner:
+        return msgspec.structs.replace(transfer, owner=owner, old=_HIDDEN) if transfer.owner else transfer
+    if transfer.owner != owner:
+        return None
+    return transfer if transfer.new == b"null" else msgspec.structs.replace(transfer, new=_HIDDEN)
 
 
 def _page(

@@ -155,7 +155,12 @@ def _about_service(
     ledger: Ledger, context: Context, kind: RequestKind, raw_id: bytes, raw_name: bytes, raw_note: bytes
 ) -> OwnerRequest:
     name = arguments.follower_id(raw_name)
-    owner = ledger.terms.of(name).owner
+    terms = ledger.terms.of(name)
+    owner = terms.owner
+    if kind == RequestKind.DISPUTE and context.rules >= Rules.FORMER_DISPUTES:
+        asking = context.actor.owner
+        if asking and any(former.owner == asking for former in terms.former_owners):
+            owner = asking
     _require_acts_for(context, owner)
     if not owner:
         raise RefusedError(f"ERR {name} is not a service with an owner")
@@ -433,9 +438,12 @@ def _listed(ledger: Ledger, context: Context, request: OwnerRequest) -> ListedRe
     is_open = request.state == RequestState.OPEN
     email_replaced = is_open and _may_be_from_former_address(ledger, request)
 
+    excuse = ledger.excuses.get(excuse_id(request)) if request.state == RequestState.ACCEPTED else None
+
     return ListedRequest(
         **msgspec.structs.asdict(replace(request, evidence=())),
         email_replaced=email_replaced,
+        excused_ms=excuse.excused_ms if excuse else 0,
         owner_name=ledger.owners[request.owner].name or request.owner,
         name=name or request.follower,
         obstacle=obstacle(ledger, request, context.rules) if is_open else "",

@@ -13,6 +13,7 @@ class ListedRequest(OwnerRequest, frozen=True, kw_only=True):
 
     state: RequestState
     email_replaced: bool = False  # the request may come from the owner's former address
+    excused_ms: int = 0  # the downtime that an accepted dispute has excused
     owner_name: str
     name: str  # of the service
     obstacle: str  # why the request cannot be accepted now

@@ -267,12 +267,12 @@ def why_not_up(ledger: Ledger, follower: Follower, timesheet: Timesheet) -> str 
     """Return why a follower is not up."""
     if timesheet.removed and timesheet.outage:
         return "an admin removed it"
+    trail = ledger.trails.get(follower.id)
     if timesheet.outage:
-        return timesheet.outage.as_reply(ledger.trails.get(follower.id)).reason
+        return timesheet.outage.with_latest_reason(trail).as_reply(trail).reason
     if timesheet.health == MAINTENANCE:
         away = ledger.terms.away_between(follower.id, timesheet.until - 1, timesheet.until)
         return away.reason if away else None
-    trail = ledger.trails.get(follower.id)
     if timesheet.health == UNKNOWN and not timesheet.retired and trail and trail.latest:
         why = Why.decode(trail.latest[0])
         formers = ledger.terms.of(follower.id).former_owners

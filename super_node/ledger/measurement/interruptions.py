@@ -38,6 +38,21 @@ def note_interruption(follower: Follower, timesheet: Timesheet) -> None:
         follower.interruptions = b"".join(_SPAN.pack(*each) for each in kept)
 
 
+def rejoin(follower: Follower, timesheet: Timesheet) -> None:
+    """After an excuse is undone: make the current outage continue the part that the excuse had cut off.
+
+    MongoDB has that part as an ended outage, so the parts stay, with an interruption of no length."""
+    past = timesheet.past_spans()
+    if timesheet.health == DOWN and past and past[-1][1] == timesheet.since:
+        spans = sorted({*interruptions_of(follower), (timesheet.since, timesheet.since)})
+        follower.interruptions = b"".join(_SPAN.pack(*span) for span in spans)
+
+
+def downtime_ms(begin: int, end: int, interruptions: Iterable[tuple[int, int]]) -> int:
+    """Return the length of a whole outage without its interruptions."""
+    return end - begin - sum(last - first for first, last in interruptions if begin <= first and last <= end)
+
+
 def joined[Part: _Span](
     parts: Iterable[Part], interruptions: Collection[tuple[int, int]]
 ) -> list[list[Part]]:

@@ -153,6 +153,12 @@ class Outage(NamedTuple):
     until: int | None
     reason: int
 
+    def with_latest_reason(self, trail: Trail | None) -> Outage:
+        """Return the current outage with the reason of the latest probes. The stored reason is the first."""
+        is_probed = split_reason(self.reason)[0] != 0
+        failure = trail.latest_failure(self.begins_at) if trail and is_probed else None
+        return self._replace(reason=reason_of(*failure)) if failure else self
+
     def as_reply(self, trail: Trail | None = None) -> OutageSpan:
         """Return the outage as replies have it. trail: the follower's, to name the check that has failed."""
         part = trail.part(*split_reason(self.reason), self.begins_at, self.until) if trail else ""

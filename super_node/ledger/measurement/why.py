@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Annotated, Any
 
 import msgspec
@@ -9,7 +10,7 @@ import msgspec
 from super_node.ledger.measurement import observations
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.descriptions import name_part
-from super_node.ledger.measurement.findings import FINDING, PASSED, FindingCode, split_position
+from super_node.ledger.measurement.findings import FAILED, FINDING, PASSED, FindingCode, split_position
 from super_node.runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
@@ -107,6 +108,15 @@ class Trail(msgspec.Struct, array_like=True, gc=False):
             if since <= why.opened_at and (until is None or why.opened_at < until) and why.part(code, number):
                 return why.part(code, number)
         return ""
+
+    def latest_failure(self, since: int) -> tuple[int, int] | None:
+        """Return the commonest code and number of the latest turn, if it failed after a moment."""
+        why = Why.decode(self.latest[0]) if self.latest else None
+        if why is None or why.opened_at < since:
+            return None
+        results = [FINDING.unpack(found)[:2] for node, found in why.found.items() if node not in why.cut_off]
+        failures = Counter(result for result in results if result[0] in FAILED)
+        return failures.most_common(1)[0][0] if 2 * failures.total() > len(results) else None
 
     def whys(self) -> dict[int, Why]:
         """The latest, by interval."""

@@ -451,7 +451,10 @@ def notify_owners(
 
     by_email = {ledger.owners[owner].email: owner for owner in sorted(owners) if owner in ledger.owners}
     for email in sorted(by_email.keys() - {""}):
-        notice = CorrectedNotice(follower.id, terms.name, max(correction.begins_at, periods[0].begins_at))
+        name = terms.name
+        if by_email[email] != terms.owner and context.rules >= Rules.FORMER_DISPUTES:
+            name = ""  # a former owner does not learn the new name
+        notice = CorrectedNotice(follower.id, name, max(correction.begins_at, periods[0].begins_at))
         details = _details_for(by_email[email], correction, withdrawal)
         ledger.notices.announce(context, notice, to=email, details=details)
 

@@ -25,6 +25,7 @@ from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement import counting, windows
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.excuses import Excuse, ExcuseRow
+from super_node.ledger.measurement.interruptions import rejoin
 from super_node.ledger.measurement.uptime import DOWN, overlap_ms
 from super_node.ledger.money import cuts, group_excuses
 from super_node.ledger.money.correction_replies import ExcuseProgress
@@ -331,6 +332,8 @@ def reinstate(
     timekeeping.note_change(ledger, context, follower)
     timesheet = ledger.timesheet_of(follower)
     timesheet.reinstate(outages)
+    if context.rules >= Rules.REJOINED_OUTAGES:
+        rejoin(follower, timesheet)
     follower.timesheet = timesheet.encode()
 
     spans = spans_of(outages)

@@ -5,16 +5,19 @@ from __future__ import annotations
 from functools import partial
 from typing import Annotated
 
+import msgspec
+
 from super_node.commands import READ
 from super_node.ledger.arguments import Cursor, LookupKey, integer_named
 from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.enrollment.followers import OUTSIDE
+from super_node.ledger.enrollment.requests import OwnerRequest
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
 from super_node.ledger.measurement.uptime import DOWN, MAINTENANCE, UP
 from super_node.ledger.money.approval import account_of
-from super_node.ledger.notification.notice_kinds import OF_FOLLOWER, OF_PAYOUT, NoticeDetails
+from super_node.ledger.notification.notice_kinds import OF_FOLLOWER, OF_PAYOUT, NoticeDetails, NoticeKind
 from super_node.ledger.notification.overview_replies import DownService, FleetHealth
 from super_node.ledger.state import Context, Ledger
 
@@ -79,6 +82,10 @@ def show_details(ledger: Ledger, _context: Context, serial: Serial, payee: Looku
     notice = notices.kept[-1 - age]
     if notice.kind in OF_FOLLOWER:
         return NoticeDetails(owner=ledger.terms.of(notice.about).owner)
+
+    if notice.kind == NoticeKind.REQUEST:
+        request = msgspec.json.decode(notice.text, type=OwnerRequest)
+        return NoticeDetails(owner=ledger.terms.of(request.follower).owner)
 
     book = ledger.books.payouts.get(notice.about) if notice.kind in OF_PAYOUT else None
     payment = book.payments.get(payee) if book else None

@@ -15,7 +15,7 @@ from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSID
 from super_node.ledger.enrollment.roster import why_not_up
 from super_node.ledger.enrollment.terms import Away, Terms, Window
 from super_node.ledger.measurement import counting
-from super_node.ledger.measurement.interruptions import health_since
+from super_node.ledger.measurement.interruptions import downtime_ms, health_since, interruptions_of
 from super_node.ledger.measurement.response_times import recent_ms
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Timesheet, Totals
 from super_node.ledger.money.periods import Period
@@ -50,6 +50,12 @@ class BoardRow(msgspec.Struct, frozen=True, gc=False):
     def timesheet(self) -> Timesheet:
         """The follower's timesheet; an empty one if no time has been counted yet."""
         return Timesheet.decode(self.follower.timesheet) if self.follower.timesheet else Timesheet(0)
+
+    def lasted_ms(self, at_ms: int) -> int | None:
+        """Return how long it has had its health. An outage does not include the time without checks."""
+        if self.since is None:
+            return None
+        return downtime_ms(self.since, max(at_ms, self.since), interruptions_of(self.follower))
 
     def history(self) -> list[str]:
         """Return the health at each of the latest turns, oldest first. An excused turn may be downtime."""

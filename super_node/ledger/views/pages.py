@@ -102,6 +102,11 @@ def follower_page(ledger: Ledger, context: Context, follower: KnownFollower) -> 
     details.owner_name = owner.name if owner and owner.name else terms.owner
     details.paid_for_time = follower.kind == OUTSIDE and ledger.plans.pays_for_time(context.at_ms)
 
+    outage = ledger.timesheet_of(follower).outage
+    if outage and details.outages and details.outages[0].until is None:
+        trail = ledger.trails.get(follower.id)
+        details.outages[0] = outage.with_latest_reason(trail).as_reply(trail)
+
     details.away_rules = ledger.terms.away_rules
     for window in terms.away:
         if 0 <= context.at_ms - window.until < DAY_MS and tenure.contains(window.until):

@@ -74,6 +74,7 @@ class Facts:
         self._changes = self._past.changes()
         self.changes_from = known_from if known_from > period.begins_at else 0
         names |= self._past.names_then()
+        self._former_names = self._past.former_names(names)
         free_in_steps(entries)  # `complete` needs only the spans
 
         self._down = [line for line in result.lines if line.owner and line.down_ms]
@@ -131,6 +132,7 @@ class Facts:
             self._changes.get(owner, ()),
             self._movements.get(owner, ()),
             interruptions=self._interruptions,
+            former_names=self._former_names.get(owner, {}),
         )
 
 

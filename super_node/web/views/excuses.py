@@ -58,7 +58,7 @@ class WindowForm(Previewed):
     weekly = BooleanField("Repeat every week")
     reason = StringField(
         "Reason",
-        description="Owners see the reason. The public sees only the time and group of planned maintenance.",
+        description="Owners see the reason. The public sees only what has planned maintenance, and when.",
         **one_line(MAX_REASON_BYTES, required=True),
     )
 
@@ -215,6 +215,8 @@ def _window(form: WindowForm, roster: Roster) -> _Window | None:
         refuse(form, form.begins, "A weekly window starts now or later.")
     elif abs(begin_s - now_s) > YEAR_S:
         refuse(form, form.begins, "Choose a start within a year from now.")
+    if follower and roster.followers[follower].retired and begin_s >= now_s:
+        refuse(form, form.service, "This service is retired, so it needs no maintenance window.")
     if form.weekly.data:
         begin_s = max(begin_s, now_s)
     max_s = MAX_WEEKLY_S if form.weekly.data else YEAR_S

@@ -95,7 +95,7 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
     for follower in paged.rows:
         share = shares.get(follower)
         card = _card(owner, follower, rows.get(follower), share, earnings, board)
-        cards.append(card._replace(excused=_excused(follower, disputes, share, earnings, board)))
+        cards.append(card._replace(excused=_excused(follower, disputes, board)))
     return {
         "owner": owner,
         "name": name or board.owner_names.get(owner, owner),
@@ -186,8 +186,6 @@ def _former_outages(owner: str, follower: str, board: Board) -> list[OutageRow]:
 def _excused(
     follower: str,
     disputes: Sequence[ListedRequest],
-    shares: ServiceShares | None,
-    earnings: Earnings | None,
     board: Board,
 ) -> list[ExcusedOutage]:
     """Return a service's newest disputes that were accepted in the shown days."""

@@ -13,13 +13,14 @@ import io
 import re
 import zipfile
 from collections.abc import Iterable, Iterator, Sequence
+from datetime import date
 from decimal import Decimal
 from html import escape
 from itertools import chain, islice
 from pathlib import Path
 from typing import IO
 
-Cell = str | int | float | Decimal | None  # a Decimal is money, and is shown with all of its decimals
+Cell = str | int | float | Decimal | date | None  # a Decimal is money, and is shown with all of its decimals
 
 XLSX = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 MAX_ROWS = 1_048_575  # Excel's limit, without the header row
@@ -32,8 +33,9 @@ _MAX_DECIMALS = 30  # Excel's number formats can show this many decimals
 _NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 # Positions in the list of cell styles. _MONEY + n is the style with n decimals.
-_BOLD, _TEXT, _WHOLE, _FRACTION, _MONEY = range(1, 6)
-_FIRST_OWN_FORMAT = 164  # lower ids are built in: 2 is 0.00, 3 is #,##0 and 49 is text
+_BOLD, _TEXT, _WHOLE, _FRACTION, _DATE, _MONEY = range(1, 7)
+_FIRST_OWN_FORMAT = 164  # lower ids are built in: 1 is 0, 2 is 0.00, 3 is #,##0, 14 is a date and 49 is text
+_DAY_ZERO = date(1899, 12, 30)  # a date is stored as the number of days since this day
 
 _SCHEMAS = "http://schemas.openxmlformats.org"
 _MAIN = f"{_SCHEMAS}/spreadsheetml/2006/main"
@@ -57,11 +59,15 @@ def to_xlsx(
     head: Sequence[str],
     rows: Iterable[Sequence[Cell]],
     notes: Iterable[tuple[str, Cell]] = (),
+    *,
+    thousands: bool = True,
 ) -> None:
     """Write the header row `head` and the rows into a sheet named `title`.
 
     The notes, which are pairs of a label and a value, go into a second sheet. Below the table, they would get
     mixed into the rows when somebody sorts the sheet, or when a program reads it.
+
+    thousands: whether whole numbers have separators. In a CSV file that is saved from it, 8.000 is ambiguous.
 
     Raises TooManyRowsError for more than MAX_ROWS rows, and OSError if the file cannot be written.
     """
@@ -75,7 +81,7 @@ def to_xlsx(
     if note_rows := [f"<row>{_text(label, _BOLD)}{_cell(value)}</row>" for label, value in notes]:
         sheets["notes"] = _sheet((24, 24), note_rows)
 
-    parts: dict[str, Iterable[str]] = {path: [xml] for path, xml in _package(list(sheets)).items()}
+    parts: dict[str, Iterable[str]] = {path: [xml] for path, xml in _package(list(sheets), thousands).items()}
     parts |= {f"xl/worksheets/sheet{n}.xml": sheet for n, sheet in enumerate(sheets.values(), 1)}
 
     with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED) as archive:
@@ -100,7 +106,7 @@ def own_title(path: Path) -> str | None:
     )
 
 
-def _package(names: Sequence[str]) -> dict[str, str]:
+def _package(names: Sequence[str], thousands: bool) -> dict[str, str]:
     """Return all parts of a workbook except its sheets, by path."""
     parts = [("worksheet", f"worksheets/sheet{n}.xml") for n in range(1, len(names) + 1)]
     parts.append(("styles", "styles.xml"))
@@ -126,7 +132,7 @@ def _package(names: Sequence[str]) -> dict[str, str]:
         "xl/workbook.xml": f'<workbook xmlns="{_MAIN}" xmlns:r="{_RELATIONS}">'
         f"<bookViews><workbookView/></bookViews><sheets>{sheets}</sheets></workbook>",
         "xl/_rels/workbook.xml.rels": _relationships(parts),
-        "xl/styles.xml": _styles(),
+        "xl/styles.xml": _styles(thousands),
     }
 
 
@@ -138,14 +144,14 @@ def _relationships(parts: Iterable[tuple[str, str]]) -> str:
     return f'<Relationships xmlns="{_SCHEMAS}/package/2006/relationships">{elements}</Relationships>'
 
 
-def _styles() -> str:
+def _styles(thousands: bool) -> str:
     money = {_FIRST_OWN_FORMAT + n: f"#,##{0:.{n}f}" for n in range(_MAX_DECIMALS + 1)}
     formats = "".join(f'<numFmt numFmtId="{number}" formatCode="{code}"/>' for number, code in money.items())
     styles = [
         f'<xf numFmtId="{number}" fontId="{int(position == _BOLD)}" fillId="0" borderId="0" xfId="0" '
         'applyNumberFormat="1" applyFont="1"/>'
-        # The number formats of the default style, _BOLD, _TEXT, _WHOLE, _FRACTION and the _MONEY styles.
-        for position, number in enumerate((0, 49, 49, 3, 2, *money))
+        # The number formats of the default style, _BOLD, _TEXT, _WHOLE, _FRACTION, _DATE and _MONEY.
+        for position, number in enumerate((0, 49, 49, 3 if thousands else 1, 2, 14, *money))
     ]
 
     font = '<sz val="11"/><name val="Calibri"/>'
@@ -174,6 +180,8 @@ def _sheet(widths: Sequence[int], rows: Iterable[str], views: str = "") -> Itera
 def _width(value: Cell) -> int:
     if isinstance(value, Decimal):
         return len(f"{value:,f}")
+    if isinstance(value, date):
+        return len(value.isoformat())
     return len(value if isinstance(value, str) else f"{value or 0:,}")
 
 
@@ -191,6 +199,8 @@ def _cell(value: Cell) -> str:
         return "<c/>"
     if isinstance(value, Decimal):
         return _money(value)
+    if isinstance(value, date):
+        return f'<c s="{_DATE}"><v>{(value - _DAY_ZERO).days}</v></c>'
     if isinstance(value, int) and abs(value) >= 10**_MAX_DIGITS:  # a spreadsheet would round the number
         return _text(str(value), _TEXT)
     return f'<c s="{_WHOLE if isinstance(value, int) else _FRACTION}"><v>{value}</v></c>'

@@ -344,7 +344,7 @@ outputs:
   audit:
     notes: "`--json` prints an object with `entries`, oldest first. Each entry has these fields. Times are milliseconds since the epoch."
     like: AuditEntry
-    fields: {serial: null, at: null, user: null, action: null, follower: null, owner: null, old: null, new: null}
+    fields: {serial: null, at: null, user: null, action: null, follower: null, owner: null, old: null, new: null, act: null, act_kind: null}
 
 # The routes outside web/openapi.json.
 routes:
@@ -794,6 +794,14 @@ commands:
         payment, and `is_erased`
     errors:
       ERR: The owner is unknown.
+  OWNER REMOVE:
+    sent by: program
+    notes: >-
+      The Undo of a sheet or a form sends it for each owner whom that has added. A removed owner is not in `LOGIN LIST`, and
+      gets no login links by mail. The mark has no effect while the owner has an enrolled service or an entry in the books.
+    reply: OK
+    errors:
+      ERR: The owner is unknown.
   OWNER ERASE:
     sent by: users
     notes: >-
@@ -813,7 +821,7 @@ commands:
       page: >-
         (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account`, `account_changed_at`,
         `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`.
-        An erased owner has `erased`
+        An erased owner has `erased`, and an owner who counts as removed has `removed`
     errors: *invalid
 
   LOGIN ADD:
@@ -1911,7 +1919,8 @@ commands:
         With several checks, `check_secrets` has a hash for each.
         `max_weight` is the highest weight that the cluster accepts.
         A follower with [values from a browser form](../guides/fleet.md#changes-made-in-the-browser) has `edits`, each with
-        `field`, `user`, `at` and the `former` names or owners
+        `field`, `user`, `at` and the `former` names or owners.
+        `ended_token_of` is the owner to whom an undo would give back a push token that has ended
     errors: *invalid
   FLEET AUDIT:
     sent by: users
@@ -2103,13 +2112,33 @@ commands:
     errors: *invalid
   FLEET APPLY:
     sent by: program
-    notes: The lease is extended to at least 5 seconds.
+    notes: >-
+      The lease is extended to at least 5 seconds. All changes under one lease have the same `act` in the audit trail, and are
+      [undone together](../guides/corrections.md#undo-a-sheet).
     arguments:
       command: "`FOLLOWER SET`, `FOLLOWER RETIRE`, `OWNER SET` or `FLEET CORRECT`."
     reply: OK
     errors:
       LEASE: Another run has taken the lease.
       ERR: The inner command is not allowed, or has failed.
+  FLEET EDIT:
+    sent by: program
+    notes: The forms for a service and for an owner send it.
+    arguments:
+      command: "`FOLLOWER SET` or `OWNER SET`."
+    reply: OK
+    errors: &act_errors
+      LEASE: Another run has taken the lease.
+      ERR: The inner command is not allowed, or has failed.
+  FLEET UNDO:
+    sent by: program
+    notes: >-
+      **Undo** sends it. If the command enrolls a follower again or transfers it, the push token that a retirement or a
+      transfer has ended works again, but only for the owner who had that token.
+    arguments:
+      command: A command of `FLEET APPLY`, or `FLEET WITHDRAW`, `FLEET REVERT` or `OWNER REMOVE`.
+    reply: OK
+    errors: *act_errors
   FLEET TEST:
     sent by: users
     notes: >-
@@ -2203,7 +2232,7 @@ commands:
       session: >-
         A name of 1 to 128 bytes that does not begin with `~`. With a users file, the limit applies to `user:session`.
       seq: A sequence number, from 1. Use a new number for each new command.
-      command: Any read or write command except `ONCE`, `ACL SETUSER`, `ACL DELUSER`, `RAFT DIGEST`, `FLEET APPLY` and the reads that return JSON.
+      command: Any read or write command except `ONCE`, `ACL SETUSER`, `ACL DELUSER`, `RAFT DIGEST`, `FLEET APPLY`, `FLEET EDIT`, `FLEET UNDO` and the reads that return JSON.
     reply note: The reply of the inner command.
     errors:
       ERR: A [session error](#session-errors), or the inner command is not allowed in `ONCE`.
@@ -2233,7 +2262,7 @@ errors:
     meaning: An admin has retired the follower, or removed it with `FOLLOWER LEAVE`.
     retry: Yes, but it fails until an admin enrolls the follower again.
   LEASE:
-    meaning: "`FLEET APPLY` was not executed, because this run does not have the fleet's lease."
+    meaning: "`FLEET APPLY`, `FLEET EDIT` or `FLEET UNDO` was not executed, because this run does not have the fleet's lease."
     retry: After a new `FLEET LEASE`. Read the fleet again first, because another run may have changed it.
   VERSION:
     meaning: The follower's version is not in `rewards.follower_version`.
@@ -2528,6 +2557,7 @@ collections:
       town: (string) The town; empty if the owner has no postal address
       country: (string) The country's ISO 3166 code; empty if the owner has no postal address
       erased_index: (int64) The log index of the latest `OWNER ERASE`; 0 if there was none
+      removed: (boolean) Whether `OWNER REMOVE` has marked the owner as added by mistake
   audit:
     for: each entry of the audit trail
     notes: Times inside `old` and `new` are milliseconds since the epoch.
@@ -2544,6 +2574,8 @@ collections:
       new:
       applied_index: *index
       in_browser: (boolean) Whether a browser form made the change; false for an uploaded sheet
+      act: (int64) The number that all entries of one sheet, form or undo share; 0 for a single change
+      act_kind: (string) `sheet`, `form` or `undo`; empty for a single change
   corrections:
     for: each follower whose downtime a correction has excused, and each withdrawal of that
     notes: >-
@@ -2947,4 +2979,4 @@ since:
   0.12.0: [NOTICE DETAILS, NOTICE HEALTH,
     NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, MONEY REPEAT, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]
   0.13.0: [MONEY SENT, PERIOD GAPS, REWARD SENT]
-  0.14.0: [LOGIN ROLE]
+  0.14.0: [FLEET EDIT, FLEET UNDO, LOGIN ROLE, OWNER REMOVE]

@@ -417,6 +417,8 @@ _WITH_SECRETS = (
     b"FOLLOWER CHECK",
     b"FOLLOWER SET",
     b"FLEET APPLY",
+    b"FLEET EDIT",
+    b"FLEET UNDO",
     b"OWNER SET",
     b"SETTINGS SET",
 )

@@ -17,7 +17,7 @@ from super_node.ledger.lineage import Lineage
 from super_node.ledger.measurement.excuses import Excuse
 from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval, Verdict
 from super_node.ledger.measurement.push_urls import FormerUrl
-from super_node.ledger.measurement.pushes import Ingress, Job
+from super_node.ledger.measurement.pushes import EndedToken, Ingress, Job
 from super_node.ledger.measurement.unmeasured import Unmeasured
 from super_node.ledger.measurement.uptime import Timeline
 from super_node.ledger.measurement.why import Trail
@@ -101,6 +101,7 @@ REPLICATED: dict[str, Any] = {
     "amendments.first_enrolled": dict[str, int],
     "terms.windows": dict[str, Window],
     "fleet_lease": Annotated[Lease | None, Rules.OWNERS],
+    "fleet_act": Annotated[int, Rules.ACTS],
     "upgraded_at": Annotated[int, Rules.UPGRADE_TIME],
     "followers_of_0_9": Annotated[int, Rules.OWN_COLUMNS],
     "keeps_titles_of_0_11": Annotated[bool, Rules.WEBHOOK_TITLES],
@@ -114,6 +115,7 @@ REPLICATED: dict[str, Any] = {
     "logins.in_use": Annotated[bool, Rules.LOGINS],
     "logins.proposals": dict[str, Proposal],
     "pushes.jobs": dict[str, Job],
+    "pushes.ended": dict[str, EndedToken],
     "pushes.received_at": Annotated[int, Rules.PUSHES],
     "pushes.interrupted_at": Annotated[int, Rules.PUSHES],
     "pushes.blocked_at": Annotated[int, Rules.PUSH_OUTAGES],

@@ -9,7 +9,7 @@ import msgspec
 from super_node.commands import LEAST, MOST, RefusedError
 from super_node.ledger.arguments import integer, whole
 from super_node.ledger.enrollment.audit import AuditEntry, AuditTrail
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edits import Edits
 from super_node.ledger.enrollment.followers import LEFT, MEMBER, Follower, Followers
 from super_node.ledger.enrollment.logins import Logins
@@ -77,6 +77,8 @@ class Context(msgspec.Struct, frozen=True, gc=False):
     at_ms: int
     rules: int
     actor: Actor = UNNAMED
+    act: int = 0  # see enrollment/acts.py
+    act_kind: ActKind = ActKind.NONE
 
     def by(self, user: str) -> Context:
         """Return the same entry as the work of another user."""
@@ -113,6 +115,7 @@ class Ledger:
         self.audit_trail = AuditTrail()
         self.edits = Edits()
         self.fleet_lease: Lease | None = None
+        self.fleet_act = 0  # the act of the run that has the lease; 0 before its first change
 
         # Measurement
         self.intervals = Intervals()
@@ -245,6 +248,8 @@ class Ledger:
             new=_compact_json(new),
             applied_index=context.index,
             in_browser=context.actor.in_browser and context.rules >= Rules.BROWSER_EDITS,
+            act=context.act,
+            act_kind=context.act_kind,
         )
         self.add_audit_entry(entry)
         self.for_mongodb(entry)

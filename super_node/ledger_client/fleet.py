@@ -7,6 +7,8 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from super_node.ledger.enrollment.acts import WRAPPERS
+from super_node.ledger.enrollment.audit_actions import ActKind
 from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, FleetListPage, ListedFollower
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.uptime_replies import ListedWindow
@@ -26,9 +28,9 @@ def lease_command(run: str, length_ms: int) -> CommandWords:
     return ("FLEET", "LEASE", run, str(length_ms))
 
 
-def apply_command(run: str, change: Sequence[str]) -> CommandWords:
-    """Return FLEET APPLY around FOLLOWER SET, FOLLOWER RETIRE, OWNER SET or FLEET CORRECT."""
-    return ("FLEET", "APPLY", run, *change)
+def apply_command(run: str, change: Sequence[str], kind: ActKind = ActKind.SHEET) -> CommandWords:
+    """Return FLEET APPLY, FLEET EDIT or FLEET UNDO around a change."""
+    return (*WRAPPERS[kind].split(), run, *change)
 
 
 def excuse_command(

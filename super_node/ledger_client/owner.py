@@ -18,6 +18,11 @@ def set_command(owner: str, details: Mapping[OwnerField, str]) -> CommandWords:
     return tuple(command)
 
 
+def remove_command(owner: str) -> CommandWords:
+    """Return OWNER REMOVE."""
+    return ("OWNER", "REMOVE", owner)
+
+
 class OwnerCommands(ClientSection):
     """The commands about owners."""
 

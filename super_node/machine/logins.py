@@ -41,6 +41,7 @@ from super_node.ledger.enrollment.logins import (
     Ticket,
     TicketKind,
 )
+from super_node.ledger.enrollment.owner_commands import removed_among
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.request_commands import void_proposals
 from super_node.ledger.field_types import DAY_MS
@@ -580,8 +581,9 @@ def list_logins(
     begin = min(cursor, total)
     end = begin + USERS_PER_PAGE
     if lists_owners:
-        owners = islice(ledger.owners.values(), begin, end)
-        rows = [_owner_row(directory, owner) for owner in owners if not owner.is_erased]
+        owners = [owner for owner in islice(ledger.owners.values(), begin, end) if not owner.is_erased]
+        removed = removed_among(ledger, owners)
+        rows = [_owner_row(directory, owner) for owner in owners if owner.id not in removed]
     else:
         logins = islice(ledger.logins.by_user.items(), begin, end)
         rows = [_staff_row(directory, user, login) for user, login in logins if login.role != LoginRole.OWNER]
@@ -673,7 +675,9 @@ def users_of(directory: Directory, _context: Context, raw_email: bytes) -> list[
     ledger = directory.ledger
     email = raw_email.decode().lower()
     users = [user for user, login in ledger.logins.by_user.items() if login.email.lower() == email]
-    users += [OWNER_PREFIX + owner.id for owner in ledger.owners.values() if owner.email.lower() == email]
+    owners = [owner for owner in ledger.owners.values() if owner.email.lower() == email]
+    removed = removed_among(ledger, owners)
+    users += [OWNER_PREFIX + owner.id for owner in owners if owner.id not in removed]
     return list(islice(filter(directory.email, users), MAX_USERS_OF_ADDRESS))
 
 

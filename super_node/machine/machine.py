@@ -43,7 +43,14 @@ from super_node.commands import (
     size_of,
 )
 from super_node.ledger import lineage_commands, node_invitation_commands, projection, settings_commands, sites  # noqa: F401
-from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
+from super_node.ledger.enrollment import (  # noqa: F401
+    acts,
+    audit_commands,
+    owner_commands,
+    request_commands,
+    roster,
+    services,
+)
 from super_node.ledger.lineage import REFUSED_COMMANDS
 from super_node.ledger.measurement import away  # noqa: F401
 from super_node.ledger.measurement.push_commands import catch_up_with_url

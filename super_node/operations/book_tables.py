@@ -63,7 +63,7 @@ class BookYear(NamedTuple):
 
     def cells(self, day: date, owner: str, amount: str, currency: str) -> tuple[Cell, ...]:
         """Return the cells with which every row begins."""
-        return day.isoformat(), owner, self.names.get(owner, owner), Decimal(amount), currency
+        return day, owner, self.names.get(owner, owner), Decimal(amount), currency
 
 
 def read_year(cluster: Asker, number: int | None) -> BookYear:

@@ -12,7 +12,7 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.correction_replies import audited_corrections
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.service_changes import corrected_value, first_batch, old_and_new
+from super_node.operations.service_changes import corrected_value, old_and_new
 from super_node.operations.service_history import term_change
 from super_node.runtime.wording import abridged, moment_label, owner_label, service_label
 
@@ -65,11 +65,12 @@ def _later_retirements(entries: Sequence[ListedAuditEntry], values: ValuesByServ
 def _changed_values(
     entries: Sequence[ListedAuditEntry], values: ValuesByService, *, has_start: bool
 ) -> Iterator[str]:
-    """A correction with a start is meant to undo the first change after it, if it has the old value."""
+    """A correction with a start is meant to undo the first act after it, if it has the old values."""
     changes = [entry for entry in entries if corrected_value(values[entry.follower or ""], entry) is not None]
     intended = set()
-    for entry in first_batch(changes) if has_start else ():
-        if corrected_value(values[entry.follower or ""], entry) == (entry.old or ""):
+    for entry in changes if has_start else ():
+        is_first = entry is changes[0] or 0 < entry.act == changes[0].act
+        if is_first and corrected_value(values[entry.follower or ""], entry) == (entry.old or ""):
             intended.add(entry.serial)
 
     for entry in changes:

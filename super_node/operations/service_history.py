@@ -18,7 +18,6 @@ from super_node.ledger.money.corrected_figures import PayTerm, unwound, values_a
 from super_node.ledger.money.correction_replies import audited_corrections
 from super_node.ledger.money.corrections import Correction
 
-SAME_ACT_MS = 2000  # between two audit entries; nobody sends forms as quickly
 _UNPAID = LAST_MS - 1  # a moment that no payout includes
 
 Value = int | str | bool
@@ -70,10 +69,17 @@ class ServiceHistory:
     def value_before(self, change: TermChange) -> Value:
         """Return the value that would hold without a change. The change before it may have been undone."""
         for value, spans in reversed(self._values(change.term, of_undos=True)):
-            # A wrongly enrolled service is retired a moment after its undo.
-            if any(begin < change.at <= end + SAME_ACT_MS for begin, end in spans):
+            if any(begin < change.at <= end or self._retires_after(change, end) for begin, end in spans):
                 return value
         return self._without_reversed(change.term, change.old, change.at - 1)
+
+    def _retires_after(self, change: TermChange, end: int) -> bool:
+        """Whether a change is a retirement, and the first change of the enrollment after a moment.
+
+        A wrongly enrolled service is retired by the command that follows its undo."""
+        if change.term != "enrolled" or change.new or change.at <= end:
+            return False
+        return not any(other.term == "enrolled" and end < other.at < change.at for other in self._changes)
 
     def has_effect(self, change: TermChange) -> bool:
         """Whether undoing a change would restore another value for some time."""

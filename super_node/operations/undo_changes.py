@@ -1,4 +1,4 @@
-"""Undoes changes of services, one or a whole sheet, in the periods that have no payout.
+"""Plans the corrections that undo changes of services in the periods that have no payout.
 
 service_history.py decides the time and the value of each correction. It sees the corrections that exist, so
 planning again after an interruption gives the rest. All functions that take a cluster raise ClusterError.
@@ -11,7 +11,6 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, count
 from typing import Any, NamedTuple
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.uptime import without
@@ -20,19 +19,13 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import undo_command
-from super_node.ledger_client.follower import retire_command, set_command
+from super_node.ledger_client.follower import retire_command
 from super_node.ledger_client.section import CommandWords
-from super_node.operations.corrections import Outlook, preview_commands, send
-from super_node.operations.fleet.regrouping import lost_maintenance
-from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected
 from super_node.operations.service_history import ServiceHistory, TermChange, Value, histories_of, term_change
-from super_node.runtime.asking import Asker, BatchAsker
-from super_node.runtime.formatting import listed
-from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.asking import Asker
 from super_node.runtime.threads import free_in_steps
-from super_node.runtime.wording import period_label
 
 Span = tuple[int, int]
 
@@ -66,19 +59,20 @@ class RestoredValue(NamedTuple):
 
 
 class UndoPlan:
-    """What undoes some audit entries, as of the moment at which it is made."""
+    """The corrections that undo some audit entries, as of the moment at which they are planned.
+
+    trail: the whole audit trail without the other services. paid_periods: those in which a change stays."""
 
     def __init__(self, cluster: Asker, changes: Sequence[ListedAuditEntry]) -> None:
         self._periods = LedgerClient(cluster).period.all_periods()[::-1]
         services = {entry.follower for entry in changes if entry.follower}
         trail, _ = read_audit(cluster, 0)  # a withdrawn correction may be older than any change
-        entries = [entry for entry in trail if not entry.follower or entry.follower in services]
+        self.trail = [entry for entry in trail if not entry.follower or entry.follower in services]
         free_in_steps(trail)
 
-        self._histories = histories_of(entries, services)
-        self.names = _former_names(changes, entries)
+        self._histories = histories_of(self.trail, services)
         self.restored: list[RestoredValue] = []
-        self._paid_periods: set[str] = set()
+        self.paid_periods: set[str] = set()
 
         for service, change in _net_changes(changes):
             history = self._histories[service]
@@ -91,14 +85,9 @@ class UndoPlan:
             if period.payout or period.state == PeriodState.EXPIRED:
                 unpaid = list(without(spans, [(period.begins_at, period.until)]))
                 if unpaid != spans:
-                    self._paid_periods.add(period.name)
+                    self.paid_periods.add(period.name)
                 spans = unpaid
         return list(without(spans, [(0, self._periods[0].begins_at)]))
-
-    @property
-    def is_empty(self) -> bool:
-        """Whether nothing is left to undo."""
-        return not (self.restored or self.names)
 
     def commands(self, record_id: str, reason: str) -> dict[str, list[CommandWords]]:
         """Return the commands by service. A service's further corrections get ids such as ID-2."""
@@ -114,30 +103,10 @@ class UndoPlan:
                 commands[service].append(undo_command(next(ids), service, period.name, reason, values, span))
             if any(restored.is_wrong_enrollment and restored.until is None for restored in all_restored):
                 commands[service].append(retire_command(service))
-
-        for service, name in self.names.items():
-            commands[service].append(set_command(service, name=name))
         return commands
 
     def _period_at(self, at_ms: int) -> ListedPeriod:
         return next(period for period in reversed(self._periods) if period.begins_at <= at_ms)
-
-    def preview(self, cluster: Asker, roster: Roster, progress: Progress = quiet) -> Outlook:
-        """Return who gains and loses. The warnings name the periods in which a change stays."""
-        outlook = preview_commands(cluster, roster, self.commands("preview", "preview"), None, progress)
-        if self._paid_periods:
-            periods = listed([period_label(name) for name in sorted(self._paid_periods)])
-            fix = "a bonus or deduction can make up for it"
-            outlook.warnings.append(f"the pay for {periods} has a payout, and stays as it is: {fix}")
-
-        regrouped = [restored for restored in self.restored if restored.change.term == "group"]
-        onward = {restored.service: restored.values.group for restored in regrouped if not restored.until}
-        outlook.warnings.extend(lost_maintenance(cluster, roster, onward))
-        return outlook
-
-    def apply(self, cluster: BatchAsker, record_id: str, reason: str, progress: Progress = quiet) -> None:
-        """Make the corrections. Preview them first, which validates them all."""
-        send(cluster, list(chain.from_iterable(self.commands(record_id, reason).values())), progress)
 
 
 def _net_changes(entries: Sequence[ListedAuditEntry]) -> Iterator[tuple[str, TermChange]]:
@@ -151,16 +120,6 @@ def _net_changes(entries: Sequence[ListedAuditEntry]) -> Iterator[tuple[str, Ter
 
     for (service, _), change in changes.items():
         yield service, change
-
-
-def _former_names(changes: Sequence[ListedAuditEntry], trail: Sequence[ListedAuditEntry]) -> dict[str, str]:
-    """Return the names from before some changes, of the services that have not been renamed since."""
-    latest = {entry.follower: entry.serial for entry in trail if entry.action == AuditAction.NAME}
-    names = {}
-    for entry in changes:
-        if entry.follower and latest.get(entry.follower) == entry.serial:
-            names[entry.follower] = entry.old
-    return names
 
 
 def _corrections(all_restored: Sequence[RestoredValue]) -> Iterator[tuple[Span, CorrectedValues]]:

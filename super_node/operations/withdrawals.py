@@ -29,7 +29,7 @@ from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected
-from super_node.operations.service_history import SAME_ACT_MS, histories_of, term_change
+from super_node.operations.service_history import histories_of, term_change
 from super_node.operations.undo_changes import UndoPlan
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import short_duration
@@ -96,16 +96,21 @@ class ExcuseOrCorrection(NamedTuple):
                 excused_ms += sum(end - begin for begin, end, _ in record.outages)
             return f"{short_duration(excused_ms // 1000)} of downtime excused"
 
-        services_by_text: dict[str, list[str]] = {}
+        services_by_text = self._services_by_text()
+        return next(iter(services_by_text)) if len(services_by_text) == 1 else abbreviated(self.lines)
+
+    @property
+    def lines(self) -> list[str]:
+        """What it does to which services: a line for each set of values."""
+        services_by_text = {self.what: [*self.records]} if self.is_excuse else self._services_by_text()
+        return [f"{abridged(services, service_label)}: {text}" for text, services in services_by_text.items()]
+
+    def _services_by_text(self) -> dict[str, list[str]]:
+        services_by_text: dict[str, list[str]] = defaultdict(list)
         for service, record in self.records.items():
             text = record.values.in_words(owner_label) if record.values else f"{record.points:+,} points"
-            services_by_text.setdefault(text, []).append(service)
-
-        if len(services_by_text) == 1:
-            return next(iter(services_by_text))
-        return abbreviated(
-            [f"{abridged(services, service_label)}: {text}" for text, services in services_by_text.items()]
-        )
+            services_by_text[text].append(service)
+        return services_by_text
 
     def commands(self, reason: str, *, onward: bool) -> dict[str, list[CommandWords]]:
         """Return the commands that withdraw it, by service. onward: also reset its settings."""
@@ -139,7 +144,10 @@ def list_corrections(cluster: Asker) -> list[ExcuseOrCorrection]:
     rows = list(LedgerClient(cluster).fleet.all_corrections())
     undone_at = {(row.follower, row.record.begins_at) for row in rows if _is_undo_in_force(row.record)}
     for row in rows:
-        if (row.follower, row.record.at) in undone_at:  # an undo has reset its settings: see _commands
+        if (
+            row.follower,
+            row.record.at,
+        ) in undone_at:  # an undo has reset its settings
             row = replace(row, record=replace(row.record, replaced=None))
         groups[row.record.id, row.can_be_withdrawn].append(row)
     return sorted(map(_combined, groups.values()), key=lambda listed: -listed.first.at)
@@ -186,7 +194,7 @@ def withdraw(
     progress: Progress = quiet,
 ) -> None:
     """Withdraw all that no payout includes, and end the maintenance that continues an excuse."""
-    commands = _commands(cluster, listed, reason, onward=onward)
+    commands = withdrawal_commands(cluster, listed, reason, onward=onward)
     if _continues_as_window(cluster, listed):
         LedgerClient(cluster).fleet.cancel(listed.first.id)
     send(cluster, list(chain.from_iterable(commands.values())), progress)
@@ -209,8 +217,8 @@ def preview_withdrawal(
     progress: Progress = quiet,
 ) -> Outlook:
     """Return who gains and loses by a withdrawal. The warnings name all that stays."""
-    commands = _commands(cluster, listed, "preview", onward=onward)
-    warnings = _paid_parts(cluster, listed, onward=onward)
+    commands = withdrawal_commands(cluster, listed, "preview", onward=onward)
+    warnings = paid_parts(cluster, listed, onward=onward)
     if not commands and not any(record.withdrawal for record in listed.records.values()):
         raise NotFoundError(f"a payout already includes {listed.first.id!r}: {'; '.join(warnings)}")
 
@@ -230,7 +238,7 @@ def preview_withdrawal(
     return Outlook(outlook.previews, outlook.warnings + warnings)
 
 
-def _paid_parts(cluster: Asker, listed: ExcuseOrCorrection, *, onward: bool) -> list[str]:
+def paid_parts(cluster: Asker, listed: ExcuseOrCorrection, *, onward: bool) -> list[str]:
     """Return a warning for each period in which a payout keeps some of it in force."""
     warnings = []
     client = LedgerClient(cluster)
@@ -282,7 +290,7 @@ def _still_in_force(values: CorrectedValues, service: ListedFollower) -> Correct
     )
 
 
-def _commands(
+def withdrawal_commands(
     cluster: Asker, listed: ExcuseOrCorrection, reason: str, *, onward: bool
 ) -> dict[str, list[CommandWords]]:
     """Return the commands of a withdrawal by service.
@@ -363,9 +371,10 @@ def _require_no_later_undo(cluster: Asker, listed: ExcuseOrCorrection) -> None:
     """Raise ClusterError if a later undo of the same value may have taken its value from this undo."""
     for row in LedgerClient(cluster).fleet.all_corrections():
         own = listed.records.get(row.follower)
-        if own is None or row.record.at <= own.at + SAME_ACT_MS or not row.can_be_withdrawn:
+        if own is None or row.record.at <= own.at or not row.can_be_withdrawn:
             continue
-        if _is_undo_in_force(row.record) and _terms_of(own) & _terms_of(row.record):
+        is_adjacent = row.record.begins_at <= own.until and own.begins_at <= row.record.until
+        if is_adjacent and _is_undo_in_force(row.record) and _terms_of(own) & _terms_of(row.record):
             raise ClusterError(
                 f"the later Undo {row.record.id!r} of {service_label(row.follower)}, from "
                 f"{moment_label(row.record.at)}, builds on this one: undo it first, and repeat it afterwards"

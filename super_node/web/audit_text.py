@@ -78,6 +78,7 @@ SENTENCES = {
         AuditAction.OWNER_ADD: "added the owner {owner}",
         **{field.action: _detail_sentence(field) for field in OwnerField},
         AuditAction.OWNER_REQUEST: "{did} a request of {owner}",
+        AuditAction.OWNER_REMOVE: "removed the owner {owner}",
         AuditAction.OWNER_ERASE: "erased the personal details of {owner}",
     },
     "Logins": {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
 from typing import NamedTuple
 
 from flask import url_for
@@ -11,11 +12,14 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.journal import undo_key
 from super_node.ledger_client import LedgerClient
-from super_node.operations.corrections import unpaid_periods
-from super_node.operations.service_changes import can_be_corrected, uncorrected_batches
+from super_node.operations.acts import Act, RecentActs
+from super_node.operations.service_changes import can_be_corrected
 from super_node.operations.undo_entries import can_be_undone
 from super_node.operations.withdrawals import list_corrections
+from super_node.runtime.asking import NoPermissionError
 from super_node.web.visit import visit
+
+_LISTED_ACTS = 10
 
 
 class Undo(NamedTuple):
@@ -33,26 +37,35 @@ def undo_actions(entries: Sequence[ListedAuditEntry], may: Callable[[str], bool]
         actions.update(_of_bonuses(entries))
     if may("corrections.withdraw"):
         actions.update(_of_corrections(entries))
-    if may("corrections.new") and any(map(can_be_corrected, entries)):
-        actions.update(_of_changes(entries, may_upload=may("sheet.upload")))
+    if may("corrections.new"):
+        actions.update(_of_changes([entry for entry in entries if entry.act or can_be_corrected(entry)]))
     return actions
 
 
-def _of_changes(shown: Sequence[ListedAuditEntry], *, may_upload: bool) -> Iterator[tuple[int, Undo]]:
-    unpaid = unpaid_periods(visit.cluster)
-    if not unpaid:
-        return
-    latest = LedgerClient(visit.cluster).fleet.audit().entries
-    oldest_serial = latest[-1].serial if latest else 0
-    older = [entry for entry in shown if entry.serial < oldest_serial]  # a filter may hide parts of a sheet
+def undoable_acts(*, only_sheets: bool = False) -> list[Act]:
+    """Return the latest acts that can be undone; none if the user may not read the audit trail."""
+    try:
+        acts = RecentActs(visit.cluster).undoable()
+    except NoPermissionError:
+        return []
+    return list(islice((act for act in acts if act.is_sheet or not only_sheets), _LISTED_ACTS))
 
-    form_url = url_for("corrections.new")
-    for batch in uncorrected_batches([*latest, *older], unpaid):
-        for entry in filter(can_be_corrected, batch.entries):
-            yield entry.serial, Undo(f"{form_url}?undo={entry.serial}")
-        newest = batch.entries[0].serial
-        if batch.is_sheet and may_upload and newest >= oldest_serial:
-            yield newest, Undo(url_for("sheet.upload", undo=newest), "Undo the sheet")
+
+def _of_changes(shown: Sequence[ListedAuditEntry]) -> Iterator[tuple[int, Undo]]:
+    """The newest shown entry of a sheet or a form undoes all of it."""
+    if not shown:
+        return
+    serials = {entry.serial for entry in shown}
+    recent = RecentActs(visit.cluster, min(entry.at for entry in shown))
+
+    for act in recent.undoable():
+        entries = [entry for entry in act.entries if entry.serial in serials]
+        for entry in entries:
+            if can_be_corrected(entry) and recent.is_in_force(entry):
+                yield entry.serial, Undo(url_for("corrections.new", undo=entry.serial))
+        if entries and act.number:
+            text = "Undo the sheet" if act.is_sheet else "Undo"
+            yield entries[-1].serial, Undo(url_for("corrections.new", act=act.number), text)
 
 
 def _of_corrections(entries: Sequence[ListedAuditEntry]) -> Iterator[tuple[int, Undo]]:

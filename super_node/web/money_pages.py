@@ -23,9 +23,8 @@ from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout, require_in_force
-from super_node.operations.service_changes import ChangeBatch, recent_batches
 from super_node.pay.compute import PlanError
-from super_node.runtime.asking import ClusterError, NoPermissionError
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.formatting import capitalized
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import owner_label
@@ -38,7 +37,6 @@ READ = ("REWARD PAYOUTS", "MONEY PAGE", "MONEY PAYMENTS", "MONEY BALANCES", "OWN
 STALE = "Nothing was done, because something has changed since you opened this page. Check it again."
 
 _CHANGES_A_PAGE = 25
-_LISTED_BATCHES = 10
 _HASHED_AT_ONCE = 1000  # rows; the encoder holds the interpreter
 
 
@@ -189,11 +187,3 @@ def unpaid_period_choices() -> list[SelectChoice]:
         state = "running" if period.state == PeriodState.RUNNING else "ended"
         choices.append(SelectChoice(period.name, f"{capitalized(period_title(period.name))} ({state})"))
     return choices
-
-
-def undoable_batches() -> list[ChangeBatch]:
-    """Return the latest changes of services; none if the user may not read the audit trail."""
-    try:
-        return recent_batches(visit.cluster, unpaid_periods(visit.cluster))[:_LISTED_BATCHES]
-    except NoPermissionError:
-        return []

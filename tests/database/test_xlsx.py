@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import tempfile
 import tracemalloc
+from datetime import date
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -35,6 +36,12 @@ def test_names_are_text_and_points_are_numbers() -> None:
     assert table[1][0].font.b and table.freeze_panes == "A2" and table.title == "payout 2026-11"
     assert [[each.value for each in row] for row in more.iter_rows()] == [list(note) for note in notes]
     assert more["B1"].data_type == "s"
+
+
+def test_a_date_is_a_date() -> None:
+    to_xlsx(file := io.BytesIO(), "x", ("date",), [(date(2026, 3, 4),)])
+    cell = read(file).active["A2"]
+    assert cell.is_date and cell.value.date() == date(2026, 3, 4)
 
 
 def test_a_long_table_takes_little_memory_and_has_an_end(monkeypatch: pytest.MonkeyPatch) -> None:

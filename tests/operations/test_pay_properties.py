@@ -18,7 +18,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.service_changes import can_be_corrected
-from super_node.operations.undo_changes import UndoPlan
+from super_node.operations.undo_acts import ActUndo
 from super_node.pay.compute import PlanError, payee_of
 from super_node.runtime.asking import ClusterError
 from tests.operations import acts
@@ -173,12 +173,12 @@ def test_the_preview_of_an_undo_equals_the_change_in_the_real_payouts(seed: int,
     entries = list(filter(can_be_corrected, LedgerClient(history).fleet.audit().entries))
     recent = [entry for entry in entries if entry.at >= history.now_ms - 2 * DAY_MS]
     for entry in history.random.sample(recent, min(2, len(recent))):
-        plan = UndoPlan(history, [entry])
+        plan = ActUndo(history, read_roster(history), [entry])
         with suppress(PlanError):
             before = real_amounts(history)
             was_exact = has_exact_forecast(history)
             try:
-                previews = plan.preview(history, read_roster(history)).previews
+                previews = plan.preview().previews
             except ClusterError as error:  # a group's excuse depends on the service's group
                 assert "the excuse" in str(error)
                 with pytest.raises(ClusterError, match="the excuse"):

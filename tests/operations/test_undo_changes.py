@@ -13,8 +13,7 @@ from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger_client import LedgerClient
 from super_node.operations import withdrawals
 from super_node.operations.fleet.roster import read_roster
-from super_node.operations.service_changes import find_batch
-from super_node.operations.undo_changes import UndoPlan
+from super_node.operations.undo_acts import ActUndo
 from super_node.runtime.asking import ClusterError
 from tests.operations.test_corrections import Fleet
 from tests.operations.test_withdrawals import owed
@@ -41,9 +40,13 @@ def change(fleet: Fleet, *commands: str, turns: int = 1) -> list[ListedAuditEntr
     return entries
 
 
+def planned(fleet: Fleet, entries: list[ListedAuditEntry]) -> ActUndo:
+    return ActUndo(fleet, read_roster(fleet), entries)
+
+
 def undo(fleet: Fleet, entries: list[ListedAuditEntry]) -> None:
-    plan = UndoPlan(fleet, entries)
-    previews = plan.preview(fleet, read_roster(fleet)).previews
+    plan = planned(fleet, entries)
+    previews = plan.preview().previews
     fleet.as_previewed(previews, lambda: plan.apply(fleet, "undo", "a typo"))
     fleet.now_ms += 5000
 
@@ -100,13 +103,13 @@ def test_changes_back_and_forth_are_undone_in_any_order(fleet: Fleet, order: tup
     for number in order:
         undo(fleet, changes[number])
     assert (fleet.earned(1), service_a(fleet)) == (EVEN, (1, "ann", False))
-    assert all(UndoPlan(fleet, entries).is_empty for entries in changes)
+    assert all(planned(fleet, entries).is_empty for entries in changes)
 
 
 def test_the_latest_entry_of_the_log_can_be_undone(fleet: Fleet) -> None:
     fleet.live(1)
-    plan = UndoPlan(fleet, change(fleet, "FOLLOWER WEIGHT a 4", turns=0))
-    previews = plan.preview(fleet, read_roster(fleet)).previews
+    plan = planned(fleet, change(fleet, "FOLLOWER WEIGHT a 4", turns=0))
+    previews = plan.preview().previews
     assert {effect.owner: effect.after for effect in previews[0].owners} == EVEN
 
 
@@ -144,16 +147,16 @@ def test_a_sheet_is_undone_except_what_was_changed_again(fleet: Fleet) -> None:
         "FOLLOWER SET d ENROLL OWNER cy",
     )
     fleet.now_ms += 5000
-    newest, *_ = change(fleet, *commands)
+    sheet = change(fleet, *commands)
     fleet.live(2, "d")
     change(fleet, "FOLLOWER WEIGHT a 2")
 
-    undo(fleet, find_batch(fleet, newest.serial).entries)
+    undo(fleet, sheet)
     services = read_roster(fleet).followers
     assert fleet.earned(1) == EVEN
     assert service_a(fleet) == (2, "ann", False)
     assert (services["a"].name, services["b"].retired, services["d"].retired) == ("a", False, True)
-    assert UndoPlan(fleet, find_batch(fleet, newest.serial).entries).is_empty
+    assert planned(fleet, sheet).is_empty
 
 
 def test_the_downtime_of_an_undone_enrollment_reduces_no_pay(fleet: Fleet) -> None:

@@ -85,7 +85,8 @@ def wrong_sheet(history: History, draw: Draw) -> Undo | None:
 
     serial = history.last_serial()
     history.cli("fleet", "apply", str(path))
-    return by_button(f"/sheet?undo={history.last_serial()}") if history.last_serial() > serial else None
+    entries = history.audited_since(serial)
+    return by_button(f"/corrections/new?act={entries[0].act}") if entries else None
 
 
 def undo_of(history: History, path: str, *command: object) -> Undo | None:

@@ -94,6 +94,7 @@ SINCE = {
     "Ingress": 11,
     **dict.fromkeys(("Lineage", "Successor"), 12),
     "FormerUrl": 12,
+    "EndedToken": 14,
     "ledger.lockouts": 12,
     **dict.fromkeys(("Amendment", "Values", "Withdrawal", "ledger.amendments.first_enrolled"), 11),
     "Proposal": 11,

@@ -5907,6 +5907,7 @@ state in a snapshot 16:
   ledger.amendments.first_enrolled: dict[str, int]
   ledger.terms.windows: dict[str, Window]
   ledger.fleet_lease: Lease | None
+  ledger.fleet_act: int
   ledger.upgraded_at: int
   ledger.followers_of_0_9: int
   ledger.keeps_titles_of_0_11: bool
@@ -5920,6 +5921,7 @@ state in a snapshot 16:
   ledger.logins.in_use: bool
   ledger.logins.proposals: dict[str, Proposal]
   ledger.pushes.jobs: dict[str, Job]
+  ledger.pushes.ended: dict[str, EndedToken]
   ledger.pushes.received_at: int
   ledger.pushes.interrupted_at: int
   ledger.pushes.blocked_at: int
@@ -6007,6 +6009,8 @@ state in a snapshot 16:
   - new bytes
   - applied_index int
   - in_browser bool
+  - act int
+  - act_kind str
   Away:
   - from int
   - until int
@@ -6168,6 +6172,9 @@ state in a snapshot 16:
     user: str
     at: int
     former: tuple[str, ...]
+  EndedToken:
+  - owner str
+  - job Job
   Endpoint:
   - url str
   - status int | None
@@ -6403,6 +6410,7 @@ state in a snapshot 16:
   - town str
   - country str
   - erased_index int
+  - removed bool
   Page:
     lines: tuple[Line, ...]
     back_pay: tuple[BackPay, ...]

@@ -9,7 +9,7 @@ from tests.support.asking import Arguments
 
 
 def after_payout(ask: Any, url: str) -> list[Arguments]:
-    """Store a shared account, a secret in a URL, and a sale that ends a login. Return the questions."""
+    """Store a shared account, a secret in a URL, a sale that ends a login, and acts. Return the questions."""
     store(
         ask,
         ["OWNER", "SET", "sister", "ACCOUNT", "DE89370400440532013000", "SHARED"],
@@ -18,5 +18,10 @@ def after_payout(ask: Any, url: str) -> list[Arguments]:
         ["FOLLOWER", "SET", "sold", "OWNER", "ann"],
         ["ACL", "SETUSER", "sold", "on", f">{SECRET}", "~follower:sold", "+@connection"],
         ["FOLLOWER", "SET", "sold", "OWNER", "sister"],
+        ["FOLLOWER", "PUSH", "sold", "TOKEN", "5d" * 32],
+        ["FLEET", "LEASE", "acts", "5000"],
+        ["FLEET", "APPLY", "acts", "FOLLOWER", "RETIRE", "sold"],
+        ["FLEET", "EDIT", "acts", "OWNER", "SET", "mistaken"],
+        ["FLEET", "UNDO", "acts", "OWNER", "REMOVE", "mistaken"],
     )
     return [["FOLLOWER", "INFO", "keyed"], ["FOLLOWER", "INFO", "sold"], ["ACL", "GETUSER", "sold"]]

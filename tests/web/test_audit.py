@@ -155,8 +155,9 @@ def test_undo_is_beside_what_the_user_can_still_undo(local: LocalNetwork) -> Non
     cluster.run_interval()
     cluster.ok("FOLLOWER", "WEIGHT", "roof", 11)
     cluster.run_interval(down=["mill"])
+    cluster.do("FLEET", "LEASE", "sheet", 5000)
     for service in ("roof", "mill"):
-        cluster.ok("FOLLOWER", "SET", service, "GROUP", "wrong")
+        cluster.ok("FLEET", "APPLY", "sheet", "FOLLOWER", "SET", service, "GROUP", "wrong")
     cluster.run_interval()
     cluster.ok("FLEET", "EXCUSE", "storm", began, "now", "a storm")
     cluster.ok("MONEY", "ADJUST", "ann", "2500.00", "EUR", "a typo", "bonus")
@@ -164,11 +165,11 @@ def test_undo_is_beside_what_the_user_can_still_undo(local: LocalNetwork) -> Non
 
     operator = local.visitor("operator")
     urls = [url for text, url in operator.get("/audit").links.items() if text.startswith("Undo")]
-    assert [url.partition("?")[0] for url in urls] == [
-        "/corrections/withdraw",
-        "/sheet",
-        "/corrections/new",
-        "/corrections/new",
+    assert [url.partition("=")[0] for url in urls] == [
+        "/corrections/withdraw?id",
+        "/corrections/new?act",
+        "/corrections/new?undo",
+        "/corrections/new?undo",
     ]
     for page in map(operator.get, urls):
         assert page.code == 200, page.text

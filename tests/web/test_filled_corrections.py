@@ -99,20 +99,18 @@ def test_a_change_between_two_turns_is_undone_exactly(local: LocalNetwork, link:
     assert amounts(cluster, cluster.close_period()).items() >= {"ann": "100.00", "bob": "200.00"}.items()
 
 
-def test_a_sheet_that_has_changed_a_check_needs_the_right_sheet(club: Club, otto: Visitor) -> None:
+def test_a_sheet_that_has_changed_a_check_is_undone_too(club: Club, otto: Visitor) -> None:
     club.run_interval()
     wrong = b"name,weight,url\ns-1,5,https://one.example/\ns-2,1,"
     otto.send(otto.send("/sheet", "Show", file=("old.csv", wrong)), "Apply")
     period = club.day()
 
-    form = click(otto, "/sheet", "Undo the sheet")
-    assert "asks for the right sheet" in form.text
-    upload = otto.send(form, "Apply")
-    assert "upload the right sheet" in upload.text
+    otto.send(click(otto, "/sheet", "Undo the sheet"), "Apply")
     assert amounts(club, period) == USUAL
 
-    preview = otto.send(upload, "Show", file=("right.csv", b"name,weight,url\ns-1,1,\ns-2,2,"))
-    assert "Undo the sheet" not in otto.send(preview, "Apply").links
+    preview = otto.send("/sheet", "Show", file=("right.csv", b"name,weight,url\ns-1,1,\ns-2,2,"))
+    assert "nothing to apply" in preview.text
+    assert "Undo the sheet" not in otto.get("/sheet").links
 
 
 def test_an_excuse_names_its_services_and_hours(club: Club, otto: Visitor) -> None:

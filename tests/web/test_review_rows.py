@@ -68,11 +68,23 @@ def test_a_sheet_is_one_row_with_its_joint_effect(local: LocalNetwork, tmp_path:
     assert rows(operator.get(f"/payouts/periods/{month}")) == []
 
 
-def test_a_sheet_has_the_amount_that_it_redirects_if_that_is_larger(local: LocalNetwork) -> None:
+def test_changes_at_the_same_moment_are_no_sheet(local: LocalNetwork) -> None:
     month = begin(local, pool=None, rate="100")
-    local.cluster.ok("FOLLOWER", "SET", "a", "WEIGHT", 2)
-    for service in "bc":
-        local.cluster.ok("FOLLOWER", "SET", service, "OWNER", "od")
+    for service in "ab":
+        local.cluster.ok("FOLLOWER", "SET", service, "WEIGHT", 2)
+    local.cluster.close_period()
+
+    page = local.visitor("operator").get(f"/payouts/periods/{month}")
+    assert [amount for amount, _ in rows(page)] == ["+100.00", "+100.00"]
+
+
+def test_a_sheet_has_the_amount_that_it_redirects_if_that_is_larger(
+    local: LocalNetwork, tmp_path: Path
+) -> None:
+    month = begin(local, pool=None, rate="100")
+    sheet = tmp_path / "fleet.csv"
+    sheet.write_text("name,weight,owner\na,2,oa\nb,1,od\nc,1,od\n")
+    assert local.run("fleet", "apply", sheet).code == 0
     local.cluster.close_period()
 
     page = local.visitor("operator").get(f"/payouts/periods/{month}")

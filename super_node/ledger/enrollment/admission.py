@@ -214,6 +214,7 @@ def retire(ledger: Ledger, context: Context, follower: KnownOutsideFollower) -> 
         if follower.state == BANNED:
             end_ban(ledger, context, follower, BY_RETIREMENT)
         _depart(ledger, context, follower, retire=True)
+        push_commands.keep_for_undo(ledger, context, follower)
         push_commands.revoke(ledger, context, follower)
         if context.rules >= Rules.DRAFT_PERIODS and ledger.periods.in_order:
             timekeeping.cut_running(ledger, context, follower)

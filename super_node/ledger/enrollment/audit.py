@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 import msgspec
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.owner_fields import DETAIL_ACTIONS
 from super_node.ledger.field_types import Long, Time
 from super_node.runtime.rules import Rules
@@ -40,6 +40,8 @@ class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="au
     new: bytes
     applied_index: Long
     in_browser: Annotated[bool, Rules.BROWSER_EDITS] = False  # by a form, and not by an uploaded sheet
+    act: Annotated[Long, Rules.ACTS] = 0  # see acts.py; 0 for a single change
+    act_kind: Annotated[ActKind, Rules.ACTS] = ActKind.NONE
 
 
 def erased_value(action: str, follower: str | None, value: Any) -> Any:

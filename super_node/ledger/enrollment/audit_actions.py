@@ -3,6 +3,15 @@
 from super_node.ledger.field_types import OpenEnum
 
 
+class ActKind(OpenEnum):
+    """What has made the changes of an act (acts.py). The values are stored, so they never change."""
+
+    NONE = ""  # a single change
+    SHEET = "sheet"
+    FORM = "form"
+    UNDO = "undo"
+
+
 class AuditAction(OpenEnum):
     """What an audit entry records. The values are stored, so they never change."""
 
@@ -52,6 +61,7 @@ class AuditAction(OpenEnum):
     OWNER_HOLDER = "owner.holder"
     OWNER_ADDRESS = "owner.address"
     OWNER_REQUEST = "owner.request"
+    OWNER_REMOVE = "owner.remove"
     OWNER_ERASE = "owner.erase"
 
     # Logins

@@ -143,4 +143,6 @@ def _listed(entry: AuditEntry) -> ListedAuditEntry:
         owner=entry.owner,
         old=msgspec.Raw(entry.old),
         new=msgspec.Raw(entry.new),
+        act=entry.act,
+        act_kind=entry.act_kind,
     )

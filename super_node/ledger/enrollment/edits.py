@@ -11,7 +11,7 @@ from enum import StrEnum
 import msgspec
 
 from super_node.ledger.enrollment.audit import AuditEntry
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
@@ -74,8 +74,12 @@ class Edits:
             self.by_subject[f"{kind} {subject_id}"] = kept
 
     def note(self, entry: AuditEntry) -> None:
-        """Record a change from a browser form. Any other change of the field removes the record."""
-        if entry.action not in _CHANGED:
+        """Record a change from a browser form. Any other change of the field removes the record.
+
+        An undo is neither: the file that follows an undone sheet must apply."""
+        if entry.action == AuditAction.OWNER_REMOVE:
+            self.forget(EditSubject.OWNER, entry.owner or "")
+        if entry.action not in _CHANGED or entry.act_kind == ActKind.UNDO:
             return
 
         kind, field = _CHANGED[entry.action]

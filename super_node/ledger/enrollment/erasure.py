@@ -86,6 +86,7 @@ def erase_history(ledger: Ledger, owner_id: str) -> None:
     ledger.edits.forget(EditSubject.OWNER, owner_id)
     for name in services:
         ledger.notices.addresses.pop(name, None)
+        ledger.pushes.ended.pop(name, None)
         ledger.edits.keep_only(EditSubject.FOLLOWER, name, edits.RETIRED)
     for login in ledger.logins.by_user.values():  # any form's message may name the owner
         login.forms = [replace(form, value="") for form in login.forms]

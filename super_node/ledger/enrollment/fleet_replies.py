@@ -7,7 +7,7 @@ from typing import Annotated, Any, Protocol
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.followers import FollowerState
 from super_node.ledger.measurement.check_replies import CheckReply, EndpointReply
@@ -36,6 +36,7 @@ class ListedFollower(msgspec.Struct, gc=False):
         name="check_secrets", default=UNSET
     )
     edits_if_any: tuple[Edit, ...] | UnsetType = msgspec.field(name="edits", default=UNSET)
+    ended_token_of: str | UnsetType = UNSET  # the owner to whom an undo would give a push token back
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id
@@ -93,6 +94,8 @@ class ListedAuditEntry(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     owner: str | None = None
     old: Any = None
     new: Any = None
+    act: Annotated[int, Rules.ACTS] = 0
+    act_kind: Annotated[ActKind, Rules.ACTS] = ActKind.NONE
 
     def concerns(self, period: _HasDates) -> bool:
         """Whether the time of this excuse, correction or withdrawal reaches into a period."""

@@ -118,5 +118,6 @@ def _forget(ledger: Ledger, follower: Follower) -> None:
     ledger.terms.forget(follower.id)
     ledger.corrections.forget(follower.id)
     ledger.pushes.put(follower.id, None)
+    ledger.pushes.ended.pop(follower.id, None)
     ledger.edits.forget(EditSubject.FOLLOWER, follower.id)
     ledger.trails.pop(follower.id, None)

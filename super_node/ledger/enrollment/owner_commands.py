@@ -1,8 +1,8 @@
-"""Owners: OWNER SET and OWNER LIST, and which followers an owner's login reaches."""
+"""Owners: OWNER SET, REMOVE and LIST, and which followers an owner's login reaches."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from itertools import islice
 from operator import attrgetter
@@ -71,7 +71,9 @@ def other_holder(ledger: Ledger, context: Context, owner_id: str, details: Mappi
         return ""
     if account not in ledger.account_uses:
         return ""
-    return next((owner.id for owner in ledger.owners.values() if owner.account.lower() == account), "")
+    holders = [owner for owner in ledger.owners.values() if owner.account.lower() == account]
+    removed = removed_among(ledger, holders)
+    return next((owner.id for owner in holders if owner.id not in removed), "")
 
 
 def change_owner(ledger: Ledger, context: Context, owner_id: str, details: Mapping[OwnerField, str]) -> None:
@@ -81,18 +83,20 @@ def change_owner(ledger: Ledger, context: Context, owner_id: str, details: Mappi
         raise RefusedError(f"ERR the ledger is full: it holds {MAX_OWNERS} owners")
 
     by_name = {str(field): value for field, value in details.items()}
-    owner = msgspec.structs.replace(before or Owner(owner_id), applied_index=context.index, **by_name)
+    owner = msgspec.structs.replace(
+        before or Owner(owner_id), applied_index=context.index, removed=False, **by_name
+    )
     if owner.address and (lacking := owner.address.lacking):
         raise RefusedError(
             f"ERR the postal address lacks {' and '.join(lacking).upper()}: "
             "give a town and a country, or clear all parts of the address"
         )
 
-    if before is None:
+    if before is None or before.removed:
         ledger.audit(context, AuditAction.OWNER_ADD, None, by_name, owner=owner_id)
-    else:
+    if before is not None:
         changed = [field for field, value in details.items() if value != field.of(before)]
-        if not changed:
+        if not (changed or before.removed):
             return
         _audit_changes(ledger, context, before, owner, changed)
         if before.email and owner.email != before.email:
@@ -148,6 +152,41 @@ def _notify(ledger: Ledger, context: Context, before: Owner, after: Owner) -> No
 
 
 @_owner(
+    "OWNER REMOVE owner",
+    WRITE,
+    rules=Rules.ACTS,
+    granted_with="owner|set",
+    help="Marks an owner as added by mistake. OWNER SET adds the owner again",
+)
+def remove(ledger: Ledger, context: Context, raw_owner: bytes) -> Reply:
+    """The details stay. Otherwise removing and adding an owner would change an account without a notice."""
+    before = ledger.owners[known_owner(ledger, raw_owner)]
+    if before.removed or before.is_erased:
+        return OK
+
+    ledger.audit(context, AuditAction.OWNER_REMOVE, None, None, owner=before.id)
+    ledger.logins.log_out(OWNER_PREFIX + before.id)
+    owner = msgspec.structs.replace(before, applied_index=context.index, removed=True)
+    ledger.put_owner(owner)
+    ledger.for_mongodb(owner)
+    return OK
+
+
+def removed_among(ledger: Ledger, owners: Iterable[Owner]) -> set[str]:
+    """Return the ids of those owners who count as removed.
+
+    The mark has no effect on an owner with an enrolled service, or with an entry in the books."""
+    removed = {owner.id for owner in owners if owner.removed and not ledger.books.entries_of(owner.id, 0, 1)}
+    if not removed:
+        return removed
+
+    for name, terms in ledger.terms.latest.items():
+        if terms.owner in removed and not ledger.timesheet_of(ledger.known(name)).retired:
+            removed.remove(terms.owner)
+    return removed
+
+
+@_owner(
     "OWNER LIST [cursor]",
     READ,
     as_json=True,
@@ -157,24 +196,29 @@ def _notify(ledger: Ledger, context: Context, before: Owner, after: Owner) -> No
     help="Returns up to 2000 owners as JSON",
 )
 def list_owners(ledger: Ledger, context: Context, cursor: Cursor = 0) -> OwnerListPage:
-    """Owners are never removed, so the cursor is a place in the order of their creation."""
+    """Owners are never deleted, so the cursor is a place in the order of their creation."""
     if context.actor.owner:
         owner = ledger.owners.get(context.actor.owner)
-        return OwnerListPage(cursor=None, owners=[_listed(ledger, context, owner)] if owner else [])
+        return OwnerListPage(cursor=None, owners=_listed(ledger, context, [owner] if owner else []))
 
     begin = min(cursor, len(ledger.owners))
     end = begin + OWNERS_A_PAGE
     return OwnerListPage(
         cursor=end if end < len(ledger.owners) else None,
-        owners=[_listed(ledger, context, owner) for owner in islice(ledger.owners.values(), begin, end)],
+        owners=_listed(ledger, context, list(islice(ledger.owners.values(), begin, end))),
     )
 
 
-def _listed(ledger: Ledger, context: Context, owner: Owner) -> ListedOwner:
-    row = ListedOwner(*_listed_values(owner))
-    row.erased_if_true = owner.is_erased or UNSET
-    row.edits_if_any = listed_edits(ledger, context, EditSubject.OWNER, owner.id)
-    return row
+def _listed(ledger: Ledger, context: Context, owners: list[Owner]) -> list[ListedOwner]:
+    removed = removed_among(ledger, owners)
+    rows = []
+    for owner in owners:
+        row = ListedOwner(*_listed_values(owner))
+        row.erased_if_true = owner.is_erased or UNSET
+        row.removed_if_true = owner.id in removed or UNSET
+        row.edits_if_any = listed_edits(ledger, context, EditSubject.OWNER, owner.id)
+        rows.append(row)
+    return rows
 
 
 def listed_edits(

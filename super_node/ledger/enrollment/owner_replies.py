@@ -28,6 +28,7 @@ class ListedOwner(msgspec.Struct, gc=False):
 
     # The fields above are copied from Owner, and must precede these.
     erased_if_true: bool | UnsetType = msgspec.field(name="erased", default=UNSET)
+    removed_if_true: bool | UnsetType = msgspec.field(name="removed", default=UNSET)
     edits_if_any: tuple[Edit, ...] | UnsetType = msgspec.field(name="edits", default=UNSET)
 
     def __post_init__(self) -> None:
@@ -42,6 +43,11 @@ class ListedOwner(msgspec.Struct, gc=False):
     def erased(self) -> bool:
         """Whether the details were erased, and nothing was entered since."""
         return self.erased_if_true is True
+
+    @property
+    def removed(self) -> bool:
+        """Whether the owner was added by mistake, and stays only for the history."""
+        return self.removed_if_true is True
 
 
 class OwnerListPage(msgspec.Struct):

@@ -58,6 +58,7 @@ class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="owner")
     town: Annotated[str, Rules.PAYEE_DETAILS] = ""
     country: Annotated[str, Rules.PAYEE_DETAILS] = ""
     erased_index: Annotated[Long, Rules.ERASURE] = 0  # the log entry of the latest OWNER ERASE
+    removed: Annotated[bool, Rules.ACTS] = False  # see owner_commands.removed_among
 
     @property
     def is_erased(self) -> bool:

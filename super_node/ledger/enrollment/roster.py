@@ -1,4 +1,4 @@
-"""The commands behind the fleet file: FOLLOWER SET, FLEET LIST, and the lease that separates two imports."""
+"""The commands behind the fleet file: FOLLOWER SET and FLEET LIST."""
 
 from __future__ import annotations
 
@@ -9,22 +9,18 @@ from typing import Annotated, Any, NamedTuple
 import msgspec
 
 from super_node.commands import (
-    ANY,
     OK,
     READ,
     WRITE,
     Arguments,
-    Command,
-    Error,
     Reach,
     RefusedError,
     Reply,
-    lookup,
 )
 from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import Cursor
 from super_node.ledger.enrollment import admission, owner_commands, services
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.fleet_replies import FleetListPage, ListedFollower
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
@@ -39,7 +35,6 @@ from super_node.ledger.measurement.uptime import HEALTH_BY_NUMBER, MAINTENANCE, 
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
 from super_node.ledger.notification.addressed import notify_owner
-from super_node.ledger.notification.leases import Lease, LeaseLength, acquire_lease
 from super_node.ledger.notification.notice_commands import remove_address
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.state import Context, Ledger
@@ -47,12 +42,10 @@ from super_node.runtime.rules import NEWEST, Rules
 
 MAX_TRANSFERS = 1000  # of one follower
 FORMER_OWNERS_WINDOW = "announced by the former owner"
-RENEWED_MS = 5000  # by each FLEET APPLY
 FOLLOWERS_A_PAGE = 500
 _MAX_EXAMINED = 10_000
 _FLAGS = ("enroll", "keepsecrets")
 _VALUES = ("name", "group", "owner", "weight")
-_APPLIED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET", b"FLEET CORRECT")
 
 ServiceId = Annotated[str, services.checked_id]
 
@@ -115,7 +108,10 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
         ledger.audit(context, AuditAction.ADD, None, shown, follower=follower_id)
         return OK
 
-    follower = admission.admit_checked(ledger, context, follower_id) if enroll else ledger.known(follower_id)
+    follower = ledger.known(follower_id)
+    is_return = enroll and ledger.timesheet_of(follower).retired
+    if enroll:
+        admission.admit_checked(ledger, context, follower_id)
     if is_transfer:
         notify_owner(ledger, context, NoticeKind.TRANSFERRED, follower_id)
         put_terms(ledger, context, follower, former_owners=_with_former(ledger, context, follower, before))
@@ -135,6 +131,11 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
     if ledger.terms.of(follower_id).owner not in ("", before.owner):
         ledger.notices.repeat(context, follower_id, ledger.terms)
         booking.owner_named(ledger, context, follower_id)
+
+    if context.act_kind == ActKind.UNDO and (is_return or is_transfer):
+        push_commands.restore_token(ledger, context, follower)
+        if is_return:  # a program that was refused during the retirement may have exited
+            push_commands.await_new_access(ledger, context, follower)
     return OK
 
 
@@ -245,6 +246,8 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
         edits_if_any=owner_commands.listed_edits(ledger, context, EditSubject.FOLLOWER, follower.id),
     )
 
+    if (ended := ledger.pushes.ended.get(follower.id)) and not context.actor.owner:
+        row.ended_token_of = ended.owner
     if check and not context.actor.owner:
         row.secrets = check.secrets_digest(follower.id)
         if check.also:
@@ -279,60 +282,3 @@ def why_not_up(ledger: Ledger, follower: Follower, timesheet: Timesheet) -> str 
         if not formers or formers[-1].until < why.opened_at:  # an excuse can quote the former owner
             return why.sentence(sites=ledger.sites)
     return None
-
-
-@_admin(
-    "FLEET LEASE run milliseconds",
-    WRITE,
-    help="Acquires, renews or releases the lease for FLEET APPLY",
-)
-def lease(ledger: Ledger, context: Context, run: arguments.RunId, length_ms: LeaseLength) -> int:
-    """Return 0 if the run has the lease, or else for how many milliseconds another run still has it."""
-    held = ledger.fleet_lease
-    acquired = acquire_lease(held, context.at_ms, run, length_ms)
-    if held is not None and acquired is None:
-        return held.until - context.at_ms
-
-    ledger.fleet_lease = acquired
-    return 0
-
-
-def _lookup_applied(inner_command: Arguments) -> Command | Error:
-    """Return the description of the command inside FLEET APPLY, or why it cannot be there."""
-    inner = lookup(inner_command)
-    if isinstance(inner, Command) and inner.name not in _APPLIED:
-        return Error(f"ERR FLEET APPLY takes {', '.join(name.decode() for name in _APPLIED)}")
-    return inner
-
-
-def _check_apply(whole_command: Arguments) -> Error | None:
-    inner = _lookup_applied(whole_command[3:])
-    return inner if isinstance(inner, Error) else None
-
-
-@_admin(
-    "FLEET APPLY run command [arg ...]",
-    WRITE,
-    arity=(4, ANY),
-    reach=Reach.COMMAND,
-    check=_check_apply,
-    nested=False,
-    help="Runs a change of the fleet unless another run has taken the lease, and renews the lease",
-)
-def apply(ledger: Ledger, context: Context, run: bytes, *inner_command: bytes) -> Reply:
-    """An expired lease still counts: only another run can have mixed its changes in."""
-    inner = _lookup_applied(list(inner_command))
-    if isinstance(inner, Error):
-        return inner
-
-    held = ledger.fleet_lease
-    if held is None or held.run.encode() != run or context.actor.owner:
-        raise RefusedError("LEASE this run does not have the fleet's lease: begin again with FLEET LEASE")
-    if held.until < context.at_ms + RENEWED_MS:
-        ledger.fleet_lease = Lease(held.run, held.generation, context.at_ms + RENEWED_MS)
-
-    # The file's plan has compared all accounts, and may swap two of them.
-    if inner.name == b"OWNER SET" and context.rules >= Rules.OWN_ACCOUNTS and len(inner_command) % 2 == 1:
-        inner_command += (b"SHARED",)
-    reply: Reply = inner.function(ledger, context.with_origin(in_browser=False), list(inner_command))
-    return reply

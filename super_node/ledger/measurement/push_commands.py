@@ -18,7 +18,7 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement import counting, lockouts, pushes
 from super_node.ledger.measurement.push_urls import host_of, url_in
-from super_node.ledger.measurement.pushes import Job, TokenChange, default_grace_s
+from super_node.ledger.measurement.pushes import EndedToken, Job, TokenChange, default_grace_s
 from super_node.ledger.measurement.uptime import DOWN
 from super_node.ledger.notification.notice_kinds import MovedNotice
 from super_node.ledger.settings import WEB_URL
@@ -51,6 +51,7 @@ def set_push(
         if token is not None or every is not None or grace is not None:
             raise RefusedError("ERR OFF takes no other option")
         revoke(ledger, context, follower)
+        ledger.pushes.ended.pop(follower.id, None)
         return OK
 
     name = follower.id
@@ -121,12 +122,38 @@ def revoke(ledger: Ledger, context: Context, follower: Follower) -> None:
 
 def end_token(ledger: Ledger, context: Context, follower: Follower) -> None:
     """End the former owner's token at a transfer. The follower is unmeasured until it has a new token."""
+    keep_for_undo(ledger, context, follower)
     if (job := ledger.pushes.jobs.get(follower.id)) and job.key:
         _put(ledger, context, follower, Job(job.every_s, job.grace_s), TokenChange.ENDED)
 
 
+def keep_for_undo(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Before a retirement or a transfer: remember the follower's token, and whose it is."""
+    job = ledger.pushes.jobs.get(follower.id)
+    if context.rules >= Rules.ACTS and job and job.key:
+        ledger.pushes.ended[follower.id] = EndedToken(ledger.terms.of(follower.id).owner, job)
+
+
+def restore_token(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """In an undo: accept an ended token again, if the follower is enrolled and has that token's owner."""
+    name = follower.id
+    ended = ledger.pushes.ended.get(name)
+    if ended is None or ended.owner != ledger.terms.of(name).owner or ledger.timesheet_of(follower).retired:
+        return
+    if ended.job.key in ledger.pushes.by_key:  # it was given to another follower
+        return
+
+    job = copy(ended.job)
+    job.issued_at = context.at_ms
+    job.steady_from = 0
+    job.waits_until = max(job.waits_until, context.at_ms + job.valid_ms)  # its pushes were refused
+    if job.former_url not in ledger.pushes.former_urls:
+        job.former_url = ""
+    _put(ledger, context, follower, job, TokenChange.RESTORED)
+
+
 def await_new_access(ledger: Ledger, context: Context, follower: Follower) -> None:
-    """Leave a self-reporting follower unmeasured until it reports again, because its login has ended."""
+    """Leave a self-reporting follower unmeasured until it reports again, because it has lost its access."""
     if follower.state != ACTIVE or counting.is_probed(ledger, follower) or follower.id in ledger.pushes.jobs:
         return
     if ledger.timesheet_of(follower).health != DOWN:

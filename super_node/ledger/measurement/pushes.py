@@ -63,6 +63,7 @@ class TokenChange(StrEnum):
     NEW = "new"
     KEPT = "kept"
     ENDED = "ended"
+    RESTORED = "restored"  # by an undo
 
 
 def default_grace_s(every_s: int) -> int:
@@ -120,6 +121,13 @@ class Job(msgspec.Struct, array_like=True, gc=False):
         return {"every_s": self.every_s, "grace_s": self.grace_s}
 
 
+class EndedToken(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A job that a retirement or a transfer has ended. An undo gives it back, but only to the same owner."""
+
+    owner: str
+    job: Job
+
+
 class Ingress(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The results of the leaders' tests of web.url."""
 
@@ -133,10 +141,12 @@ class Ingress(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Pushes:
     """jobs: by follower. received_at: the latest push of any follower. interrupted_at: the latest moment at
     which the cluster may have lost a push. blocked_at: likewise, for the ingress. by_key: each token's
-    follower; rebuilt after a snapshot. former_urls: by URL; it has every job's `former_url`."""
+    follower; rebuilt after a snapshot. former_urls: by URL; it has every job's `former_url`.
+    ended: by follower, until it gets another token."""
 
     def __init__(self) -> None:
         self.jobs: dict[str, Job] = {}
+        self.ended: dict[str, EndedToken] = {}
         self.received_at = self.interrupted_at = self.blocked_at = 0
         self.ingress = Ingress()
         self.former_urls: dict[str, FormerUrl] = {}
@@ -150,6 +160,7 @@ class Pushes:
             self.jobs[name] = job
             if job.key:
                 self.by_key[job.key] = name
+                self.ended.pop(name, None)
 
     def interrupt(self, at_ms: int) -> None:
         """Note that the cluster may have lost pushes until this moment."""

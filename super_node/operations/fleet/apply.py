@@ -1,7 +1,7 @@
 """Makes the cluster's fleet equal to a file.
 
 sheet.py reads and validates the file, planning.py compares it with the roster, and lease.py keeps concurrent
-runs apart. The cluster keeps no record of a run: repeating an interrupted run finishes it.
+runs apart. The ledger records a run as one act. Repeating an interrupted run finishes it, as a second act.
 """
 
 from __future__ import annotations

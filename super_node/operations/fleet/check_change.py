@@ -289,6 +289,17 @@ def _clear() -> str:
     return worded("clear this cell", page="remove this value")
 
 
+def check_arguments(check: Check | None) -> list[str]:
+    """Return the arguments of CHECK that set a check without secrets, or that remove the check."""
+    if check is None:
+        return ["OFF"]
+
+    arguments = []
+    for endpoint in check.endpoints:
+        arguments += ["AND", endpoint.url, *_option_arguments(options_of(endpoint))]
+    return arguments[1:]
+
+
 def _option_arguments(options: Options) -> list[str]:
     arguments = []
     for column, uses in options.items():

@@ -61,7 +61,7 @@ def export(roster: Roster, suffix: str) -> bytes:
 
 def _rows(roster: Roster) -> list[Cells]:
     """Return a row for each check, and for each follower without a check."""
-    name_counts = Counter(folded(owner.name) for owner in roster.owners.values())
+    name_counts = Counter(folded(owner.name) for owner in roster.current_owners())
     cells_by_owner: dict[str, Cells] = {}
 
     rows = []
@@ -146,7 +146,7 @@ def _xlsx(head: list[str], rows: list[list[str | int]]) -> bytes:
     cells = (
         [protect(each) if isinstance(each, str) and each[:1] == "'" else each for each in row] for row in rows
     )
-    to_xlsx(file, "fleet", head, cells)
+    to_xlsx(file, "fleet", head, cells, thousands=False)
     return file.getvalue()
 
 

@@ -131,7 +131,7 @@ def _shared_accounts(moves: Iterable[Move], roster: Roster) -> Iterator[SharedDe
     if not changed:
         return
 
-    holders = {owner.account.lower(): owner for owner in roster.owners.values() if owner.id not in changed}
+    holders = {owner.account.lower(): owner for owner in roster.current_owners() if owner.id not in changed}
     for row, owner in changed.values():
         holder = holders.setdefault(owner.account.lower(), owner)
         if owner.account and holder is not owner:
@@ -149,7 +149,7 @@ def _sales(moves: Iterable[Move], roster: Roster) -> Iterator[tuple[int, ListedO
         for owner_id in dict.fromkeys(owner_ids):
             if not owner_id or owner_id == buyer.id:
                 continue
-            if seller := roster.owners.get(owner_id):
+            if (seller := roster.owners.get(owner_id)) and not seller.removed:
                 yield row, seller, buyer
 
 
@@ -161,4 +161,4 @@ def _new_value(owner: ListedOwner, roster: Roster, field: OwnerField) -> str:
 
 def _stored_value(owner: ListedOwner, roster: Roster, field: OwnerField) -> str:
     stored = roster.owners.get(owner.id)
-    return field.of(stored).lower() if stored else ""
+    return field.of(stored).lower() if stored and not stored.removed else ""

@@ -6,7 +6,8 @@ import secrets
 import time
 from collections.abc import Callable, Sequence
 
-from super_node.ledger.enrollment.roster import RENEWED_MS
+from super_node.ledger.enrollment.acts import RENEWED_MS
+from super_node.ledger.enrollment.audit_actions import ActKind
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import apply_command, lease_command
 from super_node.runtime.asking import BatchAsker, ClusterError
@@ -80,10 +81,12 @@ class FleetLease:
             self._asked_at = now
         return is_ours
 
-    def apply(self, commands: Sequence[Sequence[str]], advance: Callable[[int], None]) -> None:
-        """Run the commands in order. They are idempotent, so a batch is sent again after a failover."""
+    def apply(
+        self, commands: Sequence[Sequence[str]], advance: Callable[[int], None], kind: ActKind = ActKind.SHEET
+    ) -> None:
+        """Run the commands as one act. They are idempotent, so a batch is sent again after a failover."""
         for start in range(0, len(commands), _BATCH):
-            batch = [apply_command(self._run, command) for command in commands[start : start + _BATCH]]
+            batch = [apply_command(self._run, command, kind) for command in commands[start : start + _BATCH]]
             for position, reply in enumerate(self._cluster.ask_all(batch), start):
                 if not isinstance(reply, ClusterError):
                     continue

@@ -108,14 +108,15 @@ def _match_owners(plan: FleetPlan, in_file: list[_OwnerInFile], roster: Roster) 
     """Give each owner in the file an existing or a new id. Return the owners that the file lacks."""
     wanted = [SubjectInFile(owner.row, owner.typed_id, owner.name) for owner in in_file]
     in_cluster = (
-        SubjectInCluster(owner.id, owner.name, former_names=replaced(owner, "name"))
+        SubjectInCluster(owner.id, owner.name, retired=owner.removed, former_names=replaced(owner, "name"))
         for owner in roster.owners.values()
     )
     matching = Matching(_OWNERS, wanted, in_cluster, prune=False)
     plan.errors += matching.errors
     for owner, owner_id in zip(in_file, matching.ids, strict=True):
         owner.id = owner_id
-    return {owner_id for owner_id in matching.absent if not roster.owners[owner_id].erased}
+    absent = [roster.owners[owner_id] for owner_id in matching.absent]
+    return {owner.id for owner in absent if not (owner.erased or owner.removed)}
 
 
 def _is_answered(change: NameChange, answers: OwnerAnswers) -> bool:
@@ -159,8 +160,9 @@ def _plan_owner(
     plan: FleetPlan, owner: _OwnerInFile, roster: Roster, answers: OwnerAnswers, overwrite: Overwrite
 ) -> ListedOwner:
     """Add one owner's change to the plan, and return the owner as they will be."""
-    is_new = owner.id not in roster.owners
-    old = roster.owners.get(owner.id) or ListedOwner(owner.id)
+    stored = roster.owners.get(owner.id)
+    is_new = stored is None or stored.removed
+    old = stored if stored and not is_new else ListedOwner(owner.id)
 
     details = {OWNER_COLUMNS[column]: value for column, value in owner.cells.items()}
     if owner.cells.get("owner") == "":  # an empty cell keeps the name
@@ -183,12 +185,15 @@ def _plan_owner(
     elif owner.typed_id and not is_new:
         _refuse_unconfirmed_name(plan, NameChange(owner.row, old, new.name, has_id=True), answers)
 
+    cleared = {}
+    if stored and stored.removed:  # nothing of the wrong sheet may return
+        cleared = {field: "" for field in OwnerField if field.of(stored) != field.of(old)}
     change = FleetChange(
         kind=EditSubject.OWNER,
         action=ChangeAction.ADD if is_new else ChangeAction.CHANGE,
         id=owner.id,
         name=new.name,
-        command=list(owner_commands.set_command(owner.id, changed)),
+        command=list(owner_commands.set_command(owner.id, cleared | changed)),
         fields=_owner_differences(old, changed),
         row=owner.row,
     )

@@ -36,7 +36,11 @@ class Roster(msgspec.Struct):
 
     def owner(self, name: str) -> ListedOwner:
         """Return the owner with this id or name. Raises NotFoundError."""
-        return _find("owner", name, self.owners, prefer=lambda _each: True)
+        return _find("owner", name, self.owners, prefer=lambda owner: not owner.removed)
+
+    def current_owners(self) -> list[ListedOwner]:
+        """Return the owners without those whom an undo has removed."""
+        return [owner for owner in self.owners.values() if not owner.removed]
 
     def groups(self) -> list[str]:
         """Return the groups of the enrolled followers, sorted."""

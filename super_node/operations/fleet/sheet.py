@@ -221,8 +221,11 @@ def validate(
     advance: Callable[[int], None] = lambda _count: None,
     *,
     round_weights: bool = False,
+    can_scale: bool = True,
 ) -> FleetSheet:
-    """Return the table's entries with all errors and warnings. `advance` counts rows."""
+    """Return the table's entries with all errors and warnings. `advance` counts rows.
+
+    can_scale: whether the user can choose a `weight_factor`."""
     sheet = FleetSheet(
         headers=table.columns,
         warnings=[SheetProblem(None, None, message) for message in table.warnings],
@@ -259,7 +262,7 @@ def validate(
         if len(sheet.entries) % STEP == 0:
             advance(STEP)
 
-    _read_weights(table, sheet, weight_factor, round_weights)
+    _read_weights(table, sheet, weight_factor, round_weights, can_scale)
     return sheet
 
 
@@ -477,7 +480,9 @@ def _no_variable(name: str) -> str:
     )
 
 
-def _read_weights(table: Table, sheet: FleetSheet, factor: Fraction | int, rounded: bool) -> None:
+def _read_weights(
+    table: Table, sheet: FleetSheet, factor: Fraction | int, rounded: bool, can_scale: bool
+) -> None:
     """Give each entry its weight, multiplied by `factor`, and then rounded if asked. An empty cell is 1."""
     option = worded("--scale-weights", page="the upload option “Weight factor”")
     if factor != 1 and "weight" not in table.columns:
@@ -485,7 +490,9 @@ def _read_weights(table: Table, sheet: FleetSheet, factor: Fraction | int, round
 
     cells = _parse_weight_cells(table, sheet, factor)
     numbers = {number for _, _, number in cells}
-    fix = _how_to_scale(set(map(Fraction, numbers or {1})), option)
+    fix = "enter a whole number, such as 2"
+    if can_scale:
+        fix = _how_to_scale(set(map(Fraction, numbers or {1})), option)
     scaled = f" after {option}" if factor != 1 else ""
 
     for entry, cell, number in cells:

@@ -1,7 +1,7 @@
 """Changes one service or owner, with the validation and the plan of a fleet file that has only its rows.
 
 Values are cells by column, as in an export; a further check has columns such as "url 2". The commands are not
-sent inside FLEET APPLY, so the ledger records them as edits (browser_conflicts.py).
+sent as a sheet, so the ledger records them as edits (browser_conflicts.py).
 All functions that take a cluster raise ClusterError.
 """
 
@@ -12,6 +12,7 @@ from collections.abc import Mapping
 import msgspec
 
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.audit_actions import ActKind
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.followers import ACTIVE
 from super_node.ledger.enrollment.owner_replies import ListedOwner
@@ -30,6 +31,7 @@ from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, validate
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
 from super_node.operations.fleet.trial import TrialResult, probe_from_all
 from super_node.runtime.asking import Asker, BatchAsker
+from super_node.runtime.rules import Rules
 from super_node.tables.reader import Row, Table
 
 CHECK_COLUMNS = ("url", *OPTION_COLUMNS)
@@ -94,7 +96,8 @@ def plan_service(
 
     if cells.get("owner") and not new_owner:
         try:
-            cells["owner id"] = roster.owner(cells.pop("owner")).id
+            owners = Roster(owners={owner.id: owner for owner in roster.current_owners()})
+            cells["owner id"] = owners.owner(cells.pop("owner")).id
         except NotFoundError as error:
             problems.append(SheetProblem(1, "owner", str(error)))
     elif new_owner:
@@ -115,11 +118,12 @@ def plan_service(
 def _new_owner_id(roster: Roster, name: str) -> str:
     """Return an id that no owner has. Raises CellsError if the name is empty or taken."""
     key = folded(name)
-    owners = [owner for owner in roster.owners.values() if not owner.erased]
+    owners = [owner for owner in roster.current_owners() if not owner.erased]
     if not key or any(key in (folded(owner.name), owner.id) for owner in owners):
         problem = "enter the name of a new owner, or empty the fields under “Only for a new owner”"
         raise CellsError(SheetProblem(1, "owner", problem))
-    return new_ids([name], roster.owners, arguments.owner_id)[0]
+    removed = [owner for owner in roster.owners.values() if owner.removed and folded(owner.name) == key]
+    return removed[0].id if removed else new_ids([name], roster.owners, arguments.owner_id)[0]
 
 
 def plan_owner(
@@ -138,7 +142,7 @@ def plan_owner(
     plan = FleetPlan(errors=sheet.errors, warnings=sheet.warnings)
 
     # Unlike an old file, the form enters an erased owner's details on purpose.
-    unerased = msgspec.structs.replace(current, erased_if_true=msgspec.UNSET)
+    unerased = msgspec.structs.replace(current, erased_if_true=msgspec.UNSET, removed_if_true=msgspec.UNSET)
     roster = msgspec.structs.replace(roster, owners=roster.owners | {owner_id: unerased})
     answers = OwnerAnswers(
         renamed_to=[entry.fields.get("owner", "") for entry in sheet.entries],
@@ -158,15 +162,18 @@ def plan_owner(
     return plan
 
 
-def save(cluster: BatchAsker, plan: FleetPlan) -> None:
-    """Apply a plan of this module, after any file that is being applied."""
+def save(cluster: BatchAsker, plan: FleetPlan, rules: int) -> None:
+    """Apply a plan of this module as one act, after any file that is being applied.
 
-    def send_changes() -> None:
-        for change in plan.changes:
-            cluster.ask(*change.command)
-
+    rules: the version in force."""
+    commands = [change.command for change in plan.changes]
     with FleetLease(cluster) as lease:
-        lease.hold(send_changes, lambda: None)
+        lease.hold(lambda: None, lambda: None)
+        if rules >= Rules.ACTS:
+            lease.apply(commands, lambda _count: None, ActKind.FORM)
+        else:
+            for command in commands:
+                cluster.ask(*command)
 
 
 def probe_service(cluster: Asker, current: ListedFollower | None, changed: Cells) -> list[TrialResult]:
@@ -227,7 +234,7 @@ def _sheet(cells: Cells) -> FleetSheet:
             row.cells["id"] = other_cells["id"]
 
     headers = {column: column for column in cells}
-    sheet = validate(Table(headers, [], rows), {})
+    sheet = validate(Table(headers, [], rows), {}, can_scale=False)
 
     # A form's fields are never ambiguous.
     for entry in sheet.entries:

@@ -97,6 +97,7 @@ def _take_audit_trail(ledger: Ledger, later: LaterRows) -> None:
 
 def _take_pushes(ledger: Ledger, later: LaterRows) -> None:
     """The database may have a transfer or a retirement, but not yet its entries in the audit trail."""
+    ledger.pushes.ended.clear()  # the audit trail does not show that an ended token was revoked
     for entry in later.audit:
         if entry.action == AuditAction.PUSH and entry.follower and entry.follower in ledger.followers.by_id:
             ledger.pushes.recover(entry.follower, entry.new)

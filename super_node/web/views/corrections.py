@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from flask import abort, redirect, request, url_for
+from flask import abort, request, url_for
 from werkzeug import Response
 from wtforms import BooleanField, SelectField, StringField, TextAreaField
 from wtforms.validators import DataRequired, Optional
@@ -10,14 +10,14 @@ from wtforms.validators import DataRequired, Optional
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.money.corrections import CorrectedValues
-from super_node.operations import corrections, service_changes, withdrawals
+from super_node.operations import acts, corrections, withdrawals
+from super_node.operations.acts import Act
 from super_node.operations.corrections import CorrectionRequest, Outlook
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
-from super_node.operations.service_changes import ChangeBatch
-from super_node.operations.undo_changes import UndoPlan
-from super_node.operations.withdrawals import ExcuseOrCorrection
+from super_node.operations.undo_acts import ActUndo
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import abridged, moment_label, owner_label, service_label
+from super_node.web.audit_undo import undoable_acts
 from super_node.web.forms import (
     SUGGESTED,
     Form,
@@ -31,7 +31,7 @@ from super_node.web.forms import (
     show,
 )
 from super_node.web.moment_field import MomentField
-from super_node.web.money_pages import undoable_batches, unpaid_period_choices
+from super_node.web.money_pages import unpaid_period_choices
 from super_node.web.pages import number
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -66,7 +66,7 @@ class CorrectionForm(Previewed):
 
 
 class UndoForm(Previewed):
-    """Undoes a change of a service, or a sheet."""
+    """Undoes a change of a service, a form or a sheet."""
 
     reason = StringField("Reason", description=_WHO_READS, **_REASON)
 
@@ -77,22 +77,18 @@ class WithdrawalForm(Form):
     reason = StringField("Reason", description=_WHO_READS, **_REASON)
 
 
-def _services(listed: ExcuseOrCorrection) -> str:
-    return abridged([*listed.records], service_label)
-
-
 @pages.get("/corrections", Needs(*_READ), slow=True)
 def index() -> Response:
     paged = Paged(withdrawals.list_corrections(visit.cluster))
-    return show("corrections/index.html", batches=undoable_batches(), paged=paged, services=_services)
+    return show("corrections/index.html", acts=undoable_acts(), paged=paged)
 
 
 @pages.form("/corrections/new", Needs(*_READ, "FLEET PREVIEW", "FLEET CORRECT"), slow=True)
 def new() -> Response:
-    """Parameters: `service` and `period`; or `undo` with the serial number of an audit entry, and `sheet` if
-    that is the last entry of a sheet."""
+    """Parameters: `service` and `period`; or `undo` with the serial number of an audit entry; or `act` with
+    the number of a sheet or a form to undo."""
     roster = read_roster(visit.cluster)
-    if "undo" in request.args:
+    if "undo" in request.args or "act" in request.args:
         return _undo(roster)
 
     service_id = request.args.get("service", "")
@@ -123,56 +119,55 @@ def new() -> Response:
         service=roster.followers.get(service_id),
         summary=summary,
         warnings=warnings,
-        owners=sorted(owner.name for owner in roster.owners.values())[:SUGGESTED],
+        owners=sorted(owner.name for owner in roster.current_owners())[:SUGGESTED],
         groups=roster.groups()[:SUGGESTED],
         name_of=owner_label,
     )
 
 
 def _undo(roster: Roster) -> Response:
-    serial = number(request.args, "undo", 0)
-    batch = _batch_to_undo(serial)
-    plan = UndoPlan(visit.cluster, batch.entries)
-    rest_url = url_for("sheet.upload", undo=serial, rest=1) if batch.needs_the_right_sheet else None
-    if plan.is_empty and rest_url:
-        return redirect(rest_url, 303)
+    act = _act_to_undo()
+    undo = ActUndo(visit.cluster, roster, act.entries)
 
-    form = UndoForm(reason="A wrong sheet was uploaded" if batch.is_sheet else "")
-    form.depends_on(roster.followers[service] for service in batch.services if service in roster.followers)
+    form = UndoForm(reason="A wrong sheet was uploaded" if act.is_sheet else "")
+    form.depends_on(roster.followers[service] for service in act.services if service in roster.followers)
     is_valid = form.validate_for_preview()
     warnings: list[str] = []
     with refusals(form):
-        outlook = plan.preview(visit.cluster, roster, visit.progress)
+        outlook = undo.preview(visit.progress)
         if is_valid and form.is_confirmed:
-            plan.apply(visit.cluster, visit.short_key, form.data["reason"], visit.progress)
-            message = (
-                f"The {'sheet' if batch.is_sheet else 'change'} is undone{' in part' if rest_url else ''}."
-            )
-            return done(message, rest_url or url_for("corrections.index"))
+            rules = visit.site.status().rules
+            undo.apply(visit.cluster, visit.short_key, form.data["reason"], visit.progress, rules)
+            return done(_outcome(act, undo), url_for("corrections.index"))
         form.previews = outlook.previews
         warnings = outlook.warnings
 
     return show(
         "corrections/undo.html",
         form=form,
-        batch=batch,
-        plan=plan,
+        act=act,
+        undo=undo,
         warnings=warnings,
-        in_words=service_changes.change_in_words,
         service_label=service_label,
         owner_label=owner_label,
+        abridged=abridged,
     )
 
 
-def _batch_to_undo(serial: int) -> ChangeBatch:
-    if "sheet" in request.args:
-        batch = service_changes.find_batch(visit.cluster, serial)
+def _act_to_undo() -> Act:
+    if "act" in request.args:
+        act = acts.find_act(visit.cluster, number(request.args, "act", 0))
     else:
-        change = service_changes.find_change(visit.cluster, serial)
-        batch = ChangeBatch([change]) if change else None
-    if batch is None or not corrections.unpaid_periods(visit.cluster):
+        act = acts.find_change(visit.cluster, number(request.args, "undo", 0))
+    if act is None or not corrections.unpaid_periods(visit.cluster):
         abort(404, "there is no such change to undo")
-    return batch
+    return act
+
+
+def _outcome(act: Act, undo: ActUndo) -> str:
+    remainders = undo.remainders_in_words
+    message = f"The {'sheet' if act.is_sheet else 'change'} is undone{' in part' if remainders else ''}."
+    return " ".join([message, *map(sentence, remainders)])
 
 
 def _summary(correction: CorrectionRequest, values: dict[str, CorrectedValues]) -> str:
@@ -243,6 +238,5 @@ def withdraw() -> Response:
         form=form,
         it=listed,
         outlook=outlook,
-        services=_services,
         name_of=service_label,
     )

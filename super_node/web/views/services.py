@@ -240,7 +240,7 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
         service=service,
         owner=service and roster.owner_of(service),
         checks=form.checks(),
-        owners=sorted(each.name for each in roster.owners.values())[:SUGGESTED],
+        owners=sorted(each.name for each in roster.current_owners())[:SUGGESTED],
         groups=roster.groups()[:SUGGESTED],
         seen=seen,
         verdict=seen and decide(seen),
@@ -262,7 +262,7 @@ def _invite_new_owner(plan: FleetPlan) -> str:
 
 
 def _save(plan: FleetPlan, name: Field, url: str, *, invites: bool = False) -> Response:
-    single.save(visit.cluster, plan)
+    single.save(visit.cluster, plan, visit.site.status().rules)
     outcome = f"{name.data} is saved." if plan.changes else "Nothing has changed."
     if invites:
         outcome += f" {_invite_new_owner(plan)}"

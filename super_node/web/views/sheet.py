@@ -7,7 +7,7 @@ from contextlib import suppress
 from fractions import Fraction
 from functools import partial
 
-from flask import abort, redirect, request, url_for
+from flask import abort, request, url_for
 from werkzeug import Response
 from wtforms import (
     BooleanField,
@@ -37,12 +37,12 @@ from super_node.operations.fleet.sheet import (
     read_sheet,
 )
 from super_node.operations.fleet.sheet_review import review_file, sections_of, summary
-from super_node.operations.service_changes import find_batch
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.titles import period_title
 from super_node.tables.encodings import parse_encoding
+from super_node.web.audit_undo import undoable_acts
 from super_node.web.forms import (
     CarriedFile,
     Form,
@@ -57,8 +57,6 @@ from super_node.web.forms import (
 )
 from super_node.web.history import CSV
 from super_node.web.moment_field import MomentField
-from super_node.web.money_pages import undoable_batches
-from super_node.web.pages import number
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -145,21 +143,7 @@ def upload() -> Response:
         if is_valid and not form.errors:
             with refusals(form):
                 return _review(form, *form.carried.get())
-    elif "undo" in request.args:
-        return _undo(form)
-    return show("sheet.html", form=form, batches=[batch for batch in undoable_batches() if batch.is_sheet])
-
-
-def _undo(form: SheetForm) -> Response:
-    """The parameter `undo` names a sheet by its last audit entry. `rest`: all else about it is undone."""
-    serial = number(request.args, "undo", 0)
-    if "rest" not in request.args:
-        return redirect(url_for("corrections.new", undo=serial, sheet=1), 303)
-
-    batch = find_batch(visit.cluster, serial)
-    if batch is None:
-        abort(404, "there is no such sheet to undo")
-    return show("sheet.html", form=form, wrong=batch)
+    return show("sheet.html", form=form, sheets=undoable_acts(only_sheets=True))
 
 
 def _review(form: SheetForm, name: str, content: bytes) -> Response:

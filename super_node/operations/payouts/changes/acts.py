@@ -42,7 +42,7 @@ _NOT_EFFECTS = {
 
 
 class _Act(NamedTuple):
-    """What identifies an act: its record's id, or the serial number of a sheet's newest audit entry."""
+    """What identifies an act: its record's id, or the number of a sheet."""
 
     record_id: str = ""
     sheet: int = 0

@@ -84,8 +84,8 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 class Row(msgspec.Struct, frozen=True, gc=False):
     """What people read as one row: a change, an act with several changes, or a shared outage.
 
-    change: all of it, with its total. parts: its services, largest amount first. sheet: the serial number
-    that undoes a sheet. excuse_path: the filled form for an outage."""
+    change: all of it, with its total. parts: its services, largest amount first. sheet: the number of
+    the act, if it is a sheet. excuse_path: the filled form for an outage."""
 
     change: Change
     parts: Sequence[Change] = ()

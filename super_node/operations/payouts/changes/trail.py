@@ -6,14 +6,14 @@ from collections import defaultdict
 from collections.abc import Collection, Sequence
 from functools import cached_property
 
-from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.measurement.pushes import TokenChange
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.settings import PERIOD, TIMEZONE
 from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.concern import ConcernCode
-from super_node.operations.service_changes import batches_of, can_be_corrected
+from super_node.operations.service_changes import can_be_corrected
 
 # The input of a service that an action changes, and that a value of a correction changes.
 _CODE_OF_ACTION = {
@@ -44,7 +44,7 @@ _FROM_THEN_ON = {
     AuditAction.PARDON,
 }
 _OF_MEASUREMENT = {AuditAction.CHECK, AuditAction.PUSH}
-_END_TOKENS = (AuditAction.RETIRE, AuditAction.OWNER)
+_END_TOKENS = (AuditAction.RETIRE, AuditAction.OWNER, AuditAction.ENROLL)
 _OF_OWNERS = {AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER, AuditAction.OWNER_NAME}
 _CAN_BE_WITHDRAWN = (AuditAction.CORRECT, AuditAction.EXCUSE, AuditAction.POINTS_ADJUST)
 
@@ -99,20 +99,8 @@ class Trail:
 
     @cached_property
     def sheets(self) -> dict[int, int]:
-        """For the serial number of each entry that a sheet has caused, that of the sheet's newest entry."""
-        corrected = set()
-        for entry in self._entries:
-            if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW):
-                corrected.add((entry.follower, entry.at))
-
-        sheets: dict[int, int] = {}
-        newest_first = (
-            entry for entry in reversed(self._entries) if (entry.follower, entry.at) not in corrected
-        )
-        for batch in batches_of(newest_first):
-            if batch.is_sheet:
-                sheets |= {entry.serial: batch.entries[0].serial for entry in batch.entries}
-        return sheets
+        """For the serial number of each entry that a sheet has caused, the number of that act."""
+        return {entry.serial: entry.act for entry in self._entries if entry.act_kind == ActKind.SHEET}
 
     def excused_ms(
         self, service: str, ids: Collection[str], period: ListedPeriod, total_ms: int
@@ -177,14 +165,14 @@ class Trail:
 def _without_ended_tokens(entries: list[ListedAuditEntry], moments: set[int]) -> list[ListedAuditEntry]:
     """A retirement or a transfer ends a push token or an access file by itself. That is no change of its own.
 
-    Neither is the end of the wait for a new one."""
+    Neither is the end of the wait for a new one, nor the return of the token by an undo."""
     changes = []
     is_waiting = False
     for entry in entries:
         if entry.action == AuditAction.PUSH:
             has_ended = entry.new is None or entry.new["token"] == TokenChange.ENDED
             is_waiting = has_ended and (is_waiting or entry.at in moments)
-            if is_waiting:
+            if is_waiting or entry.act_kind == ActKind.UNDO:
                 continue
         changes.append(entry)
     return changes

@@ -1,0 +1,293 @@
+"""Undoes an act (acts.py) with all of its effects, and names those that stay.
+
+undo_changes.py restores what the pay depends on. The other values are restored from now on, unless they were
+changed again. Planning again after an interruption gives the rest. Whatever takes a cluster raises
+ClusterError.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from enum import Enum
+from itertools import chain
+from typing import NamedTuple
+
+from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.enrollment.owner_fields import OwnerField
+from super_node.ledger.measurement.check_types import Check
+from super_node.ledger_client import follower as follower_commands
+from super_node.ledger_client import owner as owner_commands
+from super_node.ledger_client.section import CommandWords
+from super_node.operations import withdrawals
+from super_node.operations.acts import SETTINGS, can_be_restored, standing_serials
+from super_node.operations.corrections import Outlook, preview_commands
+from super_node.operations.fleet.check_change import check_arguments
+from super_node.operations.fleet.lease import FleetLease
+from super_node.operations.fleet.regrouping import lost_maintenance
+from super_node.operations.fleet.roster import Roster
+from super_node.operations.service_history import term_change
+from super_node.operations.undo_changes import UndoPlan
+from super_node.runtime.asking import Asker, BatchAsker
+from super_node.runtime.progress import Progress, begin_step, quiet
+from super_node.runtime.rules import NEWEST, Rules
+from super_node.runtime.wording import abridged, owner_label, period_label, service_label
+
+
+class Remainder(Enum):
+    """What an undo cannot restore. The value is the sentence, with a place for the names."""
+
+    REPORTS = (
+        "the reports of {} do not resume by themselves: create a new push token or access file if there was "
+        "one, and start the reporting program again"
+    )
+    FIRST_OWNER = "the first owner of {} stays: to name another, correct the oldest unpaid period"
+    CHECK = (
+        "the health check of {} stays, because the former check had a secret, a query or a body: enter it "
+        "again, or upload the right sheet"
+    )
+    ACCOUNT = "the account of {} stays, because another owner now has the former account"
+    ADDRESS = "the address for notifications about {} was removed: its owner must enter it again"
+    CHANGED_AGAIN = "what was changed again since then stays, for {}"
+    OWNER = "the added owner {} stays, with a service or with pay"
+    PAID = "the pay for {} has a payout, and stays as it is: a bonus or deduction can make up for it"
+
+
+class RestoredSetting(NamedTuple):
+    """A name, a check or an owner's detail that is restored from now on."""
+
+    subject: str
+    what: str
+    value: str
+    command: CommandWords
+
+
+class ActUndo:
+    """What undoes some audit entries, as of the moment at which it is made.
+
+    tokens: the services whose push token works again. remainders: the names for each kind."""
+
+    def __init__(self, cluster: Asker, roster: Roster, entries: Sequence[ListedAuditEntry]) -> None:
+        self._cluster = cluster
+        self._roster = roster
+        self._entries = entries
+        self.remainders: dict[Remainder, list[str]] = defaultdict(list)
+
+        corrected = _corrected_terms(entries)
+        self.pay = UndoPlan(cluster, [entry for entry in entries if _term_of(entry) not in corrected])
+        self._standing = standing_serials(self.pay.trail)
+        self.correction = self._own_correction()
+
+        self._owners: dict[str, str] = {}  # the services' new owners
+        self._enrolled: dict[str, bool] = {}  # likewise
+        self._note_new_terms(corrected)
+
+        self.removed_owners = self._owners_to_remove()
+        self.settings: list[RestoredSetting] = []
+        self._plan_settings()
+        self.tokens: list[str] = []
+        self._plan_reports()
+        self._note_other_remainders()
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether nothing is left to undo."""
+        return not (self.pay.restored or self.correction or self.settings or self.removed_owners)
+
+    @property
+    def remainders_in_words(self) -> list[str]:
+        """A sentence for each kind of effect that stays, the most urgent first."""
+        names = {kind: list(dict.fromkeys(self.remainders[kind])) for kind in Remainder}
+        return [kind.value.format(abridged(names[kind])) for kind in Remainder if names[kind]]
+
+    def _standing_entries(self, action: AuditAction) -> list[ListedAuditEntry]:
+        return [entry for entry in self._entries if entry.action == action and entry.serial in self._standing]
+
+    def _own_correction(self) -> withdrawals.ExcuseOrCorrection | None:
+        """Return the correction with which a sheet was applied to the past."""
+        entries = self._standing_entries(AuditAction.CORRECT)
+        if not entries:
+            return None
+        services = {entry.follower or "" for entry in entries}
+        return withdrawals.find_correction(self._cluster, entries[0].new["id"], services)
+
+    def _note_new_terms(self, corrected: set[tuple[str, str]]) -> None:
+        for restored in self.pay.restored:
+            if restored.until is None and restored.change.term == "owner":
+                self._owners[restored.service] = str(restored.value)
+            elif restored.until is None and restored.change.term == "enrolled":
+                self._enrolled[restored.service] = bool(restored.value)
+
+        for service, record in self.correction.records.items() if self.correction else ():
+            if not (record.values and record.replaced):
+                continue
+            if record.values.owner == self._roster.followers[service].owner:
+                self._owners[service] = record.replaced.owner
+            if (service, "enrolled") in corrected:
+                self._enrolled[service] = record.replaced.enrolled
+
+    def _owner_afterwards(self, service: str) -> str:
+        return self._owners.get(service, self._roster.followers[service].owner)
+
+    def _is_enrolled_afterwards(self, service: str) -> bool:
+        return self._enrolled.get(service, not self._roster.followers[service].retired)
+
+    def _name(self, entry: ListedAuditEntry) -> str:
+        return service_label(entry.follower) if entry.follower else owner_label(entry.owner or "")
+
+    def _owners_to_remove(self) -> list[str]:
+        added = [entry.owner or "" for entry in self._standing_entries(AuditAction.OWNER_ADD)]
+        enrolled = filter(self._is_enrolled_afterwards, self._roster.followers)
+        with_service = set(map(self._owner_afterwards, enrolled))
+
+        removed = []
+        for owner in added:
+            if owner in with_service or self.pay.paid_periods:
+                self.remainders[Remainder.OWNER].append(owner_label(owner))
+            else:
+                removed.append(owner)
+        return removed
+
+    def _plan_settings(self) -> None:
+        removed = set(self.removed_owners)
+        taken_accounts = self._accounts_given_since()
+        replaced = self._replaced_serials()
+        for entry in self._entries:
+            if entry.action not in SETTINGS or (not entry.follower and entry.owner in removed):
+                continue
+            if entry.serial not in self._standing:
+                if entry.serial in replaced:
+                    self.remainders[Remainder.CHANGED_AGAIN].append(self._name(entry))
+            elif not can_be_restored(entry):
+                self.remainders[Remainder.CHECK].append(self._name(entry))
+            elif entry.action == AuditAction.OWNER_ACCOUNT and (entry.old or "").lower() in taken_accounts:
+                self.remainders[Remainder.ACCOUNT].append(self._name(entry))
+            else:
+                self.settings.append(RestoredSetting(self._name(entry), *_restoration(entry)))
+
+    def _later_standing(self) -> Iterable[ListedAuditEntry]:
+        last = max(entry.serial for entry in self._entries)
+        return (entry for entry in self.pay.trail if entry.serial > last and entry.serial in self._standing)
+
+    def _accounts_given_since(self) -> set[str]:
+        """Return the accounts that owners have got after the act. Nobody has allowed to share those."""
+        accounts = set()
+        for entry in self._later_standing():
+            if entry.action in (AuditAction.OWNER_ADD, AuditAction.OWNER_ACCOUNT):
+                accounts.add(self._roster.owners[entry.owner or ""].account.lower())
+        return accounts - {""}
+
+    def _replaced_serials(self) -> set[int]:
+        """Return the act's settings that a later change has replaced."""
+        later = {(entry.follower or entry.owner, entry.action) for entry in self._later_standing()}
+        return {
+            entry.serial for entry in self._entries if (entry.follower or entry.owner, entry.action) in later
+        }
+
+    def _plan_reports(self) -> None:
+        """Find out how the services that are enrolled again, or go back to their owner, will report."""
+        has_job = {}
+        for entry in self.pay.trail:
+            if entry.action == AuditAction.PUSH:
+                has_job[entry.follower] = entry.new is not None
+        gets_check = {entry.follower: bool(entry.old) for entry in self._standing_entries(AuditAction.CHECK)}
+
+        for service_id in filter(self._is_enrolled_afterwards, self._owners | self._enrolled):
+            service = self._roster.followers[service_id]
+            owner = self._owner_afterwards(service_id)
+            if not service.retired and owner == service.owner:
+                continue
+            is_probed = gets_check.get(service_id, service.check is not None)
+            if service.ended_token_of == owner:
+                self.tokens.append(service_id)
+            elif has_job.get(service_id) or (service.retired and not is_probed):
+                self.remainders[Remainder.REPORTS].append(service_label(service_id))
+
+    def _note_other_remainders(self) -> None:
+        for entry in self._entries:
+            if entry.action == AuditAction.NOTIFY:
+                self.remainders[Remainder.ADDRESS].append(self._name(entry))
+            is_first_owner = entry.action == AuditAction.OWNER and not entry.old
+            if is_first_owner and self._owner_afterwards(entry.follower or "") == entry.new:
+                self.remainders[Remainder.FIRST_OWNER].append(self._name(entry))
+
+        if self.pay.paid_periods:
+            self.remainders[Remainder.PAID] = [period_label(name) for name in sorted(self.pay.paid_periods)]
+
+    def _pay_commands(self, record_id: str, reason: str) -> dict[str, list[CommandWords]]:
+        commands = {}
+        if self.correction:
+            commands = withdrawals.withdrawal_commands(self._cluster, self.correction, reason, onward=True)
+        for service, undos in self.pay.commands(record_id, reason).items():
+            commands[service] = commands.get(service, []) + undos
+        return commands
+
+    def preview(self, progress: Progress = quiet) -> Outlook:
+        """Return who gains and loses. The warnings name all that stays."""
+        cluster = self._cluster
+        commands = self._pay_commands("preview", "preview")
+        outlook = preview_commands(cluster, self._roster, commands, None, progress)
+        outlook.warnings.extend(self.remainders_in_words)
+        if self.correction:
+            outlook.warnings.extend(withdrawals.paid_parts(cluster, self.correction, onward=True))
+
+        regrouped = [restored for restored in self.pay.restored if restored.change.term == "group"]
+        onward = {restored.service: restored.values.group for restored in regrouped if not restored.until}
+        outlook.warnings.extend(lost_maintenance(cluster, self._roster, onward))
+        return outlook
+
+    def apply(
+        self,
+        cluster: BatchAsker,
+        record_id: str,
+        reason: str,
+        progress: Progress = quiet,
+        rules: int = NEWEST,
+    ) -> None:
+        """Undo the act. Preview it first, which validates the corrections. rules: the version in force."""
+        # The checks come first, because a service that returns without a check waits for its own reports.
+        commands = [setting.command for setting in self.settings]
+        commands += chain.from_iterable(self._pay_commands(record_id, reason).values())
+        commands += map(owner_commands.remove_command, self.removed_owners)
+
+        kind = ActKind.UNDO if rules >= Rules.ACTS else ActKind.SHEET
+        with FleetLease(cluster) as lease:
+            lease.hold(lambda: None, lambda: None)
+            lease.apply(commands, begin_step(progress, "applying", len(commands)), kind)
+
+
+def _term_of(entry: ListedAuditEntry) -> tuple[str, str] | None:
+    """Return the service and the term that an entry has changed."""
+    change = term_change(entry)
+    return (entry.follower or "", change.term) if change else None
+
+
+def _corrected_terms(entries: Sequence[ListedAuditEntry]) -> set[tuple[str, str]]:
+    """Return the services and the terms that an act has changed with a correction."""
+    terms: set[tuple[str, str]] = set()
+    for entry in entries:
+        if entry.action == AuditAction.CORRECT:
+            terms.update((entry.follower or "", term) for term in entry.new["values"])
+    return terms
+
+
+def _restoration(entry: ListedAuditEntry) -> tuple[str, str, CommandWords]:
+    """Return the name and the former value of a setting for people, and the command that restores it."""
+    service = entry.follower or ""
+    if entry.action == AuditAction.NAME:
+        return "name", entry.old, follower_commands.set_command(service, name=entry.old)
+    if entry.action == AuditAction.CHECK:
+        check = Check.from_shown(entry.old) if entry.old else None
+        urls = ", ".join(endpoint.url for endpoint in check.endpoints) if check else ""
+        return "health check", urls, follower_commands.set_command(service, check=check_arguments(check))
+
+    fields = [field for field in OwnerField if field.action == entry.action]
+    if entry.action == AuditAction.OWNER_ADDRESS:
+        what = "postal address"
+        details = {field: (entry.old or {}).get(field.value, "") for field in fields}
+    else:
+        what = fields[0].value
+        details = {fields[0]: entry.old or ""}
+    value = " ".join(filter(None, details.values()))
+    return what, value, owner_commands.set_command(entry.owner or "", details)

@@ -1,0 +1,281 @@
+"""A sheet or a form is recorded as one act, and its Undo restores all of it, or names what stays."""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+
+import pytest
+
+from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.export import export
+from super_node.operations.fleet.roster import read_roster
+from super_node.runtime.rules import OLDEST_RUNNING
+from tests.support.local_cluster import LocalCluster
+from tests.support.local_network import LocalNetwork, local_network
+from tests.support.visitors import Document
+
+ANN = "DE89370400440532013000"
+BOB = "DE02120300000000202051"
+OTHER = "DE02500105170137075030"
+HEAD = "name,owner,account,weight"
+RIGHT = (f"a,Ann,{ANN},1", f"b,Bob,{BOB},1")
+TOKEN = "t" * 32
+
+
+class Office:
+    """An operator at the pages."""
+
+    def __init__(self, local: LocalNetwork) -> None:
+        self.local = local
+        self.cluster = local.cluster
+        self.operator = local.visitor("operator")
+
+    def upload(self, *rows: str, head: str = HEAD, **options: str) -> None:
+        content = "\n".join([head, *rows]).encode()
+        preview = self.operator.send("/sheet", "Show", file=("fleet.csv", content), **options)
+        assert "Changed in the browser" not in preview.text
+        assert "The sheet is applied" in self.operator.send(preview, "Apply").text
+        self.cluster.now_ms += 1
+
+    def undo_page(self, page: str = "/sheet", link: str = "Undo the sheet") -> Document:
+        self.cluster.now_ms += 1
+        links = self.operator.get(page).links
+        return self.operator.get(next(url for text, url in links.items() if text.startswith(link)))
+
+    def undo(self, page: str = "/sheet", link: str = "Undo the sheet") -> tuple[str, str]:
+        """Undo the latest sheet. Return the text before and after."""
+        form = self.undo_page(page, link)
+        outcome = self.operator.send(form, "Apply", reason="wrong")
+        assert "is undone" in outcome.text
+        self.cluster.now_ms += 1
+        return form.text, outcome.text
+
+    def fleet(self) -> bytes:
+        return export(read_roster(self.cluster), ".csv")
+
+    def sheets(self) -> int:
+        return self.operator.get("/sheet").text.count("Undo the sheet")
+
+    def owners(self) -> list[str]:
+        return [login.name for login in LedgerClient(self.cluster).login.list(owners=True).logins]
+
+    def give_token(self, service: str, token: str = TOKEN) -> None:
+        self.cluster.ok("FOLLOWER", "PUSH", service, "TOKEN", hashlib.sha256(token.encode()).hexdigest())
+
+    def accepts(self, token: str = TOKEN) -> bool:
+        return self.cluster.do("~PUSH", hashlib.sha256(token.encode()).hexdigest()) == "OK"
+
+
+@pytest.fixture
+def office(local: LocalNetwork) -> Office:
+    office = Office(local)
+    office.upload(*RIGHT)
+    office.cluster.run_interval()
+    return office
+
+
+def test_the_first_sheet_is_undone_and_the_corrected_sheet_applies(office: Office) -> None:
+    office.undo()
+    assert (read_roster(office.cluster).select(), office.owners(), office.sheets()) == ([], [], 0)
+
+    office.upload(f"a,Anne,{ANN},2", "b,Bob,,3")
+    roster = read_roster(office.cluster)
+    assert [(roster.owner_of(it).account, it.weight) for it in roster.select()] == [(ANN, 2), ("", 3)]
+    assert (sorted(office.owners()), office.sheets()) == (["Anne", "Bob"], 1)
+
+
+def test_a_removed_owner_returns_without_the_details_of_the_wrong_sheet(office: Office) -> None:
+    office.upload("c,Cy,wrong@example.org", head="name,owner,email")
+    office.undo()
+    office.upload("c,Cy", head="name,owner")
+    assert read_roster(office.cluster).owner("Cy").email == ""
+
+    office.undo()
+    assert sorted(office.owners()) == ["Ann", "Bob"]
+
+
+def test_a_removed_owner_is_listed_again_with_a_service(office: Office) -> None:
+    office.upload("c,Cy,,1")
+    office.undo()
+    office.cluster.ok("FOLLOWER", "SET", "c", "ENROLL")
+    assert "Cy" in office.owners()
+
+
+@pytest.mark.parametrize(
+    ("head", "row"),
+    [
+        ("name,weight", "a,44"),
+        ("name,owner,account", f"a,Ann,{OTHER}"),
+        ("name,owner,email", "a,Ann,ann@example.org"),
+        ("name,owner,owner town,owner country", "a,Ann,Ulm,DE"),
+        ("id,name", "a,Mast"),
+        ("name,url", "a,https://a.example/"),
+    ],
+)
+def test_a_sheet_that_changes_one_value_is_undone(office: Office, head: str, row: str) -> None:
+    before = office.fleet()
+    office.upload(row, head=head)
+    assert office.fleet() != before
+    _, outcome = office.undo()
+    assert "The sheet is undone." in outcome
+    assert (office.fleet(), office.sheets()) == (before, 1)
+
+    office.upload(row, head=head)  # it was right after all
+    assert office.sheets() == 2
+
+
+def test_sheets_in_the_same_second_are_undone_one_by_one(office: Office) -> None:
+    fleets = []
+    for account, weight in ((OTHER, 2), ("", 3)):
+        fleets.append(office.fleet())
+        office.upload(f"a,Ann,{account},{weight}")
+    for fleet in reversed(fleets):
+        office.undo()
+        assert office.fleet() == fleet
+
+
+def test_a_change_beside_a_sheet_is_no_part_of_it(office: Office) -> None:
+    office.upload(f"a,Ann,{ANN},2")
+    office.cluster.user = "operator"
+    office.cluster.ok("FOLLOWER", "WEIGHT", "b", 5)
+    office.undo()
+    assert [service.weight for service in read_roster(office.cluster).select()] == [1, 5]
+
+
+def test_checks_are_restored_unless_the_audit_trail_lacks_a_part(office: Office) -> None:
+    head = "name,url,status,text"
+    office.upload(
+        "a,https://a.example/,204,", "a,tcp://a.example:22,,", "b,https://b.example/?key=1,,ok", head=head
+    )
+    before = read_roster(office.cluster).followers["a"].check
+    office.upload("a,https://wrong.example/,,", "b,https://wrong.example/b,,", head=head)
+
+    for text in office.undo():
+        assert "health check of b stays" in text
+    services = read_roster(office.cluster).followers
+    assert (services["a"].check, services["b"].url) == (before, "https://wrong.example/b")
+
+
+def test_a_later_account_stays_and_no_account_becomes_shared(office: Office) -> None:
+    office.upload(f"a,Ann,{OTHER},2", "b,Bob,,1")
+    office.cluster.ok("OWNER", "SET", "Bob", "ACCOUNT", ANN)
+    for text in office.undo():
+        assert "account of Ann stays" in text and "changed again since then stays, for Bob" in text
+    assert [owner.account for owner in read_roster(office.cluster).owners.values()] == [OTHER, ANN]
+
+
+def test_a_first_owner_is_named_as_staying(office: Office) -> None:
+    office.upload("c,,,1")
+    office.upload("c,Cy,,1")
+    assert "first owner of c stays" in office.undo_page().text
+
+
+def test_a_sheet_that_was_applied_as_a_correction_is_undone(office: Office) -> None:
+    office.give_token("a")
+    before = office.fleet()
+    period = LedgerClient(office.cluster).period.all_periods()[0].name
+    office.upload(f"a,Bob,{BOB},4", f"b,Bob,{BOB},2", correct=period, reason="late")
+    office.undo()
+    assert (office.fleet(), office.sheets(), office.accepts()) == (before, 1, True)
+    office.upload(f"a,Ann,{ANN},3")
+
+
+def test_a_form_is_undone_as_a_whole(office: Office) -> None:
+    before = office.fleet()
+    office.operator.send("/services/a/edit", "Save", name="Mast", weight="3", owner="Cy", account=OTHER)
+    assert office.fleet() != before and office.sheets() == 1
+    office.undo("/corrections", "Undo added 1 owner")
+    assert (office.fleet(), sorted(office.owners())) == (before, ["Ann", "Bob"])
+
+
+def test_a_large_sheet_is_listed_with_all_of_its_services(office: Office) -> None:
+    office.upload(*(f"s{number},Ann,{ANN},1" for number in range(510)))
+    office.upload(*(f"s{number},2,hill" for number in range(510)), head="name,weight,group")
+    text = office.operator.get("/sheet").text
+    assert "changed 510 services" in text and "added 510 services" in text
+
+
+def test_corrections_names_each_service_of_an_undone_sheet_once(office: Office) -> None:
+    office.upload("Mast,2", "Roof,3", head="name,weight")
+    office.upload("Mast,4", "Roof,5", head="name,weight")
+    _, outcome = office.undo()
+    corrections = outcome.partition("Excuses and corrections")[2]
+    assert (corrections.count("Mast"), corrections.count("Roof")) == (1, 1)
+
+
+def test_the_form_asks_for_a_whole_weight(office: Office) -> None:
+    page = office.operator.send("/services/a/edit", "Save", weight="1,5")
+    assert page.invalid == ["weight"] and "whole number" in page.text and "upload option" not in page.text
+
+
+# --- Push tokens
+
+
+@pytest.mark.parametrize("wrong", [RIGHT[1:], (f"a,Cy,{OTHER},1", RIGHT[1])])
+def test_a_push_token_works_again(office: Office, wrong: tuple[str, ...]) -> None:
+    office.give_token("a")
+    office.upload(*wrong, prune="y")
+    assert not office.accepts()
+
+    _, outcome = office.undo()
+    assert "The sheet is undone." in outcome
+    assert LedgerClient(office.cluster).follower.info("a").push.state == "waiting"
+    assert office.accepts()
+
+
+def test_a_sellers_token_does_not_outlive_a_real_sale(office: Office) -> None:
+    office.give_token("a")
+    office.upload(RIGHT[1], prune="y")
+    office.cluster.ok("FOLLOWER", "SET", "a", "OWNER", "Bob")
+    for text in office.undo():
+        assert "reports of a do not resume" in text
+    assert not office.accepts()
+
+
+def test_neither_token_survives_once_the_buyer_has_got_one(office: Office) -> None:
+    office.give_token("a")
+    office.upload(f"a,Bob,{BOB},1")
+    office.give_token("a", "the buyer's")
+    for text in office.undo():
+        assert "reports of a do not resume" in text
+    assert not office.accepts() and not office.accepts("the buyer's")
+
+
+def test_a_token_that_was_revoked_meanwhile_stays_revoked(office: Office) -> None:
+    office.give_token("a")
+    office.upload(RIGHT[1], prune="y")
+    office.cluster.ok("FOLLOWER", "PUSH", "a", "OFF")
+    office.undo()
+    assert not office.accepts()
+
+
+def test_a_reporting_program_that_has_stopped_causes_no_downtime(office: Office) -> None:
+    office.upload(RIGHT[1], prune="y")
+    _, outcome = office.undo()
+    assert "undone in part" in outcome and "start the reporting program again" in outcome
+    for _ in range(2):
+        office.cluster.run_interval(["a"])
+    assert read_roster(office.cluster).followers["a"].uptime_percent == 100
+
+
+# --- During an upgrade
+
+
+def test_under_the_previous_rules_the_changes_are_undone_singly(tmp_path: Path) -> None:
+    with local_network(tmp_path, LocalCluster(OLDEST_RUNNING)) as local:
+        office = Office(local)
+        office.upload(*RIGHT)
+        office.give_token("b")
+        office.cluster.run_interval()
+        before = office.fleet()
+        office.upload(f"a,Ann,{ANN},2", prune="y")
+        assert office.sheets() == 0
+
+        office.undo("/corrections", "Undo a: weight 2")
+        for text in office.undo("/corrections", "Undo b: retired"):
+            assert "reports of b do not resume" in text
+        assert office.fleet() == before
+
+        office.upload(f"a,Ann,{ANN},3")
+        assert "is saved" in office.operator.send("/services/a/edit", "Save", name="Mast").text

@@ -36,7 +36,9 @@ def _thousands(texts: set[str], separator: str, whole: bool) -> str:
     if marks:
         return "".join({".", ","} - marks)
     if separator == ",":
-        return ","
+        # LibreOffice writes this separator in every locale, and by default no zero at the end of a fraction.
+        with_comma = [text for text in texts if "," in text]
+        return "," if not with_comma or any(text.endswith("0") for text in with_comma) else ""
     # Semicolons, tabs and workbooks are also written where the comma is the decimal mark. A column of whole
     # numbers that shows three decimals has them in every cell.
     return ".," if whole and not all(text.endswith((".000", ",000")) for text in texts) else ""

@@ -307,6 +307,8 @@ def test_a_limit_is_named(tmp_path: Path, limits: TableLimits, said: str) -> Non
         (",", ["1.125"], False, "1.125"),
         (",", ["5.000", "7"], True, None),
         (",", ["5,000", "2,5"], False, None),
+        (",", ["1,125", "2"], False, None),
+        (",", ["1,125", "2,500"], False, "1125"),
         (";", ["5.000", "2,5"], False, "5000"),
         (";", ["1,125", "2,5"], False, "1.125"),
         (";", ["1,125", "2"], False, None),

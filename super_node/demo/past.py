@@ -19,7 +19,7 @@ import msgspec
 from super_node.commands import READ, Arguments, Error, lookup
 from super_node.demo.plan import DemoError, services_address
 from super_node.demo.sample_fleet import AWAY, DISPUTED, DOWN, PROBED, DemoService, fleet_file, is_unreachable
-from super_node.fleet.calendar import due_plan, period_at
+from super_node.fleet.calendar import due_plan
 from super_node.fleet.intervals import policy
 from super_node.fleet.shared_settings import due_update, settings_file
 from super_node.ledger.arguments import member_name
@@ -35,6 +35,7 @@ from super_node.ledger_client.follower import report_command
 from super_node.machine.machine import Machine
 from super_node.operations.fleet.apply import apply_sheet
 from super_node.operations.fleet.sheet import read_sheet
+from super_node.pay.calendar import period_at
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore

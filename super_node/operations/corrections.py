@@ -112,7 +112,7 @@ def preview_commands(
     previewer.use_roster(roster)
     change = previewer.run(commands, previewer.overlapping(*span) if span else previewer.unpaid())
 
-    previews = with_expected(previewer, change, roster) + later_periods(previewer, roster, change)
+    previews = with_expected(previewer, change) + later_periods(previewer, change)
     return Outlook(previews, _erased_gainers(roster, previews), _excused_ms(change) if span else {})
 
 

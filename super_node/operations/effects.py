@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from enum import StrEnum, auto
 from typing import NamedTuple, assert_never
 
 import msgspec
 
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact, rounded_down
-from super_node.ledger.money.payments import UNOWNED, BackPay, Share
+from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.plans import Plan
-from super_node.pay.compute import back_pay_by_budget, earnings_of
 from super_node.pay.currency_units import signed_money
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import owner_label, period_label
@@ -95,7 +94,7 @@ class Preview(msgspec.Struct, frozen=True):
             case Basis.BACK_PAY:
                 return f"Back pay for {period}, which a later payout pays"
             case Basis.NEXT:
-                return f"Expected for {period}, the first whole period, if the changed services are up"
+                return f"Expected for {period}, the first whole period, without downtime"
             case Basis.AT_BEST:
                 return f"Expected for {period}, without further downtime"
             case Basis.IF_ENROLLED:
@@ -116,7 +115,7 @@ def compared(
     after: Mapping[str, int],
     names: Mapping[str, str],
 ) -> Preview:
-    """Return the preview for two results of `earned`. names: of the owners, by id."""
+    """Return the preview for two results of `Forecast.earned`. names: of the owners, by id."""
     changes = {owner: after.get(owner, 0) - before.get(owner, 0) for owner in before.keys() | after.keys()}
     affected = sorted(owner for owner, change in changes.items() if change)
     affected.sort(key=lambda owner: changes[owner])  # two sorts are faster than one that compares tuples
@@ -138,10 +137,3 @@ def compared(
         after=signed_money(sum(after.values()), plan.decimals),
         owners=effects,
     )
-
-
-def earned(
-    plan: Plan, length_ms: int, shares: Sequence[Share], back_pay: Sequence[BackPay] = ()
-) -> dict[str, int]:
-    """Return what each owner earns, in the currency's smallest unit. Raises PlanError."""
-    return earnings_of(plan, length_ms, shares, back_pay_by_budget(plan, back_pay), with_lines=False).by_payee

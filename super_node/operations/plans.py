@@ -8,18 +8,20 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.ledger.money.payments import Payment
+from super_node.ledger.money.payments import HoldReason, Payment
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState, unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import PlanFile
 from super_node.ledger_client import LedgerClient
-from super_node.operations.effects import Basis, Effect, Preview
+from super_node.operations.effects import Basis, Effect, Preview, compared
+from super_node.operations.forecast import Forecast, Scenario
 from super_node.operations.payouts.lookups import read_groups
 from super_node.operations.payouts.partial_periods import expected_plan
 from super_node.operations.payouts.periods import CURRENT, period_name
-from super_node.operations.previews import Previewer
+from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PlanError
+from super_node.pay.currency_units import to_money
 from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
 from super_node.runtime.asking import Asker
@@ -155,15 +157,16 @@ def find_plan(cluster: Asker, typed: str | None) -> PeriodPlan:
 
 
 class PlanUpdate(NamedTuple):
-    """The outcome of `set_plan`. effects: only of a dry run, by the figures of the period `sample`."""
+    """The outcome of `set_plan`. The other fields are those of a dry run: `effects` has what each owner earns
+    in the plan's first period."""
 
     before: PeriodPlan
     file: PlanFile
     effects: list[Effect]
     warnings: list[str]
-    sample: str = ""
-    later: Sequence[Preview] = ()  # for the unpaid periods after `sample` that get the plan too
-    is_forecast: bool = False  # `effects` are those at the running period's end, without further downtime
+    later: Sequence[Preview] = ()  # for the unpaid periods after the first that get the plan too
+    is_forecast: bool = False  # `effects` are those at the period's end, without further downtime
+    below_minimum: Sequence[Payment] = ()  # of the first period, under the new plan
 
     @property
     def is_change(self) -> bool:
@@ -218,62 +221,78 @@ def set_plan(
         update.warnings.append(f"no service is in these groups: {', '.join(unused)}")
 
     if dry_run:
-        is_coming = all(period.name != before.period for period in periods)
-        previewer = Previewer(cluster, progress)
-        previewer.use_forecast()
-        return _with_effects(previewer, update, plan, is_coming=is_coming)
+        return _with_effects(cluster, update, plan, progress)
     client.plan.set(before.period, file, changes)
     return update
 
 
-def _with_effects(previewer: Previewer, update: PlanUpdate, plan: Plan, *, is_coming: bool) -> PlanUpdate:
+def _with_effects(cluster: Asker, update: PlanUpdate, plan: Plan, progress: Progress) -> PlanUpdate:
     """Add what each owner earns under the old and the new plan."""
-    if is_coming:  # it has no figures yet
-        closed = [period for period in previewer.periods if period.state == PeriodState.CLOSED]
-        samples = closed or previewer.periods
-    else:
-        samples = [period for period in previewer.periods if period.name == update.before.period]
-    if not samples or samples[-1].kind != update.file.unit:
+    forecast = Forecast(cluster, progress)
+    periods = _periods_of(forecast, update.before)
+    if not periods:
         return update
 
-    sample = samples[-1]
-    if sample.payout and not is_coming:
-        update.warnings.append(f"period {sample.name} has the payout '{sample.payout}', so its plan is fixed")
+    first = periods[0]
+    if first.payout:
+        update.warnings.append(f"period {first.name} has the payout '{first.payout}', so its plan is fixed")
 
-    def payments_under(plan: Plan) -> list[Payment]:
-        if is_coming:
-            return previewer.payments_under(sample, plan, is_stand_in=True)
-        return previewer.payments_under(sample, expected_plan(sample, plan))
+    new = Scenario(plans={period.name: expected_plan(period, plan) for period in periods})
+    before: dict[str, str] = {}
+    if forecast.is_paid(first):  # it keeps what was due before its payout
+        settlement = Settlement(cluster, first, progress)
+        payments = settlement.compute(new.plans[first.name]).payments
+        if old_plan := update.before.plan:
+            with suppress(PlanError):
+                old_payments = settlement.compute(expected_plan(first, old_plan)).payments
+                before = {payment.owner: payment.earned for payment in old_payments}
+    else:
+        shares = {first.name: forecast.expected_shares(first)}
+        payments = forecast.payout(first, new._replace(shares=shares)).payments
+        if old_plan := forecast.plan_of(first):
+            with suppress(PlanError):
+                earned = forecast.earned(first, Scenario(shares=shares))
+                for payment in payments:
+                    before[payment.owner] = to_money(earned.get(payment.owner, 0), old_plan.decimals)
 
-    before = {}
-    if old := update.before.plan:
-        with suppress(PlanError):
-            before = {payment.owner: payment.earned for payment in payments_under(old)}
-
-    effects = [
-        Effect(payment.owner, payment.name, before.get(payment.owner), payment.earned)
-        for payment in payments_under(plan)
-    ]
     return update._replace(
-        sample=sample.name,
-        effects=effects,
-        later=_later_effects(previewer, update, plan),
-        is_forecast=previewer.basis_of(sample) == Basis.AT_BEST,
+        effects=[
+            Effect(payment.owner, payment.name, before.get(payment.owner), payment.earned)
+            for payment in payments
+        ],
+        later=_later_effects(forecast, periods[1:], new),
+        is_forecast=first.state == PeriodState.RUNNING,
+        below_minimum=[payment for payment in payments if payment.held == HoldReason.BELOW_MINIMUM],
     )
 
 
-def _later_effects(previewer: Previewer, update: PlanUpdate, plan: Plan) -> list[Preview]:
-    """Amounts in another currency, or with other decimals, have no difference to show."""
-    previews = []
-    is_later = False
-    for period in previewer.periods:
-        if period.name == update.before.next_period:
+def _periods_of(forecast: Forecast, planned: PeriodPlan) -> list[ListedPeriod]:
+    """Return a new plan's first period, and the later ones that have begun and get the plan too."""
+    periods: list[ListedPeriod] = []
+    for period in forecast.periods + forecast.coming:
+        if periods and (period.name == planned.next_period or forecast.is_coming(period)):
             break
-        old = previewer.plan_of(period) if is_later and not period.payout else None
-        if old and (old.currency, old.decimals) == (plan.currency, plan.decimals):
-            with suppress(PlanError):
-                previews.append(previewer.under_plan(period, old, expected_plan(period, plan)))
-        is_later = is_later or period.name == update.before.period
+        if period.name == planned.period or (periods and not period.payout):
+            periods.append(period)
+    return periods
+
+
+def _later_effects(forecast: Forecast, periods: Sequence[ListedPeriod], new: Scenario) -> list[Preview]:
+    """Amounts in another currency, or with other decimals, have no difference to show."""
+    names = {owner.id: owner.name for owner in forecast.owners}
+    previews = []
+    for period in periods:
+        old_plan = forecast.plan_of(period)
+        plan = new.plans[period.name]
+        if old_plan is None or (old_plan.currency, old_plan.decimals) != (plan.currency, plan.decimals):
+            continue
+
+        basis = Basis.AT_BEST if period.state == PeriodState.RUNNING else Basis.CLOSED
+        shares = {period.name: forecast.expected_shares(period)}
+        with suppress(PlanError):
+            before = forecast.earned(period, Scenario(shares=shares))
+            after = forecast.earned(period, new._replace(shares=shares))
+            previews.append(compared(period.name, basis, plan, before, after, names))
     return [preview for preview in previews if preview.owners]
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -13,14 +13,15 @@ from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.money.correction_replies import PreviewedChange
 from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.ledger.money.payments import UNOWNED, BackPay
+from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import excuse_command
 from super_node.operations.effects import Basis, Preview
 from super_node.operations.fleet.forecast import with_expected
-from super_node.operations.fleet.roster import Roster, read_roster
+from super_node.operations.fleet.roster import read_roster
+from super_node.operations.forecast import BackPayByCurrency
 from super_node.operations.previews import Previewer
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
@@ -76,15 +77,14 @@ def dispute_costs(
         return costs
 
     previewer = Previewer(cluster)
-    roster = None
     with suppress(NoPermissionError):
-        roster = read_roster(cluster)
+        previewer.use_roster(read_roster(cluster))
 
     all_periods = LedgerClient(cluster).period.all_periods()[::-1]
     for done, dispute in enumerate(requests):
         progress("computing what the disputes cost", done, len(requests))
         if periods := [period for period in all_periods if _downtime_ms(dispute, period)]:
-            costs[dispute.id] = list(_costs(previewer, roster, dispute, periods))
+            costs[dispute.id] = list(_costs(previewer, dispute, periods))
     return costs
 
 
@@ -92,21 +92,19 @@ def _downtime_ms(request: ListedRequest, period: ListedPeriod) -> int:
     return overlap_ms(request.downtime, period.until) - overlap_ms(request.downtime, period.begins_at)
 
 
-def _costs(
-    previewer: Previewer, roster: Roster | None, dispute: ListedRequest, periods: Sequence[ListedPeriod]
-) -> Iterator[Cost]:
+def _costs(previewer: Previewer, dispute: ListedRequest, periods: Sequence[ListedPeriod]) -> Iterator[Cost]:
     """Preview the excuse that accepting a dispute makes."""
     begin = dispute.begins_at
     end = dispute.until
     command = excuse_command(excuse_id(dispute), str(begin), str(end), "preview", follower=dispute.follower)
     change = previewer.run({dispute.follower: [command]}, previewer.overlapping(begin, end))
-    previews = with_expected(previewer, change, roster)
+    previews = with_expected(previewer, change)
     by_period = {preview.period: preview for preview in previews}
     payees = (dispute.owner, UNOWNED + dispute.follower)  # back pay goes to the payee at the payout
 
     for period in periods:
-        plan = None if period.state == PeriodState.EXPIRED else previewer.plan_of(period)
-        if plan is None:
+        plan = None if period.state == PeriodState.EXPIRED else previewer.forecast.plan_of(period)
+        if plan is None or not previewer.forecast.has_usable_plan(period):
             yield Cost(period, previews=previews)
             continue
 
@@ -117,7 +115,7 @@ def _costs(
             from_budget = min(max(0, _further_spending(previewer, change, preview)), gain)
         yield Cost(
             period=period,
-            is_paid=previewer.is_paid(period),
+            is_paid=previewer.forecast.is_paid(period),
             currency=plan.currency,
             gain=as_decimal(gain, plan.decimals),
             from_others=as_decimal(gain - from_budget, plan.decimals),
@@ -131,9 +129,8 @@ def _further_spending(previewer: Previewer, change: PreviewedChange, preview: Pr
     if preview.basis != Basis.BACK_PAY:
         return exact(preview.after) - exact(preview.before)
 
-    def from_unspent(back_pay: Mapping[str, list[BackPay]]) -> int:
-        return sum(
-            exact(row.from_unspent) for row in back_pay[preview.currency] if row.period == preview.period
-        )
+    def from_unspent(back_pay: BackPayByCurrency) -> int:
+        rows = back_pay.get(preview.currency, ())
+        return sum(exact(row.from_unspent) for row in rows if row.period == preview.period)
 
-    return from_unspent(previewer.back_pay_after(change)) - from_unspent(previewer.back_pay)
+    return from_unspent(previewer.back_pay_after(change)) - from_unspent(previewer.forecast.back_pay)

@@ -1,6 +1,6 @@
-"""The forecast: the running period's shares at its end, if no service has further downtime.
+"""The shares of the running period or of a coming one at its end, if no service has further downtime.
 
-Every expected amount that people read is the payout's calculation on these shares.
+forecast.py prices them.
 """
 
 from __future__ import annotations
@@ -41,15 +41,14 @@ _UNKNOWN_POLICY = Policy(
 
 
 class FurtherTime(NamedTuple):
-    """A service's time that is not counted yet. It is up in the part that is neither down nor maintenance."""
+    """A service's time that is not counted yet. It is up in the part that is not maintenance."""
 
     length_ms: int
-    down_ms: int = 0
     maintenance_ms: int = 0
 
 
 class RestOfPeriod(NamedTuple):
-    """What lies ahead of the running period at the moment `at`. windows: the operator's maintenance."""
+    """What lies ahead of a period at the moment `at`. windows: the operator's maintenance."""
 
     period: ListedPeriod
     at: int
@@ -59,7 +58,7 @@ class RestOfPeriod(NamedTuple):
 
     def completed(self, so_far: Sequence[Share]) -> list[Share]:
         """Return the shares at the period's end, without further downtime."""
-        shares = continued(so_far, self.fleet, self.times_left(so_far), self.policy)
+        shares = _continued(so_far, self.fleet, self.times_left(so_far), self.policy)
         return [_after_penalties(share) for share in shares]
 
     def times_left(self, so_far: Iterable[Share]) -> dict[str, FurtherTime]:
@@ -83,7 +82,7 @@ class RestOfPeriod(NamedTuple):
         for service in self.fleet:
             lag_ms = longest_ms - counted_ms[service]
             length_ms = left_ms + lag_ms if lag_ms < turn_ms else left_ms
-            times[service] = FurtherTime(length_ms, 0, min(length_ms, maintenance_ms.get(service, 0)))
+            times[service] = FurtherTime(length_ms, min(length_ms, maintenance_ms.get(service, 0)))
         return times
 
     def _maintenance_ms(self) -> dict[str, int]:
@@ -160,7 +159,7 @@ def _after_penalties(share: Share) -> Share:
     return replace(share, payable_points=max(0, share.points))
 
 
-def continued(
+def _continued(
     so_far: Iterable[Share], fleet: Fleet, times: Mapping[str, FurtherTime], policy: Policy
 ) -> list[Share]:
     """Return the shares after each enrolled service has had its further time."""
@@ -174,17 +173,16 @@ def continued(
 
 
 def _future_share(service: str, terms: PayTerms, further: FurtherTime, policy: Policy) -> Share:
-    up_ms = further.length_ms - further.maintenance_ms - further.down_ms
-    reward, penalty = _weighted(terms.weight, policy.reward, policy.penalty)
+    up_ms = further.length_ms - further.maintenance_ms
     turn_ms = policy.interval_ms * policy.turn_every
-    points = (reward * up_ms - penalty * further.down_ms) // turn_ms
+    points = _weighted(terms.weight, policy.reward) * up_ms // turn_ms
     return Share(
         follower=service,
         owner=terms.owner,
         group=terms.group,
         weight_ms=terms.weight * further.length_ms,
         up_ms=up_ms,
-        down_ms=further.down_ms,
+        down_ms=0,
         maintenance_ms=further.maintenance_ms,
         unmeasured_ms=0,
         points=points,
@@ -193,9 +191,8 @@ def _future_share(service: str, terms: PayTerms, further: FurtherTime, policy: P
 
 
 @lru_cache(maxsize=256)  # a large fleet has few different weights
-def _weighted(weight: int, reward: int, penalty: int) -> tuple[int, int]:
-    terms = Terms("", weight=weight)
-    return terms.points(reward), terms.points(penalty)
+def _weighted(weight: int, reward: int) -> int:
+    return Terms("", weight=weight).points(reward)
 
 
 def _extended(past: Share, future: Share) -> Share:
@@ -205,7 +202,6 @@ def _extended(past: Share, future: Share) -> Share:
         group=future.group,
         weight_ms=past.weight_ms + future.weight_ms,
         up_ms=past.up_ms + future.up_ms,
-        down_ms=past.down_ms + future.down_ms,
         maintenance_ms=past.maintenance_ms + future.maintenance_ms,
         points=past.points + future.points,
         payable_points=past.payable_points + future.payable_points,

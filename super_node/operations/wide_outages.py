@@ -21,7 +21,6 @@ from msgspec.structs import replace
 
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.notification.overview_replies import DownService, FleetHealth
-from super_node.ledger_client import LedgerClient
 from super_node.pay.currency_units import display, to_money
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.formatting import listed
@@ -331,29 +330,28 @@ def priced(cluster: Asker, outages: Sequence[WideOutage]) -> list[WideOutage]:
 
     if any(outage.services for outage in outages):
         with suppress(NoPermissionError, PlanError):
-            return _with_costs(LedgerClient(cluster), outages)
+            return _with_costs(cluster, outages)
     return list(outages)
 
 
-def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[WideOutage]:
-    from super_node.ledger.money.periods import PeriodState
-    from super_node.operations.effects import earned
-    from super_node.operations.payouts.partial_periods import expected_plan
-    from super_node.operations.rest_of_period import read_rest
+def _with_costs(cluster: Asker, outages: Sequence[WideOutage]) -> list[WideOutage]:
+    from super_node.operations.forecast import Forecast, Scenario
 
-    periods = client.period.all_periods()
-    running = next((period for period in periods if period.state == PeriodState.RUNNING), None)
-    planned = client.plan.show(running.name) if running else None
-    if running is None or planned is None or planned.plan is None:
+    forecast = Forecast(cluster)
+    running = forecast.running
+    plan = forecast.plan_of(running) if running else None
+    if running is None or plan is None:
         return list(outages)
 
-    plan = expected_plan(running, planned.plan)
-    so_far = client.period.all_shares(running.name, full=True)
-    shares = read_rest(client, running, so_far).completed(so_far)
-    before = earned(plan, running.length_ms, shares)
+    def earned(shares: Sequence[Share]) -> dict[str, int]:
+        return forecast.earned(running, Scenario(shares={running.name: shares}))
+
+    so_far = forecast.recorded_shares(running)
+    shares = forecast.expected_shares(running)
+    before = earned(shares)
     with_costs = []
     for outage in outages:
-        after = earned(plan, running.length_ms, _excused(shares, outage))
+        after = earned(_excused(shares, outage))
         gain = _gain(before, after)
         if plan.basis == "points" and not gain:  # an excuse does not award the missed points
             with_costs.append(outage)
@@ -361,7 +359,7 @@ def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[Wid
 
         if_it_lasts = not gain
         if if_it_lasts:
-            gain = _gain(earned(plan, running.length_ms, _lasting(shares, so_far, outage)), after)
+            gain = _gain(earned(_lasting(shares, so_far, outage)), after)
         cost = OutageCost(running.name, to_money(gain, plan.decimals), plan.currency, if_it_lasts)
         with_costs.append(replace(outage, cost=cost))
     return with_costs

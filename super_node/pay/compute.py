@@ -8,7 +8,7 @@
     price     of one unit of score: the rate, or the pool ÷ all scores, whichever is lower      price_of
     earned    score × price, summed over an owner's shares, up to the plan's cap                earnings_of
     due       earned + back pay + what the owner is still owed − the owner's debt               compute
-    amount    what is due, unless that is held back and stays owed                              _why_held
+    amount    what is due, unless that is held back and stays owed                              why_held
 
 For example, a pool of 300 EUR has two services of weight 1, with 100% and 50% uptime. Their scores are 1 and
 0.5, so the price is 200 EUR, and they earn 200 EUR and 100 EUR.
@@ -111,7 +111,7 @@ def compute(
         debt = 0 if payee.debt == "0" else _units(payee.debt, plan, f"the debt of {owner}")
 
         due = max(0, earned + own_back_pay + carried_in - debt)
-        held = _why_held(due, payee.account, minimum)
+        held = why_held(due, payee.account, minimum)
         paid = 0 if held else due
         total_paid += paid
         total_carried += due - paid
@@ -356,7 +356,8 @@ def _pool_too_small(plan: Plan, group: str, pool: str, back_pay: int) -> PlanErr
     return PlanError(f"{problem}: give a larger pool" + worded(" with --pool", page=""))
 
 
-def _why_held(due: int, account: str, minimum: int) -> HoldReason:
+def why_held(due: int, account: str, minimum: int) -> HoldReason:
+    """Return why an amount stays owed instead of being paid."""
     if due and not account:
         return HoldReason.NO_ACCOUNT
     if 0 < due < minimum:

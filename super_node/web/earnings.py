@@ -1,7 +1,7 @@
 """What an owner's page and JSON show: the running period, the ended ones, and the latest payouts.
 
 One owner's amount depends on all services, so one computation serves all owners. For the running period, the
-page has the forecast, and the JSON has the amounts so far.
+page has the expected amounts, and the JSON has the amounts so far. operations/forecast.py computes both.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from fractions import Fraction
 from functools import cached_property
 from itertools import takewhile
@@ -29,18 +30,18 @@ from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger.views.board import Board, BoardRow
 from super_node.ledger_client import LedgerClient
+from super_node.operations.forecast import Earned, Forecast, KnownEarnings, Scenario
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.payouts.partial_periods import expected_plan
-from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statement_facts import by_owner
 from super_node.pay.compute import PayoutResult, PlanError
-from super_node.pay.currency_units import to_money
+from super_node.pay.currency_units import display, to_money
 from super_node.pay.explanation import Calculation
 from super_node.pay.plan import Plan, file_of, thresholds
+from super_node.pay.what_if import WhatIf
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.program import PROGRAM
 from super_node.settings import ConfigError, PayoutSettings
-from super_node.web.outlook import Outlook, Outlooks, OwnerForecast
+from super_node.web.outlook import Outlook, Outlooks, OwnerForecast, WaitingBackPay
 
 PAGE = 100  # services
 MAX_STATEMENTS = 24
@@ -67,12 +68,11 @@ class _Past(msgspec.Struct, frozen=True):
 
 
 class _Ended(msgspec.Struct, frozen=True):
-    """A closed period without a payout. earned: by owner. inputs: what it was computed from."""
+    """A closed period without a payout."""
 
     period: str
     plan: Plan
-    earned: dict[str, str]
-    inputs: object
+    earned: Earned
 
 
 class ServiceShares(NamedTuple):
@@ -92,9 +92,15 @@ class _Priced:
 
     def __init__(self, plan: Plan, period: ListedPeriod, result: PayoutResult, *, is_forecast: bool) -> None:
         self._plan = plan
+        self._period = period
+        self._result = result
         self._payments = {payment.owner: payment for payment in result.payments}
         self.lines = by_owner(result.lines)
         self.calculation = Calculation(plan, period.length_ms, result, is_forecast=is_forecast)
+
+    @cached_property
+    def what_if(self) -> WhatIf:
+        return WhatIf(self._plan, self._period.length_ms, self._result)
 
     def payment(self, owner: str) -> Payment:
         return self._payments.get(owner) or _zero_payment(owner, self._plan)
@@ -125,24 +131,26 @@ class _Priced:
 class Earnings:
     """All owners' figures at one moment. They do not change once they are read."""
 
-    def __init__(self, cluster: Asker, board: Board, past: list[_Past], steps: Sequence[Fraction]) -> None:
+    def __init__(
+        self, forecast: Forecast, board: Board, past: list[_Past], steps: Sequence[Fraction]
+    ) -> None:
         self._at = round(1000 * time.time())
         self._past = past
         self._steps = steps
         self._board = board
         self._rows = {row.id: row for row in board.rows}
 
-        owners = LedgerClient(cluster).owner.list_all()
+        owners = forecast.owners
         name_counts = Counter(owner.name for owner in owners)
         self.ids_by_name = {owner.name: owner.id for owner in owners if name_counts[owner.name] == 1}
 
-        periods = LedgerClient(cluster).period.all_periods()
-        self.period = next((period for period in periods if period.state == PeriodState.RUNNING), None)
-        recent = takewhile(lambda period: period.payout is None, periods)
+        self.period = forecast.running
+        recent = takewhile(lambda period: period.payout is None, reversed(forecast.periods))
         unpaid = [period for period in recent if period.state in (PeriodState.CLOSING, PeriodState.CLOSED)]
         self.unpaid = unpaid[:MAX_UNPAID]
 
         self.ended: list[_Ended] = []
+        self.back_pay: list[WaitingBackPay] = []
         self.problem: str | None = None
         self._shares: dict[str, Sequence[Share]] = {}
         self._so_far: _Priced | None = None
@@ -152,12 +160,11 @@ class Earnings:
         self._ranked: dict[str, tuple[dict[str, ServiceShares], int]] = {}  # likewise
         self._forecasts: dict[str, OwnerForecast] = {}  # likewise
 
-    def read_pay(self, cluster: Asker, period: ListedPeriod, plan: Plan) -> None:
-        """Compute what a dry run of the period's payout does, and the forecast. Raises PlanError."""
-        settlement = Settlement(cluster, period)
-        shares = settlement.shares()
-        so_far = _Priced(plan, period, settlement.compute(plan, shares=shares), is_forecast=False)
-        self._expected = _Priced(plan, period, settlement.expected(plan, shares), is_forecast=True)
+    def read_pay(self, forecast: Forecast, period: ListedPeriod, plan: Plan) -> None:
+        """Compute the running period's amounts so far and at its end. Raises PlanError."""
+        until_now = Scenario(shares={period.name: forecast.recorded_shares(period)})
+        so_far = _Priced(plan, period, forecast.payout(period, until_now), is_forecast=False)
+        self._expected = _Priced(plan, period, forecast.payout(period), is_forecast=True)
         self._so_far = so_far
         self._shares = {**so_far.lines}
         self._pay = Outlooks(plan, self._expected.calculation, period, self._board)
@@ -238,13 +245,29 @@ class Earnings:
             return outlook._replace(cap=forecast.cap)
         return None
 
+    def gain_of(self, line: Line, excused_ms: int) -> str:
+        """Return how much less its owner would expect if this excused time were downtime; "" for nothing."""
+        if self._expected is None or self._pay is None:
+            return ""
+
+        moved_ms = min(excused_ms, line.excused_ms)
+        unexcused = msgspec.structs.replace(
+            line,
+            down_ms=line.down_ms + moved_ms,
+            maintenance_ms=line.maintenance_ms - moved_ms,
+            excused_ms=line.excused_ms - moved_ms,
+        )
+        units = self._expected.what_if.gains([line], [unexcused]).get(line.payee, 0)
+        plan = self._pay.plan
+        return display(to_money(units, plan.decimals), plan.currency) if units > 0 else ""
+
     def forecast(self, owner: str) -> OwnerForecast | None:
         """Describe an owner's expected pay; None without a plan."""
         if self._pay and self._expected and owner not in self._forecasts:
             expected = self._expected
             lines = expected.lines.get(owner, ())
             self._forecasts[owner] = self._pay.of_owner(
-                expected.payment(owner), lines, expected.of_owner(owner)
+                expected.payment(owner), lines, expected.of_owner(owner), self.back_pay
             )
         return self._forecasts.get(owner)
 
@@ -267,24 +290,32 @@ class EarningsReader:
     def __init__(self, cluster: Asker, settings: PayoutSettings) -> None:
         self._cluster, self._settings = cluster, settings
         self._past: list[_Past] = []
-        self._ended: list[_Ended] = []
+        self._known: KnownEarnings = {}
+        self._known_for: object = None
         self._logged = ""
 
     def read(self, board: Board) -> Earnings:
         """Return the figures as they are now. The board has the services' names."""
-        earnings = Earnings(self._cluster, board, self._read_past(), thresholds(board.plan or self._settings))
+        # A closed period seldom changes. A service's first owner also gets its ended periods.
+        owners = hash(tuple(row.owner for row in board.rows))
+        state = owners, LedgerClient(self._cluster).period.all_periods()[1:]
+        fallback = None
+        with suppress(ConfigError):
+            fallback = self._configured
+        known = self._known if state == self._known_for else None
+        forecast = Forecast(self._cluster, fallback=fallback, known=known)
+        self._known = forecast.known
+        self._known_for = state
+
+        earnings = Earnings(forecast, board, self._read_past(), thresholds(board.plan or self._settings))
         if (period := earnings.period) is None:
             return earnings
-        owners = hash(tuple(row.owner for row in board.rows))  # a first owner also gets the ended periods
-        closed = [unpaid for unpaid in earnings.unpaid if unpaid.state == PeriodState.CLOSED]
-        for unpaid in closed:
-            if ended := self._read_ended(unpaid, owners):
-                earnings.ended.append(ended)
-        self._ended = earnings.ended
+        earnings.ended = _ended(forecast, earnings.unpaid)
+        earnings.back_pay = _waiting_back_pay(forecast)
 
         try:
-            if (plan := self._plan_of(period)) is not None:
-                earnings.read_pay(self._cluster, period, plan)
+            if (plan := forecast.plan_of(period) or self._configured) is not None:
+                earnings.read_pay(forecast, period, plan)
                 return earnings
         except (ConfigError, PlanError, ClusterError) as problem:
             earnings.problem = _PROBLEM
@@ -293,25 +324,6 @@ class EarningsReader:
                 logger.warning("the owners' pages show no amounts: %s", problem)
         earnings.read_points(self._cluster, period)
         return earnings
-
-    def _read_ended(self, period: ListedPeriod, owners: int) -> _Ended | None:
-        """A closed period seldom changes, so it is computed again only if its inputs have changed."""
-        try:
-            if (plan := self._plan_of(period)) is None:
-                return None
-            inputs = period, plan, owners, LedgerClient(self._cluster).period.all_periods()[1:]
-            for ended in self._ended:
-                if ended.inputs == inputs:
-                    return ended
-            payments = Settlement(self._cluster, period).compute(plan).payments
-        except ConfigError, PlanError, ClusterError:  # the period's dry run shows why
-            return None
-        return _Ended(period.name, plan, {payment.owner: payment.earned for payment in payments}, inputs)
-
-    def _plan_of(self, period: ListedPeriod) -> Plan | None:
-        planned = LedgerClient(self._cluster).plan.show(period.name)
-        plan = planned.plan or self._configured
-        return expected_plan(period, plan) if plan else None
 
     @cached_property
     def _configured(self) -> Plan | None:
@@ -344,6 +356,25 @@ class EarningsReader:
         return paid
 
 
+def _ended(forecast: Forecast, periods: Sequence[ListedPeriod]) -> list[_Ended]:
+    ended = []
+    for period in periods:
+        with suppress(PlanError, ClusterError):  # the period's review shows why
+            if period.state == PeriodState.CLOSED and (plan := forecast.plan_of(period)):
+                ended.append(_Ended(period.name, plan, forecast.earned(period)))
+    return ended
+
+
+def _waiting_back_pay(forecast: Forecast) -> list[WaitingBackPay]:
+    waiting = []
+    for period in forecast.periods:
+        with suppress(PlanError, ClusterError):
+            rows = [] if forecast.is_paid(period) else forecast.back_pay_in(period)
+            if rows and (plan := forecast.plan_of(period)):
+                waiting.append(WaitingBackPay.of(period, plan, rows, forecast.cost_of_back_pay(period)))
+    return waiting
+
+
 def _zero_payment(owner: str, plan: Plan) -> Payment:
     zero = to_money(0, plan.decimals)
     return Payment(
@@ -365,8 +396,12 @@ def _period(period: ListedPeriod) -> dict[str, Any]:
 
 
 def _earned_in(ended: _Ended, owner: str) -> dict[str, str]:
-    earned = ended.earned.get(owner, to_money(0, ended.plan.decimals))
-    return {"period": ended.period, "currency": ended.plan.currency, "earned": earned}
+    plan = ended.plan
+    return {
+        "period": ended.period,
+        "currency": plan.currency,
+        "earned": to_money(ended.earned.get(owner, 0), plan.decimals),
+    }
 
 
 def _balance(balance: ListedBalance) -> dict[str, str]:

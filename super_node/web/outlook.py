@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, Self
 
 import msgspec
 
 from super_node.ledger.enrollment.terms import Away, Window
 from super_node.ledger.measurement.uptime import outside_maintenance_ms
-from super_node.ledger.money.payments import Line, Payment, Share
+from super_node.ledger.money.payments import BackPay, Line, Payment, Share
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.views.board import RETIRED, Board, BoardRow
 from super_node.pay.allowance import Allowance, allowance_of
-from super_node.pay.compute import base_of
-from super_node.pay.currency_units import display
+from super_node.pay.compute import base_of, payee_of
+from super_node.pay.currency_units import display, to_money, to_units
 from super_node.pay.explanation import Calculation, Explained
 from super_node.runtime.formatting import short_duration
 from super_node.runtime.titles import period_title
@@ -36,6 +37,42 @@ class Outlook(NamedTuple):
     cap: str = ""
 
 
+class WaitingBackPay(NamedTuple):
+    """The back pay in an unpaid period's payout. costs: what each owner therefore earns less in that period.
+
+    The amounts are in the currency's smallest unit."""
+
+    period: str
+    plan: Plan
+    by_owner: Counter[str]
+    costs: Mapping[str, int]
+
+    @classmethod
+    def of(cls, period: ListedPeriod, plan: Plan, rows: Iterable[BackPay], costs: Mapping[str, int]) -> Self:
+        """Return the sums of the rows."""
+        by_owner = Counter[str]()
+        for row in rows:
+            by_owner[payee_of(row)] += to_units(row.amount, plan.decimals)
+        return cls(period.name, plan, by_owner, costs)
+
+    def for_owner(self, owner: str) -> OwnBackPay:
+        """Return one owner's part."""
+
+        def shown(units: int) -> str:
+            return display(to_money(units, self.plan.decimals), self.plan.currency) if units else ""
+
+        return OwnBackPay(self.period, shown(self.by_owner[owner]), shown(self.costs.get(owner, 0)))
+
+
+class OwnBackPay(NamedTuple):
+    """amount: what an owner gets with a period's payout. cost: what the owner earns less in that period,
+    because all back pay comes out of its pool. Each is "" if it is zero."""
+
+    period: str
+    amount: str
+    cost: str
+
+
 class OwnerForecast(NamedTuple):
     """One owner's pay. cap: a sentence if the plan's cap limits it.
 
@@ -45,6 +82,7 @@ class OwnerForecast(NamedTuple):
     amount: str
     cap: str
     pay: dict[str, Any]
+    back_pay: list[OwnBackPay]
 
 
 class Outlooks:
@@ -57,10 +95,14 @@ class Outlooks:
         self._label = f"Expected for {period_title(period.name, year=False)}"
         self._windows = board.windows
 
-    def of_owner(self, payment: Payment, lines: Sequence[Line], pay: dict[str, Any]) -> OwnerForecast:
+    def of_owner(
+        self, payment: Payment, lines: Sequence[Line], pay: dict[str, Any], back_pay: Iterable[WaitingBackPay]
+    ) -> OwnerForecast:
         """Describe the sum of an owner's lines."""
         amount = display(payment.earned, self.plan.currency)
-        return OwnerForecast(self._label, amount, self.calculation.cap_sentence(payment, lines), pay)
+        cap = self.calculation.cap_sentence(payment, lines)
+        own_back_pay = [waiting.for_owner(payment.owner) for waiting in back_pay]
+        return OwnerForecast(self._label, amount, cap, pay, own_back_pay)
 
     def earns_nothing(self, line: Line) -> bool:
         """Whether the service will have no claim. An amount that is only rounded down to zero is a claim."""

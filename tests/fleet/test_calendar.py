@@ -8,11 +8,12 @@ from zoneinfo import ZoneInfo
 import msgspec
 import pytest
 
-from super_node.fleet.calendar import PLANNED, due_plan, period_at
+from super_node.fleet.calendar import PLANNED, due_plan
 from super_node.fleet.messages import Configured
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.settings import SettingsFile
+from super_node.pay.calendar import period_at
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
 from tests.fleet.test_intervals import run_interval, system

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from super_node.fleet.calendar import due_plan
 from super_node.fleet.shared_settings import calendar_of
-from super_node.operations.effects import earned
+from super_node.pay.compute import back_pay_by_budget, earnings_of
 from super_node.pay.what_if import WhatIf
 from super_node.runtime.rules import Rules
 from tests.operations.acts import wander
@@ -343,8 +343,9 @@ def test_the_effect_of_one_service_is_that_of_computing_everything_again(seed: i
             line, follower="other", owner="bob", group="hill", weight_ms=9 * line.weight_ms, payable_points=77
         )
         others = [other if share is line else share for share in lines]
-        now = earned(plan, length_ms, lines, payout.result.back_pay)
-        instead = earned(plan, length_ms, others, payout.result.back_pay)
+        back_pay = back_pay_by_budget(plan, payout.result.back_pay)
+        now = earnings_of(plan, length_ms, lines, back_pay).by_payee
+        instead = earnings_of(plan, length_ms, others, back_pay).by_payee
         expected = {payee: now.get(payee, 0) - instead.get(payee, 0) for payee in (line.payee, "bob")}
         assert WhatIf(plan, length_ms, payout.result).gains([line], [other]) == expected
 

@@ -12,8 +12,7 @@ from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.maintenance import announce_window
 from super_node.operations.fleet.roster import read_roster
-from super_node.operations.payouts.settlement import Settlement
-from super_node.operations.plans import find_plan
+from super_node.operations.forecast import Forecast
 from super_node.pay.explanation import Calculation
 from tests.operations.test_corrections import TURN_MS, Fleet
 
@@ -65,7 +64,7 @@ def test_the_forecast_of_maintenance_comes_true(plan: dict[str, Any]) -> None:
     (preview,) = forecast.forecast_maintenance(fleet, read_roster(fleet), replace(window, follower="a"))
     announce_window(fleet, "mast", str(span[0]), str(8 * TURN_MS // 1000), "a new mast", follower="a")
     loser = preview.owners[0]
-    expected = Settlement(fleet, fleet.period(1)).expected(find_plan(fleet, None).plan)
+    expected = Forecast(fleet).payout(fleet.period(1))
     assert expected.payments[0].earned == loser.after
     for each, shown in ((without, loser.before), (fleet, loser.after)):
         each.live(3)

@@ -46,7 +46,7 @@ def test_only_the_first_unpaid_period_bears_the_back_pay(fleet: Fleet, first: in
 
 def test_a_coming_period_bears_no_back_pay(fleet: Fleet) -> None:
     update = preview(fleet, find_plan(fleet, None).coming[0], pool="1200")
-    assert (update.sample, set(after(update).values())) == (fleet.period(3).name, {"400.00"})
+    assert set(after(update).values()) == {"400.00"}
 
 
 def test_a_paid_period_keeps_the_back_pay_of_its_payout(fleet: Fleet) -> None:

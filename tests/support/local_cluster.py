@@ -27,7 +27,7 @@ import msgspec
 import super_node
 from super_node.cli.main import build_parser
 from super_node.commands import READ, Arguments, Command, Error, Reply, lookup
-from super_node.fleet.calendar import due_plan, period_at
+from super_node.fleet.calendar import due_plan
 from super_node.fleet.shared_settings import calendar_of
 from super_node.ledger.enrollment.followers import BANNED
 from super_node.ledger.enrollment.services import to_test
@@ -39,6 +39,7 @@ from super_node.ledger.turns.interval_commands import FOUND
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan, set_plan
+from super_node.pay.calendar import period_at
 from super_node.remote.cluster import ClusterClient, try_nodes
 from super_node.remote.link import OPEN
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, Rules

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from super_node.ledger_client import LedgerClient
+from super_node.operations.forecast import Forecast
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import find_plan
 from super_node.web import owner_page, service_page
@@ -36,8 +37,7 @@ def earned(cluster: LocalCluster, name: str, *, expected: bool) -> dict[str, flo
     period = next(period for period in LedgerClient(cluster).period.all_periods() if period.name == name)
     plan = find_plan(cluster, name).plan
     assert plan is not None
-    settlement = Settlement(cluster, period)
-    result = settlement.expected(plan) if expected else settlement.compute(plan)
+    result = Forecast(cluster).payout(period) if expected else Settlement(cluster, period).compute(plan)
     return {payment.owner: float(payment.earned) for payment in result.payments}
 
 

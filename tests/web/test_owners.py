@@ -30,13 +30,16 @@ def check_described(shown: dict[str, Any]) -> None:
     assert shown.keys() == OPENAPI["components"]["schemas"]["Owner"]["properties"].keys()
 
 
-def test_the_amount_so_far_is_that_of_a_dry_run_with_back_pay_and_carry(office: Office, serve: Serve) -> None:
+@pytest.mark.parametrize("unpaid_days", [0, 1])
+def test_the_amount_so_far_is_that_of_a_dry_run_with_back_pay_and_carry(
+    office: Office, serve: Serve, unpaid_days: int
+) -> None:
     office.plan(POOL.replace("pool: 300", "pool: 300, minimum: 250"))
     begins_at = office.cluster.now_ms
     office.pay("first", "--period", office.day())
     office.pay("second", "--period", office.day(a=2))
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault", "FOLLOWER", "a")
-    unpaid = office.day()
+    unpaid = [office.day() for _ in range(unpaid_days)]
     turns(office, 3)
     dry_run, port = office.pay("now", "--period", "current", "--dry-run"), Port(office, serve)
     for payment, line in zip(dry_run["owners"], dry_run["services"], strict=True):
@@ -47,10 +50,15 @@ def test_the_amount_so_far_is_that_of_a_dry_run_with_back_pay_and_carry(office: 
         assert [(each["id"], each["pay"]["amount"]) for each in shown["services"]] == [
             (line["follower"], line["amount"])
         ]
-        assert (shown["period"]["name"], shown["unpaid_periods"]) == (dry_run["period"], [unpaid])
-    pay = port.owner("ann")["pay"]
-    assert (pay["back_pay"], pay["carried_in"], pay["provisional"]) == ("100.00", "100.00", True)
-    assert [each["amount"] for each in pay["steps"]] == ["66.66", "100.00", "100.00", "266.66"]
+        assert (shown["period"]["name"], shown["unpaid_periods"]) == (dry_run["period"], unpaid)
+    ann = port.owner("ann")
+    pay = ann["pay"]
+    if unpaid:  # its payout comes first, and takes both
+        assert [each["earned"] for each in ann["ended"]] == ["66.66"]
+        assert (pay["earned"], pay["back_pay"], pay["carried_in"]) == ("100.00", "0.00", "0.00")
+    else:
+        assert (pay["back_pay"], pay["carried_in"], pay["provisional"]) == ("100.00", "100.00", True)
+        assert [each["amount"] for each in pay["steps"]] == ["66.66", "100.00", "100.00", "266.66"]
     listed = [(each["payout"], each["amount"], each["carried"]) for each in port.owner("bob")["statements"]]
     assert listed == [("second", "500.00", "0.00"), ("first", "0.00", "200.00")]
 

@@ -19,6 +19,7 @@ from super_node.pay.plan import in_words
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import printable, utc_minute
+from super_node.runtime.wording import abridged
 from super_node.settings import ConfigError, read_yaml
 
 _APPROVAL = "A second user must approve each payout."
@@ -118,10 +119,13 @@ def _print_update(update: PlanUpdate, options: argparse.Namespace) -> None:
         (each.name, display(each.before) if each.before else "", display(each.after))
         for each in update.effects
     ]
-    title = f"earned in {update.sample} by its figures so far"
+    title = f"earned in {before.period}"
     if update.is_forecast:
-        title = f"expected for {update.sample}, without further downtime"
+        title = f"expected for {before.period}, without further downtime"
     print_table(("owner", "before", "after"), rows, right=("before", "after"), title=title if rows else "")
+    if held := update.below_minimum:
+        names = abridged([payment.name for payment in held])
+        print(printable(f"below the minimum, so their pay stays owed until a later payout: {names}"))
     print_previews(update.later)
     print(
         "dry run, nothing changed"

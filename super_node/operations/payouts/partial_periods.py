@@ -63,6 +63,20 @@ def _pro_rata(period: ListedPeriod, units: int) -> int:
     return units * (period.until - period.begins_at) // period.length_ms
 
 
+def wrong_length(unit: str, pool: str | None, period: ListedPeriod, plan: Plan) -> str | None:
+    """Return the problem if, for example, a day would be paid with a month's pool or rate."""
+    has_rate_by_time = plan.rate is not None and plan.basis == "time"
+    uses_plans_pool = bool(plan.pool) and pool is None
+    if period.kind == unit or not (has_rate_by_time or plan.budgets or uses_plans_pool):
+        return None
+
+    problem = f"period {period.name} is a {period.kind}, but the plan's amounts are for a {unit}"
+    how = worded(
+        f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`", page="of its own"
+    )
+    return f"{problem}: give it a plan {how}"
+
+
 def names_all_pools(period: ListedPeriod, plan: Plan) -> bool:
     """Whether --pool is the sum of all pools, and not only the pool of the services without a budget."""
     return period.is_partial and any(budget.pool is not None for budget in plan.budgets or ())

@@ -28,6 +28,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
 from super_node.ledger_client import LedgerClient
+from super_node.operations.forecast import Forecast, Scenario
 from super_node.operations.payouts import partial_periods, payment_files, runs, token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan, read_groups
@@ -67,6 +68,7 @@ class PeriodPayout(NamedTuple):
     books: BookedPayout | None = None  # None for a dry run, and until the payout is booked
     payments: list[ListedPayment] = []  # noqa: RUF012  # never changed
     unnamed_pool: UnnamedPool | None = None  # only a dry run can have one
+    forecast: Forecast | None = None  # only the running period's dry run has one
 
     @property
     def serial(self) -> int:
@@ -176,7 +178,7 @@ def pay_period(
     if dry_run:
         period = _requested_period(cluster, period_name, existing, progress)
         settlement = Settlement(cluster, period, progress)
-        return _preview(cluster, settings, name, settlement, pool, variables, files, existing)
+        return _preview(cluster, settings, name, settlement, pool, variables, files, existing, progress)
 
     period = _payable_period(cluster, name, period_name, existing, progress)
     settlement = Settlement(cluster, period, progress)
@@ -340,6 +342,7 @@ def _preview(
     variables: PlanVariables,
     files: FileRequest,
     existing: PayoutDescription | None,
+    progress: Progress,
 ) -> PeriodPayout:
     """Return a dry run. A period that has a payout cannot be paid again, so its dry run shows what the
     settings' plan would do."""
@@ -349,7 +352,17 @@ def _preview(
     if unnamed := _unnamed_pool(settlement, plan, pool):
         plan = partial_periods.expected_plan(period, plan)
     payment_files.check(files, settings, plan, PlanOrigin(period.name, period.payout or ""))
-    result = settlement.compute(plan)
+
+    # An ended period can be paid now, even ahead of an earlier one. The running period is paid last.
+    forecast = None
+    if period.state == PeriodState.RUNNING:
+        forecast = Forecast.for_review(cluster, period, plan, progress)
+    scenario = Scenario(plans={period.name: plan})
+    if forecast and forecast.unpaid_before(period, scenario):
+        so_far = {period.name: forecast.recorded_shares(period)}
+        result = forecast.payout(period, scenario._replace(shares=so_far))
+    else:
+        result = settlement.compute(plan)
 
     run = _dry_run(period)._replace(claims=_claims(result), claimed_before=_claimed_before(existing))
     if problem := _misfit(cluster, settlement, chosen, pool, result):
@@ -363,6 +376,7 @@ def _preview(
         noted=noted_by(settlement, warnings),
         unit=unit,
         unnamed_pool=unnamed,
+        forecast=forecast,
     )
 
 
@@ -429,7 +443,7 @@ def _misfit(
 ) -> str | None:
     """Return why the plan would pay the period wrongly, and the fix; None if the payout may begin."""
     period = settlement.period
-    if problem := _wrong_length(chosen.unit, pool, period, chosen.plan):
+    if problem := partial_periods.wrong_length(chosen.unit, pool, period, chosen.plan):
         return problem
     if unnamed := _unnamed_pool(settlement, chosen.plan, pool):
         return unnamed.problem(period)
@@ -452,20 +466,6 @@ def _misspelled_group(cluster: Asker, period: ListedPeriod, plan: Plan, result: 
                 f"budget: {plan_advice('that budget renamed or removed', period.name, '')}"
             )
     return None
-
-
-def _wrong_length(unit: str, pool: str | None, period: ListedPeriod, plan: Plan) -> str | None:
-    """Return the problem if, for example, a day would be paid with a month's pool or rate."""
-    has_rate_by_time = plan.rate is not None and plan.basis == "time"
-    uses_plans_pool = bool(plan.pool) and pool is None
-    if period.kind == unit or not (has_rate_by_time or plan.budgets or uses_plans_pool):
-        return None
-
-    problem = f"period {period.name} is a {period.kind}, but the plan's amounts are for a {unit}"
-    how = worded(
-        f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`", page="of its own"
-    )
-    return f"{problem}: give it a plan {how}"
 
 
 def _dry_run(period: ListedPeriod) -> Run:

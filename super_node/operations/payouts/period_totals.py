@@ -1,4 +1,4 @@
-"""What the periods without a payout amount to, for the staff's pages and mails."""
+"""The forecast's total for each period without a payout, for the staff's pages and mails."""
 
 from __future__ import annotations
 
@@ -7,19 +7,17 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from super_node.ledger.money.journal import decimals_of, sum_of
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
-from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.partial_periods import expected_plan
-from super_node.operations.payouts.settlement import Settlement
+from super_node.operations.forecast import Forecast
 from super_node.pay.compute import PayoutResult, PlanError
-from super_node.pay.currency_units import display, to_units
+from super_node.pay.currency_units import display, to_money, to_units
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 
 
 class PeriodTotal(NamedTuple):
-    """amount: what a payout would pay now, or the running period's forecast.
-    The owners' balances count only for the oldest ended period.
+    """amount: what an ended period's payout pays, or what the running period is expected to earn.
 
     note: what kind of amount it is."""
 
@@ -42,23 +40,36 @@ def read_period_totals(
     cluster: Asker, names: Collection[str], progress: Progress = quiet
 ) -> dict[str, PeriodTotal]:
     """Return the totals that can be computed, by period and oldest first. Raises ClusterError."""
-    client = LedgerClient(cluster)
+    forecast = Forecast(cluster, progress)
     totals: dict[str, PeriodTotal] = {}
-    for period in reversed(client.period.all_periods()):
-        planned = client.plan.show(period.name) if period.name in names else None
-        if planned is None or planned.plan is None:
-            continue
-        with suppress(PlanError, ClusterError):
-            settlement = Settlement(cluster, period, progress)
-            is_running = period.state == PeriodState.RUNNING
-            plan = expected_plan(period, planned.plan)
-            result = settlement.expected(plan) if is_running else settlement.compute(plan)
-            amount = earned_in(result) if is_running or totals else result.totals.total
-            note = "to pay, without the balances" if amount != result.totals.total else "to pay"
-            if is_running:
-                note = "expected without further downtime"
-            totals[period.name] = PeriodTotal(amount, plan.currency, note)
+    for period in forecast.periods:
+        if period.name in names:
+            with suppress(PlanError, ClusterError):
+                if total := _total(forecast, period):
+                    totals[period.name] = total
     return totals
+
+
+def _total(forecast: Forecast, period: ListedPeriod) -> PeriodTotal | None:
+    plan = forecast.plan_of(period)
+    if plan is None or forecast.is_paid(period):
+        return None
+
+    if period.state == PeriodState.RUNNING:
+        amount = to_money(sum(forecast.earned(period).values()), plan.decimals)
+        return PeriodTotal(amount, plan.currency, "expected without further downtime")
+
+    note = "to pay"
+    if forecast.is_passed_over(period):
+        note = "to pay, without the balances"
+    elif forecast.unpaid_before(period):
+        note = "to pay after the earlier periods"
+    return PeriodTotal(forecast.payout(period).totals.total, plan.currency, note)
+
+
+def from_earlier_budgets(result: PayoutResult) -> str:
+    """Return the part of a payout's budget that is back pay, and that the corrected periods have left."""
+    return sum_of([row.from_unspent for row in result.back_pay])
 
 
 def left_by_rounding(result: PayoutResult) -> str:

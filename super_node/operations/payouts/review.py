@@ -10,12 +10,15 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.money.book_replies import BookedPayout
-from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.ledger.money.journal import as_decimal, decimals_of, exact, is_zero
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
+from super_node.operations.forecast import Forecast, Scenario
 from super_node.operations.payouts import runs
+from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, noted_by, pay_period
@@ -23,6 +26,7 @@ from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.work import payout_step
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import period_label
 from super_node.settings import PayoutSettings
 
 
@@ -55,7 +59,8 @@ def preview_period(
     existing = LedgerClient(cluster).reward.find_payout(period.payout) if period.payout else None
     if existing is None:
         name = unused_name(cluster, period.name)
-        return pay_period(cluster, settings, name, period.name, pool=pool, dry_run=True, progress=progress)
+        preview = pay_period(cluster, settings, name, period.name, pool=pool, dry_run=True, progress=progress)
+        return preview._replace(noted=preview.noted + _out_of_order(cluster, preview, progress))
 
     settlement = Settlement(cluster, period, progress)
     plan = frozen_plan(existing)
@@ -69,6 +74,27 @@ def preview_period(
         noted=noted_by(settlement),
         unit=period.kind,
     )
+
+
+def _out_of_order(cluster: Asker, preview: PeriodPayout, progress: Progress) -> list[Concern]:
+    """Return a warning if a payout would take what the forecast has in another period."""
+    period = preview.period
+    result = preview.result
+    has_balances = any(not is_zero(row.carried_in) or not is_zero(row.debt) for row in result.payments)
+    if period.state != PeriodState.CLOSED or not (has_balances or result.back_pay):
+        return []
+
+    forecast = Forecast.for_review(cluster, period, preview.plan, progress)
+    text = (
+        "if you make this payout now, it takes the back pay and the balances that the list of payouts has in "
+    )
+    if forecast.is_passed_over(period):
+        text += "a later period"
+    elif earlier := forecast.unpaid_before(period, Scenario(plans={period.name: preview.plan})):
+        text += f"{period_label(earlier[0].name)}, which has no payout yet"
+    else:
+        return []
+    return [warning(ConcernCode.EARLIER_PERIODS, text)]
 
 
 def is_in_force(payout: PayoutDescription) -> bool:

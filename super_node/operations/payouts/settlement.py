@@ -1,16 +1,18 @@
 """Reads a period's shares, the owners' balances and the earlier payouts, and has pay/ compute the amounts.
 
-`super-node payout` and the owner's page both get their amounts here. Nothing in the cluster changes.
+These are the amounts of a payout that is made now; operations/forecast.py has those of later payouts.
+Nothing in the cluster changes.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.journal import exact, is_zero, rounded_down
 from super_node.ledger.money.payments import BackPay, Share, Sums
 from super_node.ledger.money.period_replies import ListedPeriod
@@ -20,7 +22,6 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.operations.payouts.plan_advice import plan_advice
-from super_node.operations.rest_of_period import read_rest
 from super_node.pay.back_pay import back_pay_of, fitted_to, funded_from_unspent
 from super_node.pay.compute import BudgetError, Payee, PayoutResult, PlanError, back_pay_by_budget, compute
 from super_node.pay.currency_units import display, to_money, to_units
@@ -69,31 +70,20 @@ class Settlement:
             self._results[payout.name] = result
         return self._results[payout.name]
 
-    def expected(self, plan: Plan, so_far: Sequence[Share] | None = None) -> PayoutResult:
-        """Return what the running period pays at its end, without further downtime."""
-        if so_far is None:
-            so_far = self.shares()
-        return self.compute(plan, shares=read_rest(self._client, self.period, so_far).completed(so_far))
-
-    def compute(
-        self, plan: Plan, *, shares: Sequence[Share] | None = None, back_pay: Sequence[BackPay] | None = None
-    ) -> PayoutResult:
+    def compute(self, plan: Plan) -> PayoutResult:
         """Return what the period pays under a plan, as the cluster is now. Nothing changes.
 
-        For a period that already has a payout, only what came before that payout counts.
-        shares, back_pay: a preview's own, instead of the period's shares and the back pay that waits now."""
+        For a period that already has a payout, only what came before that payout counts."""
         self.warnings = []
         own_payout, earlier_payouts = self._payouts()
-        if shares is None:
-            shares = self.shares()
-        if back_pay is None:
-            back_pay = self.back_pay(plan, earlier_payouts)
+        shares = self.shares()
+        back_pay = self.back_pay(plan, earlier_payouts)
 
         if own_payout is not None:
             balances = self._balances_recorded_in(own_payout, plan.currency)
         else:
             balances = self._balances_in_books(plan.currency)
-        payees = self._payees(plan, balances)
+        payees = payees_with(self._client.owner.list_all(), balances, self.period, plan)
 
         length_ms = self.period.length_ms
         try:
@@ -163,23 +153,6 @@ class Settlement:
             return {}
         return {payment.owner: exact(payment.carried_in) - exact(payment.debt) for payment in result.payments}
 
-    def _payees(self, plan: Plan, balances: Mapping[str, int]) -> dict[str, Payee]:
-        """Return the owners with their balances. What is finer than the plan's decimals stays in the
-        books."""
-        payees = {payee: Payee(owner=payee, name=payee) for payee in balances}
-        for owner in self._client.owner.list_all():
-            is_recent = (owner.account_changed_at or 0) >= self.period.begins_at
-            changed_at = owner.account_changed_at if is_recent else None
-            payees[owner.id] = Payee(owner.id, owner.name, owner.account, changed_at)
-
-        for payee, balance in balances.items():
-            units = rounded_down(balance, plan.decimals)
-            if units > 0:
-                payees[payee] = replace(payees[payee], carried_in=to_money(units, plan.decimals))
-            elif units < 0:
-                payees[payee] = replace(payees[payee], debt=to_money(-units, plan.decimals))
-        return payees
-
     # --- Back pay
 
     def back_pay(self, plan: Plan, payouts: CompletePayouts) -> list[BackPay]:
@@ -244,6 +217,25 @@ class Settlement:
         if pays_only_owed or has_cluster_plan:
             return funded_from_unspent(back_pay, plan, as_paid, paid_since)
         return back_pay
+
+
+def payees_with(
+    owners: Iterable[ListedOwner], balances: Mapping[str, int], period: ListedPeriod, plan: Plan
+) -> dict[str, Payee]:
+    """Return the owners with their balances. What is finer than the plan's decimals stays in the books."""
+    payees = {payee: Payee(owner=payee, name=payee) for payee in balances}
+    for owner in owners:
+        is_recent = (owner.account_changed_at or 0) >= period.begins_at
+        changed_at = owner.account_changed_at if is_recent else None
+        payees[owner.id] = Payee(owner.id, owner.name, owner.account, changed_at)
+
+    for payee, balance in balances.items():
+        units = rounded_down(balance, plan.decimals)
+        if units > 0:
+            payees[payee] = replace(payees[payee], carried_in=to_money(units, plan.decimals))
+        elif units < 0:
+            payees[payee] = replace(payees[payee], debt=to_money(-units, plan.decimals))
+    return payees
 
 
 def _counts_for_back_pay(payout: PayoutDescription) -> bool:

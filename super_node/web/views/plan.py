@@ -33,6 +33,7 @@ from super_node.pay.plan import in_words
 from super_node.runtime.formatting import capitalized
 from super_node.runtime.numbers import has_two_readings
 from super_node.runtime.titles import period_title
+from super_node.runtime.wording import abridged
 from super_node.settings import ConfigError, iso_currency, settings_from
 from super_node.web.forms import Form, done, refuse, show
 from super_node.web.money_pages import READ, money_refusals, unpaid_period_choices
@@ -151,6 +152,7 @@ class PlanForm(Form, Amounts):
 @pages.get("/plan", Needs("PLAN SHOW", "MONEY PAGE"))
 def edit() -> Response:
     planned = find_plan(visit.cluster, request.args.get("period"))
+    choices = _open_periods(planned)
     values = (
         _values(planned.plan)
         if planned.plan
@@ -162,8 +164,8 @@ def edit() -> Response:
         changes=str(planned.changes),
         approval=planned.approval,
     )
-    form.period.choices = _open_periods(planned)
-    return _show(form, planned)
+    form.period.choices = choices
+    return _show(form, planned, is_fixed=all(choice.value != planned.period for choice in choices))
 
 
 @pages.post("/plan", Needs(*READ, "PLAN SET"), slow=True)
@@ -183,11 +185,10 @@ def change() -> Response:
     is_stale, preview = form.changes.data != str(planned.changes), {}
     with money_refusals(form, fields):
         if "apply" in request.form and form.previewed.data == typed and not is_stale:
-            set_plan(*given, changes=planned.changes)
-            return done(
-                f"The plan is set from {period_title(planned.period)} on.",
-                url_for("plan.edit", period=planned.period),
-            )
+            message = "Nothing has changed."
+            if set_plan(*given, changes=planned.changes).is_change:
+                message = f"The plan is set from {period_title(planned.period)} on."
+            return done(message, url_for("plan.edit", period=planned.period))
         update = set_plan(*given, dry_run=True, progress=visit.progress)
         if is_stale and update.is_change:
             refuse(form, None, _STALE)
@@ -225,6 +226,7 @@ def _preview(update: PlanUpdate) -> dict[str, Any]:
         "new_words": in_words(new, update.file.unit),
         "warnings": update.warnings,
         "effects": changed,
+        "below_minimum": abridged([payment.name for payment in update.below_minimum]),
         "total_before": sum_of([each.before or "0" for each in update.effects]),
         "total_after": sum_of([each.after for each in update.effects]),
     }

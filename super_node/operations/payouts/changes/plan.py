@@ -44,7 +44,7 @@ def of_plan(baseline: Baseline) -> Changes:
 
     authors = []
     change = period_plan.change
-    if change and own != before:
+    if change and _has_changed_plan(before, own, after):
         authors.append(Author(change.user, change.at))
     if payout.books and own != after:
         authors.append(Author(payout.books.opened.user, payout.books.opened.at, "for this payout only"))
@@ -59,6 +59,16 @@ def of_plan(baseline: Baseline) -> Changes:
         is_routine=after == own and _follows_override(baseline, own),
     )
     return Changes([row], [])
+
+
+def _has_changed_plan(before: Plan, own: Plan | None, after: Plan) -> bool:
+    """Whether the period's own plan causes a part of the difference. Its pool does not, if a payout
+    has replaced that."""
+    if own is None:
+        return False
+    if own.pool != after.pool:
+        own = replace(own, pool=before.pool)
+    return own != before
 
 
 def _follows_override(baseline: Baseline, own: Plan | None) -> bool:

@@ -45,7 +45,7 @@ from super_node.pay.sepa import compact
 from super_node.pay.transfers import PayerError
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.formatting import counted
-from super_node.runtime.wording import worded
+from super_node.runtime.wording import period_label, worded
 from super_node.settings import ConfigError, Settings
 from super_node.settings.shared import (
     DEFAULTS,
@@ -315,6 +315,8 @@ def change(cluster: Asker, key: str, value: Any, own: Settings | None = None) ->
     if key.startswith("payouts."):
         planned = _edited_plan(cluster, shared)
         warnings = _payout_warnings(key, value, shared, planned)
+        if key == PERIOD:
+            warnings = _early_end(find_plan(cluster, None), value) + warnings
         if key in PLAN_KEYS:
             return _change_plan_key(cluster, key, text, shared, planned)._replace(warnings=warnings)
         if key == _TOKEN and planned.plan and value:
@@ -398,17 +400,22 @@ def _set_currency_of_plan(cluster: Asker, shared: Shared, planned: PeriodPlan) -
             )
 
 
+def _early_end(running: PeriodPlan, unit: str) -> list[str]:
+    """Return a warning if periods of this unit can end the running period early."""
+    if unit_of(running.period) == unit or running.is_unused:
+        return []
+    return [
+        f"period {period_label(running.period)} now ends when the next {unit} begins, if that is earlier. "
+        "Its payout then asks for its pool"
+    ]
+
+
 def _payout_warnings(key: str, value: Any, shared: Shared, planned: PeriodPlan) -> list[str]:
     warnings = []
     if key in (*PLAN_KEYS, PERIOD) and planned.next_period:
         warnings.append(
-            f"another plan begins with {planned.next_period}, and keeps its value"
+            f"another plan begins with {period_label(planned.next_period)}, and keeps its value"
             + worded(": `plan set FILE --from PERIOD` changes it", page="")
-        )
-    if key == PERIOD and unit_of(planned.period) != value and not planned.is_unused:
-        warnings.append(
-            f"period {planned.period} now ends when the next {value} begins, if that is earlier. Its payout "
-            "then asks for its pool"
         )
     if key == PERIOD and planned.change and planned.plan and planned.change.unit != value:
         warnings.append(

@@ -65,7 +65,9 @@ def test_the_first_period_follows_the_chosen_calendar(local: LocalNetwork, unit:
 
 def test_a_period_with_a_service_keeps_its_name(local: LocalNetwork) -> None:
     add_service(local)
-    assert "asks for its pool" in local.visitor("operator").send("/settings", "Save", period="day").text
+    olga = local.visitor("operator")
+    preview = olga.send("/settings", "Save", period="day")
+    assert "asks for its pool" in olga.send(preview, "Change the pay period").text
     assert unit_of(find_plan(local.cluster, None).coming[0]) == "day"
     assert LedgerClient(local.cluster).period.all_periods()[-1].kind == "month"
 

@@ -51,7 +51,8 @@ def correct(announcement: str) -> Response:
     post = next((post for post in posts if post.id == announcement), None)
     form = AnnouncementForm(obj=post or abort(404, "this announcement has been removed"))
     if form.validate_on_submit() and _posted(form, announcement):
-        return _back("The announcement is corrected.")
+        is_same = post in LedgerClient(visit.cluster).fleet.posts().announcements
+        return _back("Nothing has changed." if is_same else "The announcement is corrected.")
     return show("announcement_form.html", form=form, announcement=announcement)
 
 

@@ -96,7 +96,10 @@ class ScheduleForm(Form):
 def edit(follower: str) -> Response:
     service = pushes.read_service(visit.cluster, follower)
     issued = None
-    form = ScheduleForm(every=pushes.as_typed(service.push.every_s if service.push else EVERY_S))
+    form = ScheduleForm(
+        every=pushes.as_typed(service.push.every_s if service.push else EVERY_S),
+        grace=pushes.as_typed(service.push.grace_s) if service.push else "",
+    )
     issued_at = str(service.push and service.push.issued_at)
     if form.validate_on_submit():
         schedule = form.seconds(form.every), form.seconds(form.grace)
@@ -106,7 +109,9 @@ def edit(follower: str) -> Response:
             with refusals(form):
                 if request.form.get("action") == "schedule":
                     pushes.reschedule(visit.cluster, follower, *schedule)
-                    return done("The schedule is saved.", url_for("push.edit", follower=follower))
+                    is_same = _schedule(pushes.read_service(visit.cluster, follower)) == _schedule(service)
+                    message = "Nothing has changed." if is_same else "The schedule is saved."
+                    return done(message, url_for("push.edit", follower=follower))
                 issued = pushes.issue(visit.cluster, visit.settings, follower, *schedule)
                 service = pushes.read_service(visit.cluster, follower)
     form.issued_at.data = issued_at
@@ -127,7 +132,15 @@ def edit(follower: str) -> Response:
     )
 
 
+def _schedule(service: pushes.PushService) -> tuple[int, int] | None:
+    return (service.push.every_s, service.push.grace_s) if service.push else None
+
+
 @pages.post("/services/<follower>/push/revoke", _NEEDS)
 def revoke(follower: str) -> Response:
+    had_token = pushes.read_service(visit.cluster, follower).push is not None
     LedgerClient(visit.cluster).follower.push_off(follower)
-    return done("The token is revoked.", url_for("push.edit", follower=follower))
+    return done(
+        "The token is revoked." if had_token else "The service has no token.",
+        url_for("push.edit", follower=follower),
+    )

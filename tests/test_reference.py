@@ -35,7 +35,6 @@ from super_node.database import documents
 from super_node.database.client import new_client
 from super_node.database.report import FollowerReport
 from super_node.database.writer import LedgerWriter
-from super_node.fleet.calendar import period_at
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.money import journal
 from super_node.ledger.money.bank_lines import BankLine
@@ -47,6 +46,7 @@ from super_node.ledger.outbox import DayRow
 from super_node.ledger_client import LedgerClient
 from super_node.machine import sessions
 from super_node.pay import record
+from super_node.pay.calendar import period_at
 from super_node.pay.compute import Payee, PayoutResult, compute
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo

@@ -190,7 +190,7 @@ class Earnings:
             **self._sums[owner],
             "problem": self.problem,
             "unpaid_periods": [period.name for period in self.unpaid] if self._pay or self.ended else [],
-            "ended": [_earned_in(ended, owner) for ended in self.ended],
+            "ended": [_earned_in(ended, self.back_pay, owner) for ended in self.ended],
             "balances": [_balance(balance) for balance in balances],
             "statements": [
                 _statement(past, owner, payment_in.get(past.payout.name))
@@ -395,12 +395,14 @@ def _period(period: ListedPeriod) -> dict[str, Any]:
     return {"name": period.name, "from": period.begins_at, "until": period.until, "timezone": period.zone}
 
 
-def _earned_in(ended: _Ended, owner: str) -> dict[str, str]:
+def _earned_in(ended: _Ended, back_pay: Sequence[WaitingBackPay], owner: str) -> dict[str, str]:
     plan = ended.plan
+    own_back_pay = sum(waiting.by_owner[owner] for waiting in back_pay if waiting.period == ended.period)
     return {
         "period": ended.period,
         "currency": plan.currency,
         "earned": to_money(ended.earned.get(owner, 0), plan.decimals),
+        "back_pay": to_money(own_back_pay, plan.decimals),
     }
 
 

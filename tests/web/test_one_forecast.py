@@ -82,8 +82,8 @@ def test_back_pay_and_a_bonus_fall_to_the_first_unpaid_period(network: LocalNetw
     ann = network.visitor(owner="ann")
     assert "Expected back pay 300.00 EUR" in ann.get("/o/ann").text
     figures = json.loads(ann.get("/api/v1/owners/ann").body)
-    ended = [(row["period"], row["earned"]) for row in figures["ended"]]
-    assert ended == [(second, "300.00"), (first, "200.00")]
+    ended = [(row["period"], row["earned"], row["back_pay"]) for row in figures["ended"]]
+    assert ended == [(second, "300.00", "0.00"), (first, "200.00", "300.00")]
     assert (figures["pay"]["earned"], figures["pay"]["back_pay"]) == ("300.00", "0.00")
     dry_run = pay_period(cluster, PayoutSettings(), "dry", running, dry_run=True).result.totals
     assert (dry_run.total, dry_run.back_pay) == ("900.00", "0.00")

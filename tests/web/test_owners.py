@@ -54,7 +54,7 @@ def test_the_amount_so_far_is_that_of_a_dry_run_with_back_pay_and_carry(
     ann = port.owner("ann")
     pay = ann["pay"]
     if unpaid:  # its payout comes first, and takes both
-        assert [each["earned"] for each in ann["ended"]] == ["66.66"]
+        assert [(each["earned"], each["back_pay"]) for each in ann["ended"]] == [("66.66", "100.00")]
         assert (pay["earned"], pay["back_pay"], pay["carried_in"]) == ("100.00", "0.00", "0.00")
     else:
         assert (pay["back_pay"], pay["carried_in"], pay["provisional"]) == ("100.00", "100.00", True)

@@ -19,7 +19,7 @@ from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected, change_in_words
 from super_node.operations.service_history import histories_of, term_change
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import counted, listed
+from super_node.runtime.formatting import capitalized, counted, listed
 from super_node.runtime.wording import abridged, owner_label, service_label
 
 # The changes that hold from then on, and that no correction covers.
@@ -47,7 +47,7 @@ class Act(NamedTuple):
 
     @property
     def summary(self) -> str:
-        """What it has done, as in "School: weight 11, was 1" or "added 2 services (Hall, School)"."""
+        """What it has done, as in "School: weight 11, was 1" or "Added 2 services (Hall, School)"."""
         changes = [entry for entry in self.entries if term_change(entry) or entry.action in _ONE_AT_A_TIME]
         if len(changes) == 1 and can_be_corrected(changes[0]):
             return f"{service_label(changes[0].follower or '')}: {change_in_words(changes[0])}"
@@ -65,7 +65,7 @@ class Act(NamedTuple):
         for (verb, noun), subjects in ids.items():
             names = abridged(subjects, service_label if noun == "service" else owner_label)
             parts.append(f"{verb} {counted(len(subjects), noun)} ({names})")
-        return listed(parts)
+        return capitalized(listed(parts))
 
 
 def _verb(entry: ListedAuditEntry) -> str:

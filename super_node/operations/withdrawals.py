@@ -144,10 +144,7 @@ def list_corrections(cluster: Asker) -> list[ExcuseOrCorrection]:
     rows = list(LedgerClient(cluster).fleet.all_corrections())
     undone_at = {(row.follower, row.record.begins_at) for row in rows if _is_undo_in_force(row.record)}
     for row in rows:
-        if (
-            row.follower,
-            row.record.at,
-        ) in undone_at:  # an undo has reset its settings
+        if (row.follower, row.record.at) in undone_at:  # an undo has reset its settings
             row = replace(row, record=replace(row.record, replaced=None))
         groups[row.record.id, row.can_be_withdrawn].append(row)
     return sorted(map(_combined, groups.values()), key=lambda listed: -listed.first.at)

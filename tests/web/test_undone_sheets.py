@@ -165,6 +165,32 @@ def test_a_later_account_stays_and_no_account_becomes_shared(office: Office) -> 
     assert [owner.account for owner in read_roster(office.cluster).owners.values()] == [OTHER, ANN]
 
 
+def test_an_account_is_restored_only_after_its_preview(office: Office) -> None:
+    office.upload(f"a,Ann,{OTHER},2")
+    url = office.undo_page().url
+    office.upload("a,Ann,,2")
+    form = office.operator.get(url)
+    office.undo()
+
+    again = office.operator.send(form, "Apply")
+    assert ANN not in form.text and ANN in again.text and "is undone" not in again.text
+
+
+def test_a_removed_owner_has_no_part_in_the_payout(tmp_path: Path) -> None:
+    with local_network(tmp_path, payouts={"pool": "900", "currency": "EUR"}) as local:
+        office = Office(local)
+        office.upload(*RIGHT)
+        office.cluster.run_interval()
+        office.upload(f"a,Cy,{OTHER},1", RIGHT[1], "c,Cy,,1")
+        office.cluster.run_interval()
+        office.undo()
+        period = office.cluster.close_period()
+
+        assert local.run("payout", "p", "--period", period).code == 0
+        assert "Cy" not in office.operator.get("/payouts/p").text
+        assert sorted(office.owners()) == ["Ann", "Bob"]
+
+
 def test_a_first_owner_is_named_as_staying(office: Office) -> None:
     office.upload("c,,,1")
     office.upload("c,Cy,,1")
@@ -185,7 +211,7 @@ def test_a_form_is_undone_as_a_whole(office: Office) -> None:
     before = office.fleet()
     office.operator.send("/services/a/edit", "Save", name="Mast", weight="3", owner="Cy", account=OTHER)
     assert office.fleet() != before and office.sheets() == 1
-    office.undo("/corrections", "Undo added 1 owner")
+    office.undo("/corrections", "Undo Added 1 owner")
     assert (office.fleet(), sorted(office.owners())) == (before, ["Ann", "Bob"])
 
 
@@ -193,7 +219,7 @@ def test_a_large_sheet_is_listed_with_all_of_its_services(office: Office) -> Non
     office.upload(*(f"s{number},Ann,{ANN},1" for number in range(510)))
     office.upload(*(f"s{number},2,hill" for number in range(510)), head="name,weight,group")
     text = office.operator.get("/sheet").text
-    assert "changed 510 services" in text and "added 510 services" in text
+    assert "Changed 510 services" in text and "Added 510 services" in text
 
 
 def test_corrections_names_each_service_of_an_undone_sheet_once(office: Office) -> None:

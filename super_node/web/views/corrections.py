@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from flask import abort, request, url_for
 from werkzeug import Response
 from wtforms import BooleanField, SelectField, StringField, TextAreaField
@@ -14,7 +16,7 @@ from super_node.operations import acts, corrections, withdrawals
 from super_node.operations.acts import Act
 from super_node.operations.corrections import CorrectionRequest, Outlook
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
-from super_node.operations.undo_acts import ActUndo
+from super_node.operations.undo_acts import ActUndo, RestoredSetting
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import abridged, moment_label, owner_label, service_label
 from super_node.web.audit_undo import undoable_acts
@@ -69,6 +71,10 @@ class UndoForm(Previewed):
     """Undoes a change of a service, a form or a sheet."""
 
     reason = StringField("Reason", description=_WHO_READS, **_REASON)
+
+    def restores(self, settings: Sequence[RestoredSetting]) -> None:
+        """After depends_on: also require a new preview if the undo would restore other settings."""
+        self._terms = [*self._terms, *settings]
 
 
 class WithdrawalForm(Form):
@@ -131,6 +137,7 @@ def _undo(roster: Roster) -> Response:
 
     form = UndoForm(reason="A wrong sheet was uploaded" if act.is_sheet else "")
     form.depends_on(roster.followers[service] for service in act.services if service in roster.followers)
+    form.restores(undo.settings)
     is_valid = form.validate_for_preview()
     warnings: list[str] = []
     with refusals(form):

@@ -19,7 +19,7 @@ from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.concern import Concern, by_code, by_summary, summary_of
 from super_node.operations.payouts.downloads import PlannedFile, plan_sending
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.operations.payouts.period_totals import earned_in, left_by_rounding
+from super_node.operations.payouts.period_totals import earned_in, from_earlier_budgets, left_by_rounding
 from super_node.operations.payouts.review import PayoutStep
 from super_node.pay.plan import in_words
 from super_node.runtime.wording import owner_label
@@ -148,6 +148,7 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         warnings=warning_rows(form.concerns, payout),
         by_summary=by_summary,
         expected=earned_in(payout.result) if is_running else "",
+        from_earlier_budgets=from_earlier_budgets(payout.result),
         left_by_rounding=left_by_rounding(payout.result),
         earlier=earlier,
         pending=_pending_part(payout),

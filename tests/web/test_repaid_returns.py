@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime, timedelta
 from unittest import mock
 
@@ -225,3 +226,13 @@ def test_a_review_does_not_repeat_the_advice_that_an_earlier_release_has_stored(
 
     take(fleet, "credit")
     assert "in no balance" not in treasurer.get(review).text
+
+
+def test_back_pay_is_not_part_of_the_budget_of_its_payout(local: LocalNetwork, fleet: LocalCluster) -> None:
+    fleet.set_plan(pool=None, rate="100", steps={"100%": 1})
+    begin = fleet.now_ms
+    fleet.pay(fleet.close_period({"mill": 1}))
+    fleet.ok("FLEET", "EXCUSE", "cut", begin, fleet.now_ms, "power cut", "FOLLOWER", "mill")
+
+    text = local.visitor("treasurer").get(f"/payouts/periods/{fleet.close_period()}").text
+    assert re.search(r"Budget 300.00 EUR\s*Back pay from [a-z ]+ 200.00 EUR\s*To pay 500.00 EUR", text)

@@ -869,8 +869,8 @@ commands:
     reply: proposals
     fields:
       proposals: >-
-        (string) JSON with `proposals`: the invitations that [wait for a second user](../guides/approval.md). Each has `serial`,
-        `by`, `until`, `user`, `role`, `email`, `former_email` and `rules`
+        (string) JSON with `proposals`: the invitations and roles that [wait for a second user](../guides/approval.md). Each has `serial`,
+        `by`, `until`, `user`, `role`, `email`, `former_email`, `rules` and `changes_role`
   LOGIN DECIDE:
     sent by: users
     notes: A confirmation restores or creates the user, sets the address, and mails the invitation.

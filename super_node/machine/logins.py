@@ -342,7 +342,15 @@ def _is_sole_staff_member(directory: Directory) -> bool:
     return not any(entry.action == AuditAction.USER_LOGOUT for entry in ledger.audit_trail.entries)
 
 
-def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
+def _propose(
+    directory: Directory,
+    user: str,
+    role: str,
+    email: str,
+    rules: Sequence[bytes],
+    *,
+    changes_role: bool = False,
+) -> None:
     """Store a LOGIN ADD or LOGIN ROLE as a proposal, which a second user must confirm (machine/staff.py)."""
     ledger = directory.ledger
     context = directory.context
@@ -356,11 +364,8 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
     if any(rule.decode(errors="replace").encode() != rule for rule in rules):
         raise RefusedError("ERR an ACL rule must be UTF-8 text")
 
-    ledger.audit(
-        context, AuditAction.USER_PROPOSE, None, audited_proposal(directory, user, role, email, rules)
-    )
     waiting[user] = Proposal(
-        serial=ledger.audit_trail.newest,  # the number of the audit entry above
+        serial=ledger.audit_trail.newest + 1,  # the number of the audit entry below
         by=context.actor.user,
         until=context.at_ms + PROPOSAL_MS,
         user=user,
@@ -368,24 +373,11 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
         email=email,
         former_email=directory.login(user).email,
         rules=tuple(rule.decode() for rule in rules),
+        changes_role=changes_role,
     )
+    ledger.audit(context, AuditAction.USER_PROPOSE, None, waiting[user].audited())
     ledger.logins.proposals = waiting
     notify_staff(ledger, context, StaffNews.PROPOSED, f"{user} {email}")
-
-
-def is_role_change(directory: Directory, user: str, role: str, rules: Sequence[bytes | str]) -> bool:
-    """Return whether a proposal is a LOGIN ROLE. LOGIN ADD with rules refuses another role for a user."""
-    is_existing = user in directory.users.lines and directory.context.rules >= Rules.CHANGED_ROLES
-    return is_existing and bool(rules) and directory.login(user).role != role
-
-
-def audited_proposal(
-    directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes | str]
-) -> dict[str, str]:
-    """Return a proposal as the audit trail has it."""
-    if is_role_change(directory, user, role, rules):
-        return {"name": user, "role": role}
-    return {"name": user, "email": email}
 
 
 def check_login(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
@@ -464,7 +456,15 @@ def set_login(directory: Directory, user: str, role: str, email: str, rules: Seq
     rules=Rules.CHANGED_ROLES,
     help="Gives a member of the staff another role, and replaces its permissions by these ACL rules",
 )
-def set_role(directory: Directory, context: Context, user: UserName, raw_role: bytes, *rules: bytes) -> Reply:
+def set_role(
+    directory: Directory,
+    context: Context,
+    user: UserName,
+    raw_role: bytes,
+    first_rule: bytes,
+    *more_rules: bytes,
+) -> Reply:
+    rules = (first_rule, *more_rules)
     role = _parse_role(context, raw_role).value
     if role not in _STAFF_ROLES:
         raise RefusedError(f"ERR invalid role: give one of {', '.join(_STAFF_ROLES)}")
@@ -473,7 +473,7 @@ def set_role(directory: Directory, context: Context, user: UserName, raw_role: b
         return OK
 
     if directory.requires_second_user and not _is_sole_staff_member(directory):
-        _propose(directory, user, role, directory.login(user).email, rules)
+        _propose(directory, user, role, directory.login(user).email, rules, changes_role=True)
         return PROPOSED
     change_role(directory, user, role, rules)
     return OK

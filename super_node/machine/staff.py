@@ -25,15 +25,7 @@ from super_node.ledger.enrollment.logins import Proposal
 from super_node.ledger.handlers import handler
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.state import Context
-from super_node.machine.logins import (
-    Directory,
-    audited_proposal,
-    change_role,
-    check_login,
-    is_role_change,
-    restore_user,
-    set_login,
-)
+from super_node.machine.logins import Directory, change_role, check_login, restore_user, set_login
 
 # The decorator for this module's commands. commands.py explains its options.
 _proposal_command = partial(
@@ -81,12 +73,11 @@ def decide(directory: Directory, context: Context, serial: Serial, is_confirmed:
     if proposal is None:
         return False
 
-    audited = audited_proposal(directory, proposal.user, proposal.role, proposal.email, proposal.rules)
     if is_confirmed:
         _confirm(directory, context, proposal)
     ledger.logins.proposals.pop(proposal.user, None)
     action = AuditAction.USER_CONFIRM if is_confirmed else AuditAction.USER_REJECT
-    ledger.audit(context, action, None, audited)
+    ledger.audit(context, action, None, proposal.audited())
     return True
 
 
@@ -95,7 +86,7 @@ def _confirm(directory: Directory, context: Context, proposal: Proposal) -> None
         raise RefusedError(f"ERR {proposal.by} has proposed this login: another user must confirm it")
 
     acl_rules = [rule.encode() for rule in proposal.rules]
-    if is_role_change(directory, proposal.user, proposal.role, acl_rules):
+    if proposal.changes_role:
         change_role(directory, proposal.user, proposal.role, acl_rules)
         return
     check_login(directory, proposal.user, proposal.role, proposal.email, acl_rules)

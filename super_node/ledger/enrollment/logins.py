@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Annotated
 
 import msgspec
 
 from super_node.ledger.field_types import DAY_MS, OpenEnum
+from super_node.runtime.rules import Rules
 
 OWNER_PREFIX = "owner."  # of the name of an owner's user
 LINK_S = 600
@@ -64,7 +66,7 @@ class Login(msgspec.Struct, array_like=True, gc=False):
 
 
 class Proposal(msgspec.Struct, frozen=True, gc=False):
-    """A LOGIN ADD that waits for a second user. serial: of its entry in the audit trail."""
+    """A LOGIN ADD or LOGIN ROLE that waits for a second user. serial: of its entry in the audit trail."""
 
     serial: int
     by: str
@@ -74,6 +76,13 @@ class Proposal(msgspec.Struct, frozen=True, gc=False):
     email: str
     former_email: str
     rules: tuple[str, ...]
+    changes_role: Annotated[bool, Rules.CHANGED_ROLES] = False
+
+    def audited(self) -> dict[str, str]:
+        """Return the proposal as the audit trail has it."""
+        if self.changes_role:
+            return {"name": self.user, "role": self.role}
+        return {"name": self.user, "email": self.email}
 
 
 class Logins:

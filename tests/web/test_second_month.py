@@ -125,7 +125,8 @@ def make_mistakes(town: Town, olga: Page, dee: Page) -> None:
     send(olga, "Preview", "will not be measured", service="mill", ends=minute(86_400), reason="New mast")
     send(olga, "Apply", "The maintenance is planned")
     town.probe("maintenance", "Mill")
-    assert "<entry" not in dee.request.get(f"{town.url}/public/feed.atom", fail_on_status_code=True).text()
+    feed = dee.request.get(f"{town.url}/public/feed.atom", fail_on_status_code=True).text()
+    assert "Planned maintenance: Mill" in feed and "New mast" not in feed
     town.down = {town.id_of("Mill")}
 
     dee.goto(f"{town.url}/f/{town.id_of('Shed')}/outages")

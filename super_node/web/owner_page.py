@@ -11,11 +11,12 @@ from flask import request
 
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.request_replies import ListedRequest
-from super_node.ledger.enrollment.requests import RequestState
+from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.enrollment.terms import Away
 from super_node.ledger.field_types import DAY_MS, LAST_MS
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED, Board, BoardRow, Summary
+from super_node.operations.requests import open_requests
 from super_node.web.day_bars import DayBar, days_of
 from super_node.web.earnings import Earnings, ServiceShares
 from super_node.web.fleet_view import MAX_SEARCH, SORTS, first_rows, searchable
@@ -86,6 +87,7 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
                     "amounts": amounts,
                     "ended": [row for row in amounts if row.period],
                     "forecast": earnings.forecast(owner),
+                    "proposed_account": _proposed_account(owner),
                 }
 
     shares, unpaid_services = earnings.worst_first(owner) if earnings else ({}, 0)
@@ -95,7 +97,7 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
     for follower in paged.rows:
         share = shares.get(follower)
         card = _card(owner, follower, rows.get(follower), share, earnings, board)
-        cards.append(card._replace(excused=_excused(follower, disputes, board)))
+        cards.append(card._replace(excused=_excused(follower, disputes, share, earnings, board)))
     return {
         "owner": owner,
         "name": name or board.owner_names.get(owner, owner),
@@ -108,6 +110,12 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
         "disputes": disputes,
         **money,
     }
+
+
+def _proposed_account(owner: str) -> ListedRequest | None:
+    if visit.user.owner != owner:
+        return None
+    return next(iter(open_requests(visit.site.reader, owner, RequestKind.ACCOUNT)), None)
 
 
 def _listed(rows: Mapping[str, BoardRow], shares: Mapping[str, ServiceShares]) -> list[str]:
@@ -186,6 +194,8 @@ def _former_outages(owner: str, follower: str, board: Board) -> list[OutageRow]:
 def _excused(
     follower: str,
     disputes: Sequence[ListedRequest],
+    shares: ServiceShares | None,
+    earnings: Earnings | None,
     board: Board,
 ) -> list[ExcusedOutage]:
     """Return a service's newest disputes that were accepted in the shown days."""
@@ -195,6 +205,9 @@ def _excused(
         if dispute.follower != follower or dispute.state != RequestState.ACCEPTED or not is_recent:
             continue
         gain = ""
+        is_in_period = board.period is not None and dispute.begins_at >= board.period.begins_at
+        if is_in_period and earnings and shares and shares.expected:
+            gain = earnings.gain_of(shares.expected, dispute.excused_ms)
         excused.append(ExcusedOutage(dispute, gain))
     return excused[:SHOWN_OUTAGES]
 

@@ -67,7 +67,7 @@ def test_a_card_shows_how_a_dispute_was_decided(net: LocalNetwork) -> None:
     assert "The dispute was rejected" in card.links and "Dispute" not in card.links
 
     operator.send(dispute(30), "Accept")
-    assert "Excused: 30 min of downtime." in ann.get("/o/ann").text
+    assert "Excused: 30 min of downtime. This adds " in ann.get("/o/ann").text
 
 
 def test_the_rest_of_an_outage_can_be_disputed_after_a_rejection(net: LocalNetwork) -> None:
@@ -130,6 +130,16 @@ def test_a_refused_window_shows_the_allowance_of_its_own_month(net: LocalNetwork
     page = net.visitor(owner="ann").send("/f/roof/maintenance", "Plan maintenance", **window)
     assert f"Allowance left in {later:%B %Y} 2 h" in page.text and "Expected for" not in page.text
     assert "3 h is more than the allowance has left." in page.text
+
+
+def test_a_proposal_that_waits_replaces_the_form_and_its_prompt(net: LocalNetwork) -> None:
+    net.cluster.ok("OWNER", "SET", "ann", "ACCOUNT", "")
+    ann = net.visitor(owner="ann")
+    url = ann.get("/o/ann").links["Add your account"]
+    ann.send(url, "Send", account="AT611904300234573201")
+
+    assert "Add your account" not in ann.get("/o/ann").links
+    assert "first undo that request" in ann.get(url).text and "Send the proposal" not in ann.get(url).text
 
 
 def test_a_retired_service_gets_no_maintenance(net: LocalNetwork) -> None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from tests.support.local_network import LocalNetwork
+from tests.support.visitors import Visitor
 
 
 @pytest.fixture
@@ -48,6 +51,13 @@ def test_pages_and_json_have_nothing_of_the_other_owner(
         page = visitor.get(path)
         assert page.code == 200, path
         assert [word for word in hidden if word in page.body.decode()] == [], path
+
+
+def test_the_new_owner_gets_no_uptime_of_a_shared_period(sold: LocalNetwork) -> None:
+    def period(visitor: Visitor) -> object:
+        return json.loads(visitor.get("/api/v1/followers/roof").body).get("period")
+
+    assert period(sold.visitor("operator")) and not period(sold.visitor(owner="bob"))
 
 
 def test_a_former_owner_disputes_an_outage_of_its_own_time(sold: LocalNetwork) -> None:

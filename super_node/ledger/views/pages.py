@@ -112,7 +112,7 @@ def follower_page(ledger: Ledger, context: Context, follower: KnownFollower) -> 
         if 0 <= context.at_ms - window.until < DAY_MS and tenure.contains(window.until):
             details.was_away.append(window.as_reply())
 
-    _add_uptime(details, ledger, context, follower)
+    _add_uptime(details, ledger, context, follower, tenure)
     if follower.interruptions:
         details.interruptions = [span for span in interruptions_of(follower) if tenure.contains(*span)]
     if follower.daily:
@@ -162,8 +162,10 @@ def _excuse(ledger: Ledger, follower: Follower, interval: ClosedInterval) -> str
     return interval.excuse if away is None else away.excuse
 
 
-def _add_uptime(details: FollowerDetails, ledger: Ledger, context: Context, follower: Follower) -> None:
-    """Add the totals of all enrolled time, and the uptime in the running period."""
+def _add_uptime(
+    details: FollowerDetails, ledger: Ledger, context: Context, follower: Follower, tenure: Tenure
+) -> None:
+    """Add the totals of all enrolled time, and the running period's uptime if that lies in the tenure."""
     timesheet = ledger.timesheet_of(follower)
     totals = timesheet.totals
     details.up_s = totals.up_ms / 1000
@@ -173,7 +175,8 @@ def _add_uptime(details: FollowerDetails, ledger: Ledger, context: Context, foll
     details.uptime_percent = totals.uptime_percent(context.rules)
     details.unmeasured_percent = totals.unmeasured_percent()
 
-    if follower.kind == OUTSIDE and (period := ledger.periods.running(context.at_ms)):
+    period = ledger.periods.running(context.at_ms)
+    if follower.kind == OUTSIDE and period and tenure.contains(period.begins_at, context.at_ms):
         times = period_times(follower, timesheet, period)
         details.period = PeriodUptime(
             name=period.name,

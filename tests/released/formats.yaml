@@ -6545,6 +6545,7 @@ state in a snapshot 16:
     email: str
     former_email: str
     rules: tuple[str, ...]
+    changes_role: bool
   Request:
     id: str
     kind: str

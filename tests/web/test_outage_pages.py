@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from datetime import datetime
 from pathlib import Path
@@ -63,11 +64,11 @@ def test_a_card_shows_how_a_dispute_was_decided(net: LocalNetwork) -> None:
         return ann.send(ann.get("/f/roof/outages").links["Dispute"], "Send", note="A power cut").url
 
     operator.send(dispute(1), "Reject", reason="It was down")
+    operator.send(dispute(30), "Accept")
+
     card = ann.get("/o/ann")
     assert "The dispute was rejected" in card.links and "Dispute" not in card.links
-
-    operator.send(dispute(30), "Accept")
-    assert "Excused: 30 min of downtime. This adds " in ann.get("/o/ann").text
+    assert re.search(r"Excused: 30 min of downtime. This adds 0\.0[45] EUR", card.text)
 
 
 def test_the_rest_of_an_outage_can_be_disputed_after_a_rejection(net: LocalNetwork) -> None:

@@ -134,6 +134,14 @@ class FleetCommands(ClientSection):
         """Run a change unless another run has taken the lease."""
         self._send(*apply_command(run, change))
 
+    def edit(self, run: str, change: Sequence[str]) -> None:
+        """Like `apply`, for a change of a form."""
+        self._send(*apply_command(run, change, ActKind.FORM))
+
+    def undo(self, run: str, change: Sequence[str]) -> None:
+        """Like `apply`, for a change that undoes another."""
+        self._send(*apply_command(run, change, ActKind.UNDO))
+
     def audit(self, before: int = 0, owner: str | None = None) -> AuditTrailPage:
         """Return a page of the audit trail. before: 0 for the newest page."""
         scope = [] if owner is None else [owner]

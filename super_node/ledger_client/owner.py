@@ -52,3 +52,7 @@ class OwnerCommands(ClientSection):
     def erase(self, owner: str) -> builtins.list[str]:
         """Erase an owner's personal data, and return descriptions of the data that is retained."""
         return self._ask(list[str], "OWNER", "ERASE", owner)
+
+    def remove(self, owner: str) -> None:
+        """Mark an owner as added by mistake."""
+        self._send(*remove_command(owner))

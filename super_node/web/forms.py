@@ -42,7 +42,7 @@ MAX_FILE_BYTES = MAX_UPLOAD_BYTES // 2  # CarriedFile makes it a third larger
 ROWS_A_PAGE = 100
 SUGGESTED = 500  # names in the list of a text field
 _PIECE = 1 << 18  # bytes of a CarriedFile; base64 holds the GIL for a whole call
-_LONGEST_MESSAGE = 600  # characters; it travels in a cookie
+_LONGEST_MESSAGE = 1800  # bytes; it travels in a cookie
 _UNSETTLED = "The cluster did not confirm this. Send the form again in a moment: it applies only once."
 
 
@@ -142,7 +142,8 @@ def show(template: str, **context: Any) -> Response:
 
 def done(message: str, url: str) -> Response:
     """Complete a form: go to a page, which shows the message. The same form does not run again."""
-    flash(message if len(message) <= _LONGEST_MESSAGE else f"{message[:_LONGEST_MESSAGE]}…")
+    shortened = message.encode()[:_LONGEST_MESSAGE].decode(errors="ignore")
+    flash(message if shortened == message else f"{shortened}…")
     return redirect(url, 303)
 
 

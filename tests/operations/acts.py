@@ -21,9 +21,14 @@ from super_node.ledger.money.bank_lines import BankAction, BankLine
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.journal import Booking
 from super_node.ledger_client import LedgerClient
+from super_node.operations.acts import RecentActs
+from super_node.operations.fleet import single
+from super_node.operations.fleet.roster import read_roster
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.plans import find_plan
+from super_node.operations.undo_acts import ActUndo
+from super_node.pay.compute import PlanError
 from super_node.runtime.asking import ClusterError
 from tests.operations.histories import ALWAYS_DOWN, ALWAYS_UP, OWNERS, SERVICES, TURN_MS, History
 from tests.support.local_cluster import DAILY
@@ -134,6 +139,14 @@ def claim_points(history: History, draw: Draw) -> None:
 def set_account(history: History, draw: Draw) -> None:
     field = draw.choice([("ACCOUNT", "mallory@example.org"), ("ACCOUNT", ""), ("HOLDER", draw.id)])
     history.attempt("OWNER", "SET", draw.owner, *field)
+
+
+def save_owner_form(history: History, draw: Draw) -> None:
+    with suppress(ClusterError, single.CellsError):
+        plan = single.plan_owner(
+            read_roster(history), draw.owner, {"account": f"{draw.owner}.{draw.id}@example.org"}
+        )
+        single.save(history, plan, history.machine.rules)
 
 
 def erase_owner(history: History, _draw: Draw) -> None:
@@ -275,6 +288,15 @@ def sheet(history: History, draw: Draw) -> list[str]:
     return ["fleet", "apply", str(path), *draw.choice([[], [], ["--prune"], as_correction])]
 
 
+def undo_act(history: History, draw: Draw) -> None:
+    """Undo the latest sheet, form or single change, as its page does."""
+    if act := next(RecentActs(history).undoable(), None):
+        with suppress(ClusterError, PlanError):
+            undo = ActUndo(history, read_roster(history), act.entries)
+            undo.preview()
+            undo.apply(history, draw.id, "wrong")
+
+
 def plan(history: History, draw: Draw) -> list[str]:
     key = draw.choice(list(PLAN_KEYS))
     keys = {"currency": "EUR", **history.plan, key: PLAN_KEYS[key]}
@@ -390,7 +412,8 @@ OF_PAYOUTS: tuple[Act, ...] = (
 )
 OF_PLANS: tuple[Act, ...] = (typed(plan), set_plan_key, set_calendar)
 OF_CORRECTIONS: tuple[Act, ...] = tuple(map(typed, (correction, excuse, withdrawal, sheet)))
-CHANGES = (*OF_TERMS, *OF_MEASUREMENT, *OF_PAY, *OF_PLANS, *OF_CORRECTIONS, *OF_BOOKS)
+OF_PAGES: tuple[Act, ...] = (save_owner_form, undo_act)
+CHANGES = (*OF_TERMS, *OF_MEASUREMENT, *OF_PAY, *OF_PLANS, *OF_CORRECTIONS, *OF_BOOKS, *OF_PAGES)
 ACTS = (*CHANGES, *OF_PAYOUTS)
 
 

@@ -22,6 +22,7 @@ HARMLESS_COMMANDS = {
     "they concern messages": (
         "FLEET POST, FLEET UNPOST, FOLLOWER NOTIFY, NOTICE LEASE, NOTICE MARK, NOTICE OFFER, NOTICE WARN"
     ),
+    "it only hides an owner who has no service and no money": "OWNER REMOVE",
     "it is refused beside a pay plan": "REWARD START",
     "they end a request without its change": "REQUEST REJECT, REQUEST WITHDRAW",
     "they allow or record what is decided": (

@@ -355,7 +355,7 @@ routes:
   /o/{owner}: >-
     The [page of one owner](../guides/owners.md#the-owners-page), by their id or name.
     That owner's login needs only `FLEET LIST`.
-  /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users.
+  /o/{owner}/{payout}: The owner's statement of a period's payout, for the same users. With `?download`, it is a file.
   /public: The [public status page](../guides/dashboard.md#the-public-status-page). Returns 404 unless `web.public` is true.
   /public/feed.atom: The announcements and planned maintenance, as an Atom feed. Requires `web.public`.
   /public/badge/{id}.svg: A picture of one service's name and health. Requires `web.public`.
@@ -1300,6 +1300,7 @@ commands:
         the payout. A payout that 0.9.0 made has `has_unrecorded_files`. `approval` has
         `is_required`, `is_complete`, the `users` who have approved, the user who is `excluded` from the next approval, and `tokens`.
         It also has `sole_author` if one user has made all changes that wait for approval,
+        `reopened_by` with the users who have reopened a payment since the latest approval,
         and `has_unknown_maker` if a restore has lost who made the payout
     errors: *invalid
   MONEY PAGE:

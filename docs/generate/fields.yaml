@@ -342,7 +342,7 @@ outputs:
       why: (string or null) The reason for a health other than `up`
       uptime_percent: (number or null) Its uptime since enrollment
   audit:
-    notes: "`--json` prints an object with `entries`, oldest first. Each entry has these fields. Times are milliseconds since the epoch."
+    notes: "`--json` prints an object with `entries`, oldest first. Each entry has these fields, but a single change has no `act` and `act_kind`. Times are milliseconds since the epoch."
     like: AuditEntry
     fields: {serial: null, at: null, user: null, action: null, follower: null, owner: null, old: null, new: null, act: null, act_kind: null}
 

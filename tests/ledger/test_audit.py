@@ -16,7 +16,7 @@ def test_an_entry_has_the_user_the_time_and_both_values_in_the_change_s_log_entr
     book.by("mallory", "admin", "FOLLOWER WEIGHT", "a", 900)
     assert book.json("FOLLOWER AUDIT", "a")["entries"][0] == {
         "serial": 2, "at": book.at_ms, "user": "mallory", "action": "weight",
-        "follower": "a", "owner": None, "old": 2, "new": 900, "act": 0, "act_kind": "",
+        "follower": "a", "owner": None, "old": 2, "new": 900,
     }  # fmt: skip
     assert book.ledger.audit_trail.entries[-1].applied_index == book.ledger.terms.of("a").applied_index
 

@@ -143,6 +143,6 @@ def _listed(entry: AuditEntry) -> ListedAuditEntry:
         owner=entry.owner,
         old=msgspec.Raw(entry.old),
         new=msgspec.Raw(entry.new),
-        act=entry.act,
-        act_kind=entry.act_kind,
+        act_if_any=entry.act or msgspec.UNSET,
+        act_kind_if_any=entry.act_kind or msgspec.UNSET,
     )

@@ -94,8 +94,18 @@ class ListedAuditEntry(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     owner: str | None = None
     old: Any = None
     new: Any = None
-    act: Annotated[int, Rules.ACTS] = 0
-    act_kind: Annotated[ActKind, Rules.ACTS] = ActKind.NONE
+    act_if_any: int | UnsetType = msgspec.field(name="act", default=UNSET)
+    act_kind_if_any: ActKind | UnsetType = msgspec.field(name="act_kind", default=UNSET)
+
+    @property
+    def act(self) -> int:
+        """The number of its sheet, form or undo; 0 for a single change."""
+        return self.act_if_any or 0
+
+    @property
+    def act_kind(self) -> ActKind:
+        """What has made the changes of its act."""
+        return self.act_kind_if_any or ActKind.NONE
 
     def concerns(self, period: _HasDates) -> bool:
         """Whether the time of this excuse, correction or withdrawal reaches into a period."""

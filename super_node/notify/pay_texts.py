@@ -130,9 +130,10 @@ def single_payment(event: Event, notice: PaymentNotice) -> Letter:
         subject = f"{payment} was sent{_to_account(event)}"
         advice = _IF_MISSING
         if notice.effect == BalanceEffect.DEDUCTED:
+            subject += ", and is deducted from your balance"  # a digest has only the subject
             advice = (
-                "The money was sent although this payment was undone or already paid. It is deducted from "
-                "your balance, and later payouts withhold a negative balance."
+                "The money was sent although this payment was undone or already paid. Later payouts "
+                "withhold a negative balance."
             )
     elif notice.kind == NoticeKind.REOPENED:
         subject = f"{payment} is still pending"

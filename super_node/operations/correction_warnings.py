@@ -106,3 +106,14 @@ def new_first_owners(roster: Roster, values: ValuesByService) -> Iterator[str]:
     if names := [service.name for service in with_new_owner if not service.owner]:
         text = "whatever the start, the new owner gets all pay from the time without an owner"
         yield f"{text}: {abridged(names)}"
+
+
+def ended_reports(roster: Roster, owners: Mapping[str, str | None]) -> Iterator[str]:
+    """Yield a warning if services that report by themselves get these owners from now on."""
+    names = []
+    for service_id, owner in owners.items():
+        service = roster.followers[service_id]
+        if service.owner and owner not in (None, service.owner) and not (service.check or service.retired):
+            names.append(service.name)
+    if names:
+        yield f"a transfer ends the push token and the access file, so create new ones for {abridged(names)}"

@@ -20,7 +20,7 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import correct_command, excuse_command
 from super_node.ledger_client.section import CommandWords
-from super_node.operations.correction_warnings import new_first_owners, overridden
+from super_node.operations.correction_warnings import ended_reports, new_first_owners, overridden
 from super_node.operations.effects import Preview
 from super_node.operations.fleet.forecast import later_periods, with_expected
 from super_node.operations.fleet.maintenance import services_of
@@ -142,6 +142,8 @@ def preview_correction(
         groups = {service: corrected.group for service, corrected in values.items()}
         outlook.warnings.extend(lost_maintenance(cluster, roster, groups))
         outlook.warnings.extend(new_first_owners(roster, values))
+        owners = {service: corrected.owner for service, corrected in values.items()}
+        outlook.warnings.extend(ended_reports(roster, owners))
     return outlook
 
 

@@ -8,12 +8,16 @@ from contextlib import suppress
 from typing import assert_never
 
 from super_node.ledger.money.book_replies import ListedPayment
+from super_node.ledger.money.journal import as_decimal
 from super_node.ledger.money.pay_history import Fate, Outcome, PayHistory, fate_of
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import BackPay
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
+from super_node.operations.bank_advice import return_advice
+from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, NoPermissionError
+from super_node.runtime.wording import owner_label, payout_label
 
 RETURNED = "Returned"
 
@@ -47,6 +51,19 @@ class PayHistories:
     def any_owed(self, payments: Iterable[ListedPayment]) -> bool:
         """Whether that is true of any of these payments. It reads no further than the first."""
         return any(map(self.is_owed, payments))
+
+    def surplus_warnings(self, owner: str) -> dict[str, str]:
+        """Return, by payout, how to stop each pending payment that would pay an owner twice."""
+        warnings = {}
+        for payment in self.of(owner).surplus_payments():
+            booked = payment.transaction
+            surplus = display(as_decimal(payment.lacking, booked.decimals), booked.currency)
+            warnings[booked.payout] = (
+                f"the pending payment {payment.entry.payment} of {payout_label(booked.payout)} would pay "
+                f"{surplus} to {owner_label(owner)} a second time. Unless the bank has sent it, stop it "
+                f"there, and {return_advice()}"
+            )
+        return warnings
 
     def return_label(self, payment: ListedPayment) -> str:
         """Return the state of a returned payment for people. Only RETURNED calls for another payment."""

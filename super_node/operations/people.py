@@ -62,8 +62,8 @@ class People(NamedTuple):
 
 
 def lacks_deputy(roles: Sequence[str]) -> bool:
-    """Whether the staff's work stops while the only operator is away. roles: of all active staff."""
-    return roles.count(LoginRole.OPERATOR) == 1
+    """Whether the staff's work stops while an operator is away. roles: of the other active staff."""
+    return LoginRole.OPERATOR not in roles
 
 
 def read_people(cluster: Asker, *, owners: bool = False) -> People:

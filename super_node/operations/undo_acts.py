@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from enum import Enum
 from itertools import chain
 from typing import NamedTuple
@@ -17,6 +18,8 @@ from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.money.journal import exact
+from super_node.ledger_client import LedgerClient
 from super_node.ledger_client import follower as follower_commands
 from super_node.ledger_client import owner as owner_commands
 from super_node.ledger_client.section import CommandWords
@@ -29,7 +32,7 @@ from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.service_history import term_change
 from super_node.operations.undo_changes import UndoPlan
-from super_node.runtime.asking import Asker, BatchAsker
+from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.runtime.wording import abridged, owner_label, period_label, service_label
@@ -140,10 +143,11 @@ class ActUndo:
         added = [entry.owner or "" for entry in self._standing_entries(AuditAction.OWNER_ADD)]
         enrolled = filter(self._is_enrolled_afterwards, self._roster.followers)
         with_service = set(map(self._owner_afterwards, enrolled))
+        with_money = _owners_with_money(self._cluster) if added else set()
 
         removed = []
         for owner in added:
-            if owner in with_service or self.pay.paid_periods:
+            if owner in with_service or owner in with_money or self.pay.paid_periods:
                 self.remainders[Remainder.OWNER].append(owner_label(owner))
             else:
                 removed.append(owner)
@@ -255,6 +259,15 @@ class ActUndo:
         with FleetLease(cluster) as lease:
             lease.hold(lambda: None, lambda: None)
             lease.apply(commands, begin_step(progress, "applying", len(commands)), kind)
+
+
+def _owners_with_money(cluster: Asker) -> set[str]:
+    owners = set()
+    with suppress(NoPermissionError):
+        for balance in LedgerClient(cluster).money.all_balances():
+            if any(map(exact, (balance.owed, balance.pending, balance.paid))):
+                owners.add(balance.owner)
+    return owners
 
 
 def _term_of(entry: ListedAuditEntry) -> tuple[str, str] | None:

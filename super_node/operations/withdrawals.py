@@ -23,7 +23,7 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import revert_command, withdraw_command
 from super_node.ledger_client.section import CommandWords
-from super_node.operations.correction_warnings import abbreviated
+from super_node.operations.correction_warnings import abbreviated, ended_reports
 from super_node.operations.corrections import Outlook, preview_commands, send
 from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
@@ -230,6 +230,8 @@ def preview_withdrawal(
     if commands and listed.first.is_undo:
         _require_no_later_undo(cluster, listed)
         warnings += _after_an_undo(roster, listed)
+    if commands and onward:
+        warnings += ended_reports(roster, _former_owners(roster, listed))
 
     outlook = preview_commands(cluster, roster, commands, listed.span if listed.is_excuse else None, progress)
     return Outlook(outlook.previews, outlook.warnings + warnings)
@@ -362,6 +364,16 @@ def _after_an_undo(roster: Roster, listed: ExcuseOrCorrection) -> list[str]:
         return []
     fix = "To pay them again, choose Undo beside each retirement on the page Corrections"
     return [f"these services stay retired: {abridged(retired)}. {fix}"]
+
+
+def _former_owners(roster: Roster, listed: ExcuseOrCorrection) -> dict[str, str]:
+    """Return the owners that a withdrawal gives back to the services."""
+    owners = {}
+    for service_id, record in listed.records.items():
+        service = roster.followers.get(service_id)
+        if service and record.replaced and record.values and record.values.owner == service.owner:
+            owners[service_id] = record.replaced.owner
+    return owners
 
 
 def _require_no_later_undo(cluster: Asker, listed: ExcuseOrCorrection) -> None:

@@ -164,14 +164,17 @@ def typed_amount(typed: str, currency: str, decimals: int, key: str, source: str
         raise ConfigError(key, f"{problem}: round it to the smallest unit of {currency}", source) from None
 
 
-def in_words(plan: Plan, period: str) -> str:
-    """Return the plan as sentences, so that the payer sees how it was read. period: month, week or day."""
+def in_words(plan: Plan, period: str, *, is_partial: bool = False) -> str:
+    """Return the plan as sentences, so that the payer sees how it was read. period: month, week or day.
+
+    is_partial: the plan's pools are those of one shorter period."""
+    of_pool = f"for this part of a {period}" if is_partial else f"a {period}"
     budgets = plan.by_group()
     others = budgets.pop("")
     sentences = []
     for group, budget in budgets.items():
         sentences += [
-            f"Group {group}: {_money_in_words(plan, budget, period)}",
+            f"Group {group}: {_money_in_words(plan, budget, period, of_pool)}",
             _factor_in_words(budget.steps),
         ]
 
@@ -179,7 +182,7 @@ def in_words(plan: Plan, period: str) -> str:
         sentences.append("Other services earn nothing.")
     else:
         title = "Other services: " if budgets else ""
-        sentences.append(title + _money_in_words(plan, others, period))
+        sentences.append(title + _money_in_words(plan, others, period, of_pool))
         sentences.append(_factor_in_words(plan.steps))
 
     if plan.min_measured_percent:
@@ -194,17 +197,17 @@ def in_words(plan: Plan, period: str) -> str:
     return " ".join(sentences)
 
 
-def _money_in_words(plan: Plan, budget: Budget, period: str) -> str:
+def _money_in_words(plan: Plan, budget: Budget, period: str, of_pool: str) -> str:
     by_time = plan.basis == "time"
     pool = display(budget.pool or "0", plan.currency)
     if budget.rate is None:
-        return f"A pool of {pool} a {period} is shared by {'weight and time' if by_time else 'points'}."
+        return f"A pool of {pool} {of_pool} is shared by {'weight and time' if by_time else 'points'}."
 
     rate = display(budget.rate, plan.currency)
     money = f"Each unit of weight earns {rate} a {period}" if by_time else f"Each point earns {rate}"
     if budget.pool is None:
         return f"{money}."
-    return f"{money}, up to {pool} a {period} for all services together."
+    return f"{money}, up to {pool} {of_pool} for all services together."
 
 
 def _factor_in_words(steps: Sequence[Step]) -> str:

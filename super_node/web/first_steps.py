@@ -8,7 +8,7 @@ from super_node.commands import RefusedError
 from super_node.ledger.enrollment.login_replies import LoginState
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.settings import PERIOD, TIMEZONE
-from super_node.ledger.views.board import Board
+from super_node.ledger.views.board import RETIRED, Board
 from super_node.web.site import Site
 
 NEW_MS = 7 * DAY_MS  # after the first service; a network may do without a plan or without invitations
@@ -58,7 +58,7 @@ def first_steps(site: Site, *, is_operator: bool) -> FirstSteps | None:
     active_staff = [person for person in staff if person.state == LoginState.ACTIVE]
     steps = FirstSteps(
         settings=has_calendar,
-        sheet=bool(board.rows),
+        sheet=any(row.health != RETIRED for row in board.rows),
         staff=len(active_staff) > 1,
         plan=board.plan is not None,
         payer=bool(site.settings.payouts.payer_name),

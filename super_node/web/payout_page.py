@@ -137,7 +137,7 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
     paged = searched(sorted(payout.listed.payments, key=urgency), attrgetter("owner"))
     plan = ""
     if payout.period.name and (payout.recorded is None or payout.recorded.sha256):
-        plan = in_words(payout.plan, payout.unit or payout.period.kind)
+        plan = in_words(payout.plan, payout.unit or payout.period.kind, is_partial=payout.period.is_partial)
     holders = payout.holders if payout.books else {owner.id: owner.holder for owner in listed_owners()}
 
     return show(

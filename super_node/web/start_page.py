@@ -42,7 +42,9 @@ def agenda() -> Agenda:
     if tasks:
         tasks = [_with_amount(task, totals or {}) for task in tasks if task.step is not TaskKind.PROBLEMS]
 
-    roles = [colleague.role for colleague in facts.staff] if facts else []
+    roles = (
+        [colleague.role for colleague in facts.staff if colleague.user != visit.user.name] if facts else []
+    )
     suggests_deputy = is_operator and LoginRole.TREASURER in roles and lacks_deputy(roles)
     return Agenda(steps, facts, totals, tasks, suggests_deputy)
 

@@ -368,8 +368,9 @@ def test_nothing_is_heard_by_the_rights_of_an_earlier_user(harness: Harness, fil
 def test_a_changed_user_gets_the_answer_that_is_under_way(harness: Harness, file: Path) -> None:
     app = logged_in(harness, b"app")
     harness.backend.gate.clear()
+    taken = len(harness.backend.batches)
     app.send(resp(b"SET", b"app:1", b"x"))
-    eventually(lambda: any(each.busy for each in harness.server._state.connections.values()))
+    eventually(lambda: len(harness.backend.batches) > taken)
     file.write_text("user default off")
     harness.server._state.users.load()
     harness.backend.gate.set()

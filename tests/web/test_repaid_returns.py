@@ -8,13 +8,19 @@ from unittest import mock
 
 import pytest
 
+from super_node.fleet.calendar import due_plan
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger_client import LedgerClient
 from super_node.operations.pay_histories import PayHistories
+from super_node.operations.payouts import exports
+from super_node.operations.payouts.owed_payout import pay_owed
+from super_node.operations.payouts.payment_files import FileRequest
 from super_node.operations.reconcile import reconcile
 from super_node.runtime.titles import period_title
+from super_node.settings import PayoutSettings
 from super_node.web import owner_page
+from tests.operations.test_books_model import SETTINGS
 from tests.pay import test_bank_replies as bank
 from tests.support.local_cluster import SLOW_POLICY, LocalCluster
 from tests.support.local_network import LocalNetwork
@@ -236,3 +242,31 @@ def test_back_pay_is_not_part_of_the_budget_of_its_payout(local: LocalNetwork, f
 
     text = local.visitor("treasurer").get(f"/payouts/periods/{fleet.close_period()}").text
     assert re.search(r"Budget 300.00 EUR\s*Back pay from [a-z ]+ 200.00 EUR\s*To pay 500.00 EUR", text)
+
+
+def test_a_pending_repayment_of_a_payment_that_has_arrived_is_named(
+    local: LocalNetwork, fleet: LocalCluster
+) -> None:
+    take(fleet, "period paid return owed")
+    first, second = payments_of_bob(fleet)
+    draft = exports.draft_files(
+        fleet, SETTINGS, pay_owed(fleet, SETTINGS, second.payout), FileRequest({"sepa": "f"})
+    )
+    exports.record_files(fleet, SETTINGS, draft)
+
+    treasurer = local.visitor("treasurer")
+    texts = [treasurer.send(f"/payouts/payment?id={first.id}", "Save", outcome="paid", reason="arrived").text]
+    texts.append(treasurer.get(f"/payouts/payout?name={second.payout}").text)
+    texts.append(fleet.command("money", "confirm", first.id).err)
+    for text in texts:
+        assert second.id in text and "a second time" in text
+
+
+def test_the_pool_of_a_short_period_is_not_called_monthly() -> None:
+    cluster = LocalCluster(**SLOW_POLICY)
+    cluster.now_ms += 10 * DAY_MS
+    cluster.ok(*due_plan(cluster.machine.ledger.periods, PayoutSettings(), cluster.now_ms))
+    cluster.add_fleet()
+    cluster.run_interval()
+    printed = cluster.command("payout", "first", "--period", "current", "--dry-run").out
+    assert "for this part of a month is shared" in printed

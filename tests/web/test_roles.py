@@ -84,3 +84,13 @@ def test_a_revocation_and_a_restoration_read_as_such(local: LocalNetwork, olaf: 
     trail = olaf.get("/audit").text
     assert "restored the access of tina" in trail and "custom" not in trail
     assert "removed the email address of tina. email: tina@example.org → none" in trail
+
+
+def test_only_an_operator_without_another_is_told_to_invite_a_deputy(local: LocalNetwork) -> None:
+    local.visitor("treasurer")
+    local.cluster.ok("ACL", "SETUSER", "root", "on", "~*", "&*", "+@all")
+    local.cluster.ok("LOGIN", "ADD", "root", "other", "")
+    root = logged_in(local, "root")
+    assert "only operator" in root.get("/people").text
+    local.visitor("operator")
+    assert "only operator" not in root.get("/people").text

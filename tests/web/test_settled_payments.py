@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from super_node.ledger.notification.notice_kinds import NoticeKind
@@ -40,7 +42,7 @@ def test_a_set_off_is_explained_and_is_no_failed_account(desk: Desk) -> None:
     cancelled = bank.at("NtryDtls", bank.transfer(LedgerClient(desk.club).money.all_payments()[-1].id))
     desk.make("--pool", "150", "--sepa", "b.xml")
     reconcile(desk.club, bank.statement(bank.entry("DBIT", cancelled, amount="200")))
-    assert "200.00 EUR was sent" in last_mail(desk) and "deducted" in last_mail(desk)
+    assert re.search("200.00 EUR was sent.*, and is deducted", last_mail(desk))
     desk.do(RETURN)
     assert "was set off" in last_mail(desk) and "account" not in last_mail(desk)
     assert LedgerClient(desk.club).notice.work().totals[0].debts == "100.00"

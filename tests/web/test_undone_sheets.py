@@ -191,6 +191,76 @@ def test_a_removed_owner_has_no_part_in_the_payout(tmp_path: Path) -> None:
         assert sorted(office.owners()) == ["Ann", "Bob"]
 
 
+def review_of_first_period(office: Office) -> dict[str, list[dict[str, str]]]:
+    office.cluster.set_plan()
+    period = office.cluster.close_period()
+    review: dict[str, list[dict[str, str]]] = office.cluster.command(
+        "payout", "first", "--period", period, "--dry-run", "--json"
+    ).json
+    return review
+
+
+def test_the_first_review_has_no_change_for_undone_additions(office: Office) -> None:
+    office.undo()
+    office.upload(f"a,Ann,{ANN},2", f"b,Bob,{BOB},3")
+    office.upload("c,Cy,,5")
+    office.cluster.run_interval()
+    office.undo()
+
+    review = review_of_first_period(office)
+    assert [change["text"] for change in review["changes"]] == []
+    assert len(review["cancelled"]) == 3
+
+
+def test_the_first_review_has_the_changes_after_a_corrected_sheet(office: Office) -> None:
+    office.upload("c,Cy,,5")
+    office.undo()
+    office.upload("c,Cy,,2")
+    office.cluster.run_interval()
+    office.upload("c,Cy,,9")
+    (change,) = review_of_first_period(office)["changes"]
+    assert "weight 9, was 2" in change["text"]
+
+
+def test_a_service_that_returns_late_is_new_in_the_first_review(office: Office) -> None:
+    office.upload("c,Cy,,1")
+    office.undo()
+    for _ in range(40):
+        office.cluster.run_interval()
+    office.upload("c,Cy,,900")
+    (change,) = review_of_first_period(office)["changes"]
+    assert "enrolled with weight" in change["text"]
+
+
+def test_an_added_owner_is_removed_once_its_payout_is_undone(office: Office) -> None:
+    office.cluster.set_plan()
+    office.upload(f"c,Cy,{OTHER},1")
+    period = office.cluster.close_period()
+    office.cluster.pay(period)
+    assert office.cluster.command("payout", period, "--undo").code == 0
+    office.undo()
+    assert sorted(office.owners()) == ["Ann", "Bob"]
+
+
+def test_an_added_owner_with_a_bonus_is_named_as_staying(office: Office) -> None:
+    office.upload("c,Cy,,1")
+    office.cluster.ok(
+        "MONEY", "ADJUST", read_roster(office.cluster).owner("Cy").id, "5", "EUR", "welcome", "id"
+    )
+    for text in office.undo():
+        assert "added owner Cy stays" in text
+
+
+def test_undoing_an_undo_names_the_token_that_it_ends(office: Office) -> None:
+    office.give_token("a")
+    office.upload(f"a,Bob,{BOB},1")
+    office.cluster.run_interval()
+    office.undo()
+    links = office.operator.get("/corrections").links.values()
+    preview = office.operator.get(next(url for url in links if "/withdraw" in url))
+    assert "ends the push token" in preview.text
+
+
 def test_a_first_owner_is_named_as_staying(office: Office) -> None:
     office.upload("c,,,1")
     office.upload("c,Cy,,1")

@@ -202,6 +202,9 @@ def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
             f"{payment.state}"
         )
         _print_owed(payment.owner, owed, payment.currency, options)
+    if exact(owed) < 0:
+        for warning in PayHistories(cluster).surplus_warnings(payment.owner).values():
+            warn(printable(warning))
 
 
 def _reopen(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
@@ -268,9 +271,9 @@ def _print_reconciliation(found: Reconciliation, options: argparse.Namespace) ->
             it.outcome,
             it.date,
             it.payment_id or it.file_id,
-            it.name or it.account,
+            each.payment.owner if each.payment else it.name or it.account,
             f"{it.amount} {it.currency}".strip(),
-            each.difference,
+            f"fee {each.fee}" if each.fee else each.difference,
             it.reason,
             each.why,
         )

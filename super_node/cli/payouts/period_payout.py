@@ -254,7 +254,8 @@ def _pay(
 
 def _print(cluster: Asker, options: argparse.Namespace, kind: str, payout: PeriodPayout) -> None:
     if options.dry_run and payout.unit:
-        _print_lines(options, [f"plan: {in_words(payout.plan, payout.unit)}"])
+        plan = in_words(payout.plan, payout.unit, is_partial=payout.period.is_partial)
+        _print_lines(options, [f"plan: {plan}"])
     print_state(payout.name, payout.run)
     if not (options.json or options.csv):
         _print_list(f"{kind} {payout.name}", payout, PayHistories(cluster))

@@ -175,8 +175,8 @@ def remove(ledger: Ledger, context: Context, raw_owner: bytes) -> Reply:
 def removed_among(ledger: Ledger, owners: Iterable[Owner]) -> set[str]:
     """Return the ids of those owners who count as removed.
 
-    The mark has no effect on an owner with an enrolled service, or with an entry in the books."""
-    removed = {owner.id for owner in owners if owner.removed and not ledger.books.entries_of(owner.id, 0, 1)}
+    The mark has no effect on an owner with an enrolled service, or with money in the books."""
+    removed = {owner.id for owner in owners if owner.removed and not ledger.books.has_money(owner.id)}
     if not removed:
         return removed
 

@@ -308,6 +308,11 @@ class Books:
         balance = self.balances.get(currency, {}).get(owner)
         return balance.owed if balance else 0
 
+    def has_money(self, owner: str) -> bool:
+        """Whether an owner is owed, owes, or was paid anything. An undone payout leaves nothing."""
+        balances = [by_owner[owner] for by_owner in self.balances.values() if owner in by_owner]
+        return any(balance.owed or balance.pending or balance.paid for balance in balances)
+
     def payment(self, payment_id: str) -> BookedPayment | None:
         """Return the payment with this id."""
         return self._by_hash.get(journal.hash_in(payment_id))

@@ -130,6 +130,12 @@ class PayHistory:
             )
         return outcomes
 
+    def surplus_payments(self) -> list[Charge]:
+        """Return the pending payments that are no longer owed in full, because an earlier payment of their
+        amounts was paid after all."""
+        pending = [payment for payment in self.payments.values() if _fate(payment) == Fate.PENDING]
+        return [payment for payment in pending if payment.lacking]
+
     def of_payout(self, payout: str) -> list[Outcome]:
         """Return what became of the pay and the back pay that a payout has credited."""
         return outcomes_of(credit for credit in self.credits if credit.transaction.payout == payout)

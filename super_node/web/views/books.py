@@ -265,7 +265,10 @@ def _change(payment: ListedPayment, outcome: _PaymentChoice, reason: str, paid_o
             return f"Pending again: {counted(len(reopened), 'payment')}."
         case _PaymentChoice.PAID:
             books.settle(visit.cluster, payment.id, is_paid=True, reason=reason or None, paid_on=paid_on)
-            return f"The payment to {owner_label(payment.owner)} is marked as paid."
+            surplus = PaymentStories(visit.cluster).surplus_warnings(payment.owner).values()
+            return " ".join(
+                [f"The payment to {owner_label(payment.owner)} is marked as paid.", *map(sentence, surplus)]
+            )
         case _PaymentChoice.RETURNED:
             after, _ = books.settle(visit.cluster, payment.id, is_paid=False, reason=reason)
             if after.state == PaymentState.PAID:

@@ -80,7 +80,8 @@ def index() -> Response:
     matching = [owner for owner in owners if search in searchable(f"{owner.name} {owner.email}")]
     matching.sort(key=lambda owner: searchable(owner.name))
     waiting = sum(1 for owner in owners if owner.awaits_invitation)
-    roles = [person.role for person in staff.persons if person.state == LoginState.ACTIVE]
+    colleagues = [person for person in staff.persons if person.user != visit.user.name]
+    roles = [person.role for person in colleagues if person.state == LoginState.ACTIVE]
     return show(
         "people.html",
         lacks_deputy=people.lacks_deputy(roles),

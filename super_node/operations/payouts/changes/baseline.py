@@ -110,4 +110,7 @@ class Baseline:
         entries: Sequence[ListedAuditEntry] = ()
         with suppress(NoPermissionError):
             entries, _ = self.scope.audit(since)
-        return Trail(entries, since, self.scope.made_at)
+        trail = Trail(entries, since, self.scope.made_at)
+        if self.previous is None:  # each service is then compared with the values that it was added with
+            trail.forget_undone_additions()
+        return trail

@@ -54,6 +54,10 @@ def of_services(baseline: Baseline) -> Changes:
     if not payout.period.until:  # it pays only what is owed
         return changes
 
+    for service, undo in baseline.trail.undone_additions.items():
+        mistake = Change(ConcernCode.ENROLLMENT, "added by mistake", "0", [], service, authors_of([undo]))
+        changes.cancelled.append(mistake)
+
     fleet = Fleet(baseline)
     pricing = Pricing(payout)
     for service in fleet.candidates():
@@ -133,6 +137,9 @@ class Fleet:
         return [service for service in services if not self._is_plainly_the_same(service)]
 
     def _is_plainly_the_same(self, service: str) -> bool:
+        if service in self._trail.undone_additions:
+            return not self._trail.by_service[service] and not self._is_new(service)
+
         lines = self._now.get(service, ())
         if len(lines) != 1 or service in self._edits or service in self._trail.by_service:
             return False
@@ -223,7 +230,7 @@ class Fleet:
         if self._is_new(service):
             return now, Inputs([], 0)
 
-        edited = self._edits.get(service)
+        edited = None if service in self._trail.undone_additions else self._edits.get(service)
         measured = edited.measured[::-1] if edited and edited.measured else now.shares
         measured = [share for share in measured if share.enrolled_ms]
         has_left = bool(entries[ConcernCode.ENROLLMENT])

@@ -6,14 +6,20 @@ from collections import defaultdict
 from collections.abc import Collection, Sequence
 from functools import cached_property
 
+from msgspec.structs import replace
+
 from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.pushes import TokenChange
+from super_node.ledger.money.correction_replies import audited_corrections
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.settings import PERIOD, TIMEZONE
 from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.service_changes import can_be_corrected
+from super_node.operations.service_history import term_change
 
 # The input of a service that an action changes, and that a value of a correction changes.
 _CODE_OF_ACTION = {
@@ -59,6 +65,7 @@ class Trail:
         self.by_service: dict[str, list[ListedAuditEntry]] = defaultdict(list)
         self.by_owner: dict[str, list[ListedAuditEntry]] = defaultdict(list)
         self.added: dict[str, ListedAuditEntry] = {}
+        self.undone_additions: dict[str, ListedAuditEntry] = {}  # by service: the undo
         self.measurements: dict[str, list[ListedAuditEntry]] = defaultdict(list)  # by service
         self.policies: list[ListedAuditEntry] = []
         self.calendars: list[ListedAuditEntry] = []
@@ -78,6 +85,27 @@ class Trail:
             others = self.by_service.get(service, ())
             moments = {entry.at for entry in others if entry.action in _END_TOKENS}
             measurements[:] = _without_ended_tokens(measurements, moments)
+
+    def forget_undone_additions(self) -> None:
+        """An addition that was undone has earned nothing, so its service counts as added by the next
+        enrollment, if any. The changes up to that moment no longer count."""
+        for service in [service for service in self.added if service in self.by_service]:
+            entries = self.by_service[service]
+            undo = _undo_of_addition(self.added[service], entries)
+            if undo is None:
+                continue
+
+            later = [entry for entry in entries if entry.serial > undo.serial]
+            enrollment = next((entry for entry in later if entry.action == AuditAction.ENROLL), None)
+            until = enrollment.at if enrollment else LAST_MS
+            self.undone_additions[service] = undo
+            self.by_service[service] = [
+                entry for entry in entries if entry.at > until or not _sets_term(entry)
+            ]
+            if enrollment:
+                self.added[service] = replace(enrollment, new={})
+            else:
+                del self.added[service]
 
     def _add(self, entry: ListedAuditEntry) -> None:
         if entry.action == AuditAction.ADD:
@@ -160,6 +188,27 @@ class Trail:
                 return period.begins_at <= entry.at < period.until
         is_first_owner = not entry.old  # who also gets the time before
         return since <= entry.at and (is_first_owner or entry.at < period.until)
+
+
+def _undo_of_addition(
+    added: ListedAuditEntry, entries: Sequence[ListedAuditEntry]
+) -> ListedAuditEntry | None:
+    """Return the undo that leaves a service without pay from its addition until it is retired."""
+    records = audited_corrections(entries)[added.follower or ""]
+    if not all(record.is_undo and not record.withdrawal for record in records.values()):
+        return None  # another correction may pay for that time
+
+    for position, entry in enumerate(entries):
+        record = records[entry.new["id"]] if entry.action == AuditAction.CORRECT else None
+        if record and record.values == CorrectedValues(weight=0) and record.begins_at <= added.at:
+            is_retired = any(later.action == AuditAction.RETIRE for later in entries[position + 1 :])
+            if record.at <= record.until and is_retired:
+                return entry
+    return None
+
+
+def _sets_term(entry: ListedAuditEntry) -> bool:
+    return entry.action == AuditAction.CORRECT or term_change(entry) is not None
 
 
 def _without_ended_tokens(entries: list[ListedAuditEntry], moments: set[int]) -> list[ListedAuditEntry]:

@@ -13,6 +13,7 @@ from super_node.ledger.money.journal import exact, is_zero, sum_of
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason
+from super_node.operations.pay_histories import PayHistories
 from super_node.operations.payouts import token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.concerns.scope import Scope
@@ -291,6 +292,11 @@ def negative_balances(scope: Scope) -> Iterator[Concern]:
     balances = scope.client.money.all_balances(owed=True)
     if concern := overdrawn(balances, scope.payout, scope.unsent):
         yield concern
+
+    exported = {payment.owner for payment in scope.payout.payments if payment.state == PaymentState.EXPORTED}
+    for owner in sorted(exported & {balance.owner for balance in balances if exact(balance.owed) < 0}):
+        if surplus := PayHistories(scope.cluster).surplus_warnings(owner).get(scope.payout.name):
+            yield Concern(ConcernCode.OVERDRAWN, surplus, [owner])
 
     currency = scope.payout.plan.currency
     for balance in balances:

@@ -42,8 +42,8 @@ def run(options: argparse.Namespace) -> int:
 def _logins(options: argparse.Namespace, cluster: ClusterClient, shared: Access) -> Iterator[RequestedLogin]:
     """Raises ClusterError."""
     roster = read_roster(cluster)
-    owners = roster.owners if options.all else {each.id: each for each in map(roster.owner, options.names)}
-    for owner in owners.values():
+    owners = roster.current_owners() if options.all else map(roster.owner, options.names)
+    for owner in {owner.id: owner for owner in owners}.values():
         page = f"{shared.page.removesuffix('f/')}o/{owner.id}"
         access = replace(shared, user=OWNER_PREFIX + owner.id, owner=owner.name, page=page)
         yield RequestedLogin(owner.name, access, owner_rules(owner.id))

@@ -35,6 +35,7 @@ class Events:
         # Followers: one for each command, and all of a piece. ServerApplication reads and resets it.
         self.worked_on = 0
         self.transferred: list[str] = []  # the services whose logins the machine ends after this command
+        self.removed_owners: list[str] = []  # likewise, the owners
         self.forget_counts()
 
     def forget_counts(self) -> None:

@@ -82,7 +82,12 @@ from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # register commands
 from super_node.machine.logins import Directory
 from super_node.machine.prerelease_marks import PrereleaseError, has_prerelease_policy
-from super_node.machine.revocations import complete_revocations, end_service_logins, remember_deleted_owners
+from super_node.machine.revocations import (
+    complete_revocations,
+    end_owner_logins,
+    end_service_logins,
+    remember_deleted_owners,
+)
 from super_node.machine.sessions import fingerprint, session_and_number, session_names
 from super_node.machine.strings import MAX_VALUE_BYTES, KeyValue
 from super_node.machine.transactions import decode_transaction
@@ -185,6 +190,8 @@ class Machine(ReplicatedMachine):
         reply: Reply = description.function(self.ledger, self.context(), arguments)
         if self.ledger.events.transferred:
             end_service_logins(self.directory())
+        if self.ledger.events.removed_owners:
+            end_owner_logins(self.directory())
         return reply
 
     def _with_users(self, description: Command, arguments: Arguments) -> Reply:

@@ -1,4 +1,4 @@
-"""Revokes a service's user at a transfer, and reapplies the revocations that the audit trail records.
+"""Deletes the users of sold services and removed owners, and reapplies the audit trail's revocations.
 
 A user is revoked by being disabled or deleted. A user's *login* is the record of its access to the web pages
 (machine/logins.py). An *owner* is a person who is paid for services.
@@ -78,6 +78,18 @@ def end_service_logins(directory: Directory) -> None:
 
         if has_lost_access:
             await_new_access(ledger, directory.context, ledger.known(service_id))
+
+
+def end_owner_logins(directory: Directory) -> None:
+    """Delete the user of each owner who was added by mistake. A later owner with that id can be invited."""
+    ledger = directory.ledger
+    while ledger.events.removed_owners:
+        user = OWNER_PREFIX + ledger.events.removed_owners.pop()
+        line = directory.users.lines.get(user)
+        if line is not None:
+            delete_users(directory.users, [b"ACL", b"DELUSER", user.encode()])
+            directory.note_change(user, line)
+        ledger.logins.by_user.pop(user, None)
 
 
 def remember_deleted_owners(directory: Directory) -> None:

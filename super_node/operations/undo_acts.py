@@ -289,7 +289,7 @@ def _restoration(entry: ListedAuditEntry) -> tuple[str, str, CommandWords]:
     """Return the name and the former value of a setting for people, and the command that restores it."""
     service = entry.follower or ""
     if entry.action == AuditAction.NAME:
-        return "name", entry.old, follower_commands.set_command(service, name=entry.old)
+        return "name", entry.old or service, follower_commands.set_command(service, name=entry.old)
     if entry.action == AuditAction.CHECK:
         check = Check.from_shown(entry.old) if entry.old else None
         urls = ", ".join(endpoint.url for endpoint in check.endpoints) if check else ""
@@ -303,4 +303,6 @@ def _restoration(entry: ListedAuditEntry) -> tuple[str, str, CommandWords]:
         what = fields[0].value
         details = {fields[0]: entry.old or ""}
     value = " ".join(filter(None, details.values()))
+    if entry.action == AuditAction.OWNER_NAME:
+        value = value or entry.owner or ""
     return what, value, owner_commands.set_command(entry.owner or "", details)

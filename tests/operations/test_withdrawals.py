@@ -120,7 +120,8 @@ def given_away() -> Fleet:
 def test_a_withdrawn_first_owner_gets_nothing_when_an_earlier_payout_is_made_again(given_away: Fleet) -> None:
     given_away.withdraw("fix", onward=True)
     runs.undo(given_away, "payout-1")
-    assert (of_ann(given_away, 1), owed(given_away), given_away.warnings) == ([30], {}, [])
+    assert (of_ann(given_away, 1), owed(given_away)) == ([30], {})
+    assert ["push token" in warning for warning in given_away.warnings] == [True]
 
 
 def test_a_withdrawal_takes_only_the_balance_that_the_owner_still_has(given_away: Fleet) -> None:

@@ -93,6 +93,7 @@ def test_outages_that_the_ledger_lacks_come_from_mongodb_if_it_answers(office: O
     office.pay("first", "--period", office.day(a=1))
     office.cluster.now_ms += 1
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault", "FOLLOWER", "a")
+    office.cluster.machine.ledger.corrections.by_follower.clear()  # it keeps only a service's latest records
 
     class Stored:
         def outages(self, *_: object) -> dict[str, list[tuple[int, int, str]]]:

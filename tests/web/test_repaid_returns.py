@@ -270,3 +270,25 @@ def test_the_pool_of_a_short_period_is_not_called_monthly() -> None:
     cluster.run_interval()
     printed = cluster.command("payout", "first", "--period", "current", "--dry-run").out
     assert "for this part of a month is shared" in printed
+
+
+def test_a_statement_keeps_an_outage_that_is_excused_later(local: LocalNetwork, fleet: LocalCluster) -> None:
+    begin = fleet.now_ms
+    period = fleet.close_period({"mill": 1})
+    fleet.pay(period)
+    fleet.now_ms += 1000
+    fleet.ok("FLEET", "EXCUSE", "cut", begin, fleet.now_ms, "power cut", "FOLLOWER", "mill")
+    text = local.visitor(owner="bob").get(f"/o/bob/{period}").text
+    assert "Outages (1)" in text and "Not itemized" not in text
+
+
+def test_the_running_review_prices_a_change_by_the_forecast(local: LocalNetwork, fleet: LocalCluster) -> None:
+    take(fleet, "period paid")
+    fleet.run_interval()
+    fleet.ok("FOLLOWER", "WEIGHT", "roof", 4)
+    running = LedgerClient(fleet).period.all_periods()[0].name
+    changes, _, payments = (
+        local.visitor("treasurer").get(f"/payouts/periods/{running}").text.partition("Owner and account")
+    )
+    gain = re.search(r"Ann .*?(\+\d+\.\d\d)", payments)
+    assert gain and gain[1] in changes.partition("weight 4, was 1")[2]

@@ -10,6 +10,7 @@ import pytest
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.export import export
 from super_node.operations.fleet.roster import read_roster
+from super_node.operations.people import owner_rules
 from super_node.runtime.rules import OLDEST_RUNNING
 from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import LocalNetwork, local_network
@@ -240,6 +241,45 @@ def test_an_added_owner_is_removed_once_its_payout_is_undone(office: Office) -> 
     assert office.cluster.command("payout", period, "--undo").code == 0
     office.undo()
     assert sorted(office.owners()) == ["Ann", "Bob"]
+
+
+@pytest.mark.parametrize("is_granted_late", [False, True])
+def test_the_next_owner_of_a_name_inherits_no_login(office: Office, is_granted_late: bool) -> None:
+    office.upload("c,Cy,,1")
+    owner = read_roster(office.cluster).owner("Cy").id
+    grant = ("ACL", "SETUSER", f"owner.{owner}", "on", "#" + "a" * 64, *owner_rules(owner))
+    if not is_granted_late:
+        office.cluster.ok(*grant)
+    office.undo()
+    assert f"owner.{owner}" not in office.cluster.machine.users.lines
+    if is_granted_late:
+        office.cluster.ok(*grant)
+
+    office.upload(f"d,Cy,{OTHER},1")
+    assert f"owner.{owner}" not in office.cluster.machine.users.lines
+    assert office.local.visitor(owner=owner).get(f"/o/{owner}").code == 200
+
+
+def test_a_review_offers_no_undo_for_a_cause_that_is_undone(office: Office) -> None:
+    office.upload(f"a,Ann,{ANN},5")
+    office.cluster.run_interval()
+    office.undo()
+    office.cluster.run_interval()
+    office.cluster.ok("FOLLOWER", "WEIGHT", "a", 4)
+    office.cluster.set_plan()
+    page = office.operator.get(f"/payouts/periods/{office.cluster.close_period()}")
+    assert "weight 4, was 1" in page.text and "Undo cause" not in page.text
+
+
+def test_a_later_review_has_no_row_for_an_undone_addition(office: Office) -> None:
+    office.cluster.set_plan()
+    office.upload("c,Cy,,5")
+    office.cluster.close_period()
+    office.cluster.run_interval()
+    office.undo()
+    office.cluster.run_interval()
+    running = LedgerClient(office.cluster).period.all_periods()[0].name
+    assert "was enrolled" not in office.operator.get(f"/payouts/periods/{running}").text
 
 
 def test_an_added_owner_with_a_bonus_is_named_as_staying(office: Office) -> None:

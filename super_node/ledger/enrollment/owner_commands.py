@@ -92,6 +92,8 @@ def change_owner(ledger: Ledger, context: Context, owner_id: str, details: Mappi
             "give a town and a country, or clear all parts of the address"
         )
 
+    if before is not None:  # the id may pass to another person, who must inherit no login
+        ledger.events.removed_owners += removed_among(ledger, [before])
     if before is None or before.removed:
         ledger.audit(context, AuditAction.OWNER_ADD, None, by_name, owner=owner_id)
     if before is not None:
@@ -156,7 +158,7 @@ def _notify(ledger: Ledger, context: Context, before: Owner, after: Owner) -> No
     WRITE,
     rules=Rules.ACTS,
     granted_with="owner|set",
-    help="Marks an owner as added by mistake. OWNER SET adds the owner again",
+    help="Marks an owner as added by mistake, and deletes their user. OWNER SET adds the owner again",
 )
 def remove(ledger: Ledger, context: Context, raw_owner: bytes) -> Reply:
     """The details stay. Otherwise removing and adding an owner would change an account without a notice."""
@@ -165,9 +167,9 @@ def remove(ledger: Ledger, context: Context, raw_owner: bytes) -> Reply:
         return OK
 
     ledger.audit(context, AuditAction.OWNER_REMOVE, None, None, owner=before.id)
-    ledger.logins.log_out(OWNER_PREFIX + before.id)
     owner = msgspec.structs.replace(before, applied_index=context.index, removed=True)
     ledger.put_owner(owner)
+    ledger.events.removed_owners += removed_among(ledger, [owner])
     ledger.for_mongodb(owner)
     return OK
 

@@ -6,12 +6,15 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Protocol
 
 import msgspec
 
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.measurement.uptime import Outage
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import BackPay, Line, Share
@@ -26,18 +29,17 @@ from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Downtime, PayoutFacts, Renderer, Statement, total_ms
 from super_node.pay.statement_history import Span, StatementHistory
-from super_node.runtime.asking import Asker
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.threads import free_in_steps
 
 _Outages = dict[str, dict[str, list[Downtime]]]  # by owner and follower
+_StoredOutages = dict[str, list[tuple[int, int, str]]]  # by follower
 
 
 class Archive(Protocol):
     """The part of database.report.Records that has past outages."""
 
-    def outages(
-        self, names: Sequence[str], begin_ms: int, end_ms: int
-    ) -> dict[str, list[tuple[int, int, str]]]:
+    def outages(self, names: Sequence[str], begin_ms: int, end_ms: int) -> _StoredOutages:
         """Return each follower's ended outages in that time, without excuses."""
 
     def excused(self, names: Sequence[str], since_ms: int, last_ms: int | None) -> dict[str, list[Span]]:
@@ -75,10 +77,14 @@ class Facts:
         self.changes_from = known_from if known_from > period.begins_at else 0
         names |= self._past.names_then()
         self._former_names = self._past.former_names(names)
+        later_excuses = [entry.new["id"] for entry in entries if self._is_later_excuse(entry)]
         free_in_steps(entries)  # `complete` needs only the spans
 
         self._down = [line for line in result.lines if line.owner and line.down_ms]
         self._outages, self._interruptions = _listed_outages(client, period, self._down)
+        if later_excuses and self.lacking():
+            with suppress(NoPermissionError):
+                self._add_outages(_excused_outages(client, later_excuses), {})
 
         self.payments = {payment.owner: payment for payment in result.payments}
         self._movements = read_movements(cluster, period.name, plan.currency)
@@ -99,6 +105,10 @@ class Facts:
         )
         self.renderer = Renderer(shared_facts)
 
+    def _is_later_excuse(self, entry: ListedAuditEntry) -> bool:
+        is_later = self._complete_at is not None and entry.at >= self._complete_at
+        return is_later and entry.action == AuditAction.EXCUSE_BEGIN and entry.concerns(self._period)
+
     def lacking(self) -> list[Line]:
         """Return the lines whose outages do not add up to their downtime."""
         return [
@@ -106,13 +116,14 @@ class Facts:
         ]
 
     def complete(self, archive: Archive) -> None:
-        """Add the outages that the ledger has dropped, or that were excused after the payout."""
-        lines = self.lacking()
-        followers = sorted({line.follower for line in lines})
+        """Add the outages that the ledger has dropped."""
+        followers = sorted({line.follower for line in self.lacking()})
         stored = archive.outages(followers, self._period.begins_at, self._period.until)
         excused = archive.excused(followers, self._period.begins_at, self._complete_at)
+        self._add_outages(stored, excused)
 
-        for line in lines:
+    def _add_outages(self, stored: _StoredOutages, excused: Mapping[str, list[Span]]) -> None:
+        for line in self.lacking():
             by_follower = self._outages[line.owner]
             by_follower[line.follower] = statement_history.completed(
                 listed=by_follower[line.follower],
@@ -177,6 +188,16 @@ def read_audit(cluster: Asker, since: int) -> tuple[list[ListedAuditEntry], int]
     if dropped and entries and entries[0].at >= since:
         return entries, entries[0].at
     return entries, 0
+
+
+def _excused_outages(client: LedgerClient, excuse_ids: Iterable[str]) -> _StoredOutages:
+    """Return the outages that these excuses have taken out of the periods' figures."""
+    outages: _StoredOutages = defaultdict(list)
+    for excuse_id in excuse_ids:
+        for row in client.fleet.all_records(excuse_id):
+            for begin, end, reason in row.record.outages:
+                outages[row.follower].append((begin, end, Outage(begin, end, reason).as_reply().reason))
+    return outages
 
 
 def _listed_outages(

@@ -167,6 +167,9 @@ def _review(period_name: str) -> Response:
     if preview.unnamed_pool and period.state == PeriodState.CLOSED:
         return page(None, unnamed_pool=preview.unnamed_pool)
 
+    if period.state == PeriodState.RUNNING:
+        preview = as_expected(cluster, preview, visit.progress)
+
     if form.accepts(preview):
         with money_refusals(form):
             reviewed = form.amounts.data
@@ -180,8 +183,6 @@ def _review(period_name: str) -> Response:
                 progress=visit.progress,
             )
             return _acknowledged(form, preview.name, _MADE)
-    if period.state == PeriodState.RUNNING:
-        preview, form.concerns = as_expected(cluster, preview, form.concerns, visit.progress)
     return page(preview)
 
 

@@ -229,6 +229,7 @@ def _without_ended_tokens(entries: list[ListedAuditEntry], moments: set[int]) ->
 
 def authors_of(entries: Sequence[ListedAuditEntry]) -> list[Author]:
     """Return the authors of some entries. A correction's own changes of the terms are left out."""
+    entries = _without_undone(entries) or entries
     explained = {(entry.user, entry.at) for entry in entries if _reason(entry)}
     authors: dict[tuple[str, int, str], Author] = {}
     withdrawn = set()
@@ -245,6 +246,20 @@ def authors_of(entries: Sequence[ListedAuditEntry]) -> list[Author]:
             author = Author(entry.user, entry.at, reason, record_id, serial, entry.serial)
             authors.setdefault((entry.user, entry.at, record_id), author)
     return list(reversed(authors.values()))
+
+
+def _without_undone(entries: Sequence[ListedAuditEntry]) -> list[ListedAuditEntry]:
+    """Leave out each change that was undone, with its undo. Together they have caused nothing."""
+    withdrawn = {entry.new["id"] for entry in entries if entry.action == AuditAction.WITHDRAW}
+    changes = {(entry.follower, entry.at) for entry in entries if can_be_corrected(entry)}
+    cancelling = set()
+    for undo in entries:
+        if undo.action != AuditAction.CORRECT or not undo.new.get("is_undo") or undo.new["id"] in withdrawn:
+            continue
+        undone = undo.follower, undo.new["from"]
+        if undone in changes:
+            cancelling |= {undone, (undo.follower, undo.at)}
+    return [entry for entry in entries if (entry.follower, entry.at) not in cancelling]
 
 
 def _reason(entry: ListedAuditEntry) -> str:

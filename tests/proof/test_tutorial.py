@@ -30,7 +30,7 @@ STEP = re.compile(
 # What the browser shows at the end of each section before the cleanup.
 RESULTS = (
     "saved",
-    "2 services are up.*checks: [3-9] up",
+    "Both services are up.*checks: [3-9] up",
     "The plan is set",
     "200 without the text",
     r"Node 3\s*Unreachable",

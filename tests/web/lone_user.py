@@ -40,7 +40,14 @@ _TYPED: dict[str, tuple[Any, ...]] = {
     "decision": ("CONFIRM",),
 }
 # These would soon leave nothing to pay, or nobody to impersonate.
-_SELDOM = ("payouts.undo", "payouts.mark_paid", "books.payment", "people.revoke", "services.retire")
+_SELDOM = (
+    "payouts.undo",
+    "payouts.mark_paid",
+    "books.payment",
+    "people.revoke",
+    "services.retire",
+    "corrections.new",
+)
 _NOT_FOLLOWED = re.compile(r"/(logout|login|api|static|cluster|metrics)\b|\.(zip|xlsx|csv)|year=|period=")
 _TRANSFER = re.compile(
     r'Ccy="EUR">([0-9.]+)<.*?<Nm>(.*?)<.*?<IBAN>(\w+)|erc20,(\w+),(\w+),([0-9.]+)', re.DOTALL
@@ -48,7 +55,9 @@ _TRANSFER = re.compile(
 
 
 class LoneUser:
-    """transfers: all that were in a downloaded file. sent: how often each endpoint has got a form."""
+    """transfers: all that were in a downloaded file. sent: how often each endpoint has got a form.
+
+    is_patient: the user downloads no file yet, because a file would fix the payments' accounts."""
 
     def __init__(self, net: Network, role: str, seed: int) -> None:
         self._net = net
@@ -59,6 +68,7 @@ class LoneUser:
         self.logins = {role: net.visitor(role)}
         self.transfers: set[tuple[str, ...]] = set()
         self.sent: Counter[str] = Counter()
+        self.is_patient = False
 
     def look_around(self) -> None:
         """Remember all forms without sending one."""
@@ -116,6 +126,8 @@ class LoneUser:
         rng = self._rng
         endpoint = self._urls.match(urlsplit(form.action).path, "POST")[0]
         if endpoint.startswith("login.") or (endpoint in _SELDOM and rng.random() < 0.9):
+            return
+        if self.is_patient and endpoint == "exports.payment_file":
             return
         choose = rng.choice if self.sent[endpoint] else itemgetter(0)  # the first values are all valid
         typed = {name: choose(_TYPED[name]) for name in form.values if name in _TYPED}

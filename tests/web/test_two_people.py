@@ -73,7 +73,8 @@ def try_alone(net: Network, role: str, maker: str, seed: int, rounds: int) -> Lo
     user.look_around()
     # The page hides the approval of one's own change. The ledger must hold even if that form is sent.
     with mock.patch("super_node.ledger.money.approval.sole_author", return_value=""):
-        for _ in range(rounds):
+        for done in range(rounds):
+            user.is_patient = done < seed % 3
             user.try_everything_once()
     return user
 

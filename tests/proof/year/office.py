@@ -28,6 +28,8 @@ _TWO_PARTS = (
     r'(?P<end>[^<]+</small></div><span class="amount">)(?P<more_hours>\d+)'
 )
 _RETURN_NOTE = rb'<p class="note[^>]*>(This payment was returned on \d+ \w+ \d+)[^<]*'
+_OWED_NOTE = rb"This payment was returned on [^<]*[Oo]wed again"
+_HELD_NOTE = rb"(This payout holds back .*\n.*\n)[^<]*"
 _DAYS = rb'(?<=<span class="amount">)(?P<days>\d+) days?(?: (?P<hours>\d+) h)?'
 
 
@@ -235,14 +237,15 @@ class Office:
             self._node.run("payout", month, "--statements", now)
             self._compare(f"statements of {month}", self._statements(now), self._statements(then))
 
-            owed = {file.stem: True for file in now.iterdir() if b"is owed to you again" in file.read_bytes()}
+            owed = {file.stem: True for file in now.iterdir() if re.search(_OWED_NOTE, file.read_bytes())}
             expected = {owner: True for returned_in, owner in self._open_returns if returned_in == month}
             self._compare(f"returns of {month} that are still owed", owed, expected)
 
     def _statements(self, directory: Path) -> dict[str, bytes]:
-        """Return what may not change. A returned payment may have been paid again since. Without MongoDB, a
-        statement no longer itemizes the outages that were dropped or excused since."""
+        """Return what may not change. A returned or held amount may have been paid since. Without MongoDB, a
+        statement no longer itemizes the outages that were dropped since."""
         files = {file.name: re.sub(_RETURN_NOTE, rb"\1", file.read_bytes()) for file in directory.iterdir()}
+        files = {name: re.sub(_HELD_NOTE, rb"\1", text) for name, text in files.items()}
         if self._node.uses_mongodb:
             return {name: self._join_outages(text) for name, text in files.items()}
         return {

@@ -8,7 +8,7 @@ import pytest
 
 from tests.web.test_two_people import APPROVED, small_network, try_alone
 
-SEEDS = range(2, 8)
+SEEDS = range(2, 14)
 FAULTS: dict[str, dict[str, object]] = {
     "none": {},
     "own account": {"ledger.money.approval.has_own_changes": lambda *_, **__: False},

@@ -189,8 +189,15 @@ def test_later_changes_leave_a_second_export_the_same(
     def unreachable(*_: object) -> None:
         raise ReportError("MongoDB does not answer")
 
-    monkeypatch.setattr(Records, "outages", unreachable)
-    assert "does not answer" in month.write().warnings[0]
+    with monkeypatch.context() as patch:
+        patch.setattr(Records, "outages", unreachable)
+        assert not month.write().warnings, "the ledger's excuse has the outage"
+        month.book.ledger.corrections.by_follower.clear()  # it keeps only a service's latest records
+        assert "does not answer" in month.write().warnings[0]
+        assert month.files() == first
+
+    (month.directory / "ann.html").unlink()
+    assert not month.write().warnings
     assert month.files() == first
 
 

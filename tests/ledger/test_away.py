@@ -197,3 +197,13 @@ def test_the_calendar_agrees_with_python(moment: datetime, ahead_minutes: int) -
     next_month = (moment.replace(day=1, hour=0, minute=0, second=0) + timedelta(days=31)).replace(day=1)
     assert book.info("a")["away"][0]["from"] == book.at_ms
     assert book.info("a")["away_left_s"] == 40 * 86_400 - (next_month - moment).total_seconds()
+
+
+@pytest.mark.timeout(10)
+@pytest.mark.parametrize("name", ["1990-01", "2026-11", "2027-01", "2027-W30", "2027-03-09", "2400-12"])
+def test_a_period_that_does_not_begin_on_its_date_gives_no_time_zone(book: Driver, name: str) -> None:
+    period = {"name": name, "until": book.at_ms + 5000, "zone": "UTC", "length_ms": 5000}
+    book.ok("~PERIODS", 0, json.dumps([period]))
+    assert away(book, ms("2027-01-31T23:00Z"), 7200) == "OK"
+    assert away(book, ms("2027-01-25T00:00Z"), 60).startswith("ERR")
+    assert away(book, ms("2027-02-25T00:00Z"), 60).startswith("ERR")

@@ -235,7 +235,9 @@ def _utc_offset_ms(ledger: Ledger, day_ms: int) -> int:
     for period in periods.in_order[number : number + 3] or periods.in_order[-1:]:
         date = _PERIOD_DATE.match(period.name)
         if date and period.until - period.begins_at == period.length_ms:
-            return _first_day_ms(date) - period.begins_at
+            offset_ms = _first_day_ms(date) - period.begins_at
+            if abs(offset_ms) < DAY_MS:  # with more, `_period` could return a month that has already ended
+                return offset_ms
     return 0
 
 

@@ -20,14 +20,14 @@ from typing import Any
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
-SPEEDUPS = "super_node/runtime/_speedups.c"
+SPEEDUPS = "super_node/raft/system/_speedups.c"
 # All of them are compiled, or none. A module that defines a msgspec.Struct cannot be among them: mypyc drops
 # the options of such a class.
 COMPILED = (
     "clients/connection.py", "clients/dispatch.py", "clients/port.py", "clients/request.py",
     "clients/resp.py",
     "machine/keys.py", "machine/keyspace.py", "machine/machine.py", "machine/script_table.py",
-    "machine/scripts.py", "machine/strings.py", "runtime/alarm.py", "status/meter.py",
+    "machine/scripts.py", "machine/strings.py", "raft/system/alarm.py", "status/meter.py",
     "database/turn_documents.py", "ledger/points/scoring.py", "ledger/measurement/explainer.py",
     "ledger/measurement/health.py", "ledger/measurement/observations.py",
     "ledger/measurement/response_times.py", "ledger/turns/pipeline.py", "ledger/handlers.py",
@@ -75,7 +75,7 @@ def extensions(directory: Path) -> list[Extension]:
         each.include_dirs.append(str(directory / "c/super_node"))  # mypyc forgets its own headers
         # So that the modules call each other directly.
         each.extra_compile_args = [*each.extra_compile_args, "-fvisibility=hidden", "-fno-plt"]
-    return [*compiled, Extension("super_node.runtime._speedups", [SPEEDUPS], optional=True)]
+    return [*compiled, Extension("super_node.raft.system._speedups", [SPEEDUPS], optional=True)]
 
 
 def can_compile(directory: Path) -> bool:

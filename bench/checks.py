@@ -20,9 +20,9 @@ from bench.figures import rounded
 from bench.loads import fill
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
+from super_node.raft.security.tls import Files
 from super_node.remote.link import Link, fields
 from super_node.runtime.asking import parse_info
-from super_node.security.tls import Files
 from tests.support.services import WELL
 from tests.support.usage import checkers_of
 

@@ -40,7 +40,7 @@ def steps_in(log: str) -> list[Step]:
 
 
 def _time_steps() -> None:
-    sockets = import_module("super_node.runtime.sockets")
+    sockets = import_module("super_node.raft.system.sockets")
     poller = sockets.Poller  # never compiled, so its method can be replaced
     wait, began, cpu = poller.wait, float("inf"), 0.0
 

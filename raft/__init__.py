@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from super_node.raft.node import RaftNode, raft_node_worker
+    from .node import RaftNode, raft_node_worker
 
 __all__ = ["RaftNode", "raft_node_worker"]
 
@@ -18,7 +18,7 @@ if __name__ == "raft":
 def __getattr__(name: str) -> Any:
     """Import node.py on first use, so that importing only raft.core does not load the whole node."""
     if name in __all__:
-        from super_node.raft import node
+        from . import node
 
         return getattr(node, name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

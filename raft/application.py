@@ -14,19 +14,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 
-from super_node.raft.meter import RaftMeter
-from super_node.raft.modes import PRODUCT
-from super_node.raft.peers.messages import ApplicationMessage, Pong
-from super_node.raft.peers.network import PeerNetwork
-from super_node.raft.request import NEVER, Request
-from super_node.raft.sessions import SessionTable
-from super_node.raft.status import NodeStatus
-from super_node.raft.threads import NodeThreads
-from super_node.runtime.compiling import mypyc_attr
-from super_node.runtime.replies import Reply
-from super_node.runtime.rules import FIRST, NEWEST
-from super_node.runtime.sockets import Stream
-from super_node.security.tls import Certificates
+from super_node.runtime.rules import NEWEST
+
+from .meter import RaftMeter
+from .modes import PRODUCT
+from .peers.messages import ApplicationMessage, Pong
+from .peers.network import PeerNetwork
+from .replies import Reply
+from .request import NEVER, Request
+from .security.tls import Certificates
+from .sessions import SessionTable
+from .status import NodeStatus
+from .system.compiling import mypyc_attr
+from .system.sockets import Stream
+from .threads import NodeThreads
+from .version import FIRST_RULES
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, but not every subclass
@@ -37,9 +39,9 @@ class ReplicatedMachine:
         self.applied_index = 0
         self.applied_term = 0
         # The *rules version* is the version of the machine's behavior that all members apply.
-        self.rules = FIRST  # the version in force: see raft/worker/versions.py
+        self.rules = FIRST_RULES  # the version in force: see raft/worker/versions.py
         self.newest_rules = NEWEST  # the newest version that this node supports
-        self.oldest_rules = FIRST  # the oldest version under which this node serves clients
+        self.oldest_rules = FIRST_RULES  # the oldest version under which this node serves clients
         # The stored replies by which a resent command is recognized and not executed again
         # (raft/sessions.py). They are a part of the replicated state, so dump() must include them.
         self.sessions = SessionTable()

@@ -11,7 +11,7 @@ must not change.
 
 from __future__ import annotations
 
-from super_node.runtime.replies import Error
+from .replies import Error
 
 NO_LEADER = Error("CLUSTERDOWN no leader is known and none was elected in time; the command was not executed")
 NOT_FOUNDED = Error(

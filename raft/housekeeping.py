@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse
-from super_node.raft.core.state import Role
-from super_node.raft.peers.messages import PeerMessage, Ping
-from super_node.raft.worker.parts import OwningNode, Parts
+from .core.messages import AppendEntries, AppendEntriesResponse
+from .core.state import Role
+from .peers.messages import PeerMessage, Ping
+from .worker.parts import OwningNode, Parts
 
 HOUSEKEEPING_MS = 10.0
 MAX_WAIT_MS = 500.0

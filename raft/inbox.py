@@ -4,19 +4,11 @@ from __future__ import annotations
 
 import logging
 
-from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse, Message, TimeoutNow
-from super_node.raft.peers.messages import (
-    ApplicationMessage,
-    DigestReport,
-    Forward,
-    ForwardReply,
-    PeerMessage,
-    Ping,
-    Pong,
-)
-from super_node.raft.status import is_recovering
-from super_node.raft.worker.clock import JUMP_MS
-from super_node.raft.worker.parts import OwningNode, Parts
+from .core.messages import InstallSnapshot, InstallSnapshotResponse, Message, TimeoutNow
+from .peers.messages import ApplicationMessage, DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
+from .status import is_recovering
+from .worker.clock import JUMP_MS
+from .worker.parts import OwningNode, Parts
 
 log = logging.getLogger(__name__)
 

@@ -17,8 +17,8 @@ import threading
 from collections.abc import Callable
 from contextlib import ExitStack
 
-from super_node.raft.status import NodeState
-from super_node.raft.threads import NodeThreads
+from .status import NodeState
+from .threads import NodeThreads
 
 log = logging.getLogger(__name__)
 

@@ -11,7 +11,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from super_node.runtime.program import PROGRAM
-from super_node.runtime.rules import FIRST, NEWEST
+from super_node.runtime.rules import NEWEST
+
+from .version import FIRST_RULES
 
 
 class Mode(NamedTuple):
@@ -59,7 +61,7 @@ PRODUCT = Mode(
 LIBRARY = Mode(
     prefix="machine:",
     title="a program with its own StateMachine",
-    newest_rules=FIRST,
+    newest_rules=FIRST_RULES,
     add="add_member()",
     remove="remove_member()",
     members="status().members",

@@ -63,50 +63,44 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from super_node.raft.adapter.application import Adapter
-from super_node.raft.adapter.calls import REMOVE, TRANSFER
-from super_node.raft.application import Application
-from super_node.raft.core.configuration import Configuration
-from super_node.raft.core.effects import Effects
-from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.core.messages import (
-    AppendEntries,
-    AppendEntriesResponse,
-    Entry,
-    Message,
-    RequestVote,
-    TimeoutNow,
-)
-from super_node.raft.core.state import Role
-from super_node.raft.failures import STOPPING
-from super_node.raft.housekeeping import Housekeeping
-from super_node.raft.inbox import Inbox
-from super_node.raft.life_cycle import LifeCycle
-from super_node.raft.meter import SAMPLE_INTERVAL_S
-from super_node.raft.opening import check_arguments, check_may_take_part, new_network, open_storage
-from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.members import peer_addresses
-from super_node.raft.peers.messages import Forward, PeerMessage, Ping
-from super_node.raft.request import NEVER, Request
-from super_node.raft.state_machine import StateMachine
-from super_node.raft.status import NodeState, NodeStatus, status_before_start, without_leader
-from super_node.raft.storage.disk import Disk
-from super_node.raft.storage.diverged import mark_diverged
-from super_node.raft.storage.errors import DivergedError, HungDiskError, StorageError
-from super_node.raft.threads import DISK_WATCH, WORKER
-from super_node.raft.worker.clock import Clock, SystemClock
-from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
-from super_node.raft.worker.interfaces import Network, Storage
-from super_node.raft.worker.parts import Parts
-from super_node.raft.worker.startup import founding_configuration
-from super_node.runtime.alarm import Alarm
-from super_node.runtime.compiling import mypyc_attr
-from super_node.runtime.heap import release_free_pages
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.rules import OtherReleaseError
-from super_node.runtime.sockets import Stream
 from super_node.settings import Member, Settings, load_settings
 from super_node.settings.paths import check_data_dir, with_absolute_paths
+
+from .adapter.application import Adapter
+from .adapter.calls import REMOVE, TRANSFER
+from .application import Application
+from .core.configuration import Configuration
+from .core.effects import Effects
+from .core.invariants import ProtocolViolation
+from .core.messages import AppendEntries, AppendEntriesResponse, Entry, Message, RequestVote, TimeoutNow
+from .core.state import Role
+from .failures import STOPPING
+from .housekeeping import Housekeeping
+from .inbox import Inbox
+from .life_cycle import LifeCycle
+from .meter import SAMPLE_INTERVAL_S
+from .opening import check_arguments, check_may_take_part, new_network, open_storage
+from .peers.confirmations import Confirmations
+from .peers.members import peer_addresses
+from .peers.messages import Forward, PeerMessage, Ping
+from .request import NEVER, Request
+from .state_machine import StateMachine
+from .status import NodeState, NodeStatus, status_before_start, without_leader
+from .storage.disk import Disk
+from .storage.diverged import mark_diverged
+from .storage.errors import DivergedError, HungDiskError, StorageError
+from .system.alarm import Alarm
+from .system.compiling import mypyc_attr
+from .system.heap import release_free_pages
+from .system.quiet_log import QuietLog
+from .system.sockets import Stream
+from .threads import DISK_WATCH, WORKER
+from .version import OtherReleaseError
+from .worker.clock import Clock, SystemClock
+from .worker.disk_trouble import DiskWatch, limit_ms
+from .worker.interfaces import Network, Storage
+from .worker.parts import Parts
+from .worker.startup import founding_configuration
 
 log = logging.getLogger(__name__)
 

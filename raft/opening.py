@@ -6,20 +6,21 @@ from collections.abc import Callable
 from functools import partial
 from threading import current_thread
 
-from super_node.raft.core.state import CoreState
-from super_node.raft.modes import Mode, mode_of
-from super_node.raft.peers.handshake import Hello
-from super_node.raft.peers.messages import ApplicationMessage
-from super_node.raft.peers.network import PeerNetwork
-from super_node.raft.storage.disk import Disk
-from super_node.raft.storage.diverged import mark_diverged, refuse_if_diverged
-from super_node.raft.storage.errors import DivergedError
-from super_node.raft.storage.identity import Identity
-from super_node.raft.storage.node_storage import NodeStorage
-from super_node.raft.worker.parts import OwningNode
-from super_node.raft.worker.startup import servers_of
-from super_node.security.tls import Certificates
 from super_node.settings import Settings
+
+from .core.state import CoreState
+from .modes import Mode, mode_of
+from .peers.handshake import Hello
+from .peers.messages import ApplicationMessage
+from .peers.network import PeerNetwork
+from .security.tls import Certificates
+from .storage.disk import Disk
+from .storage.diverged import mark_diverged, refuse_if_diverged
+from .storage.errors import DivergedError
+from .storage.identity import Identity
+from .storage.node_storage import NodeStorage
+from .worker.parts import OwningNode
+from .worker.startup import servers_of
 
 
 def check_arguments(node_id: object, settings: object) -> None:

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from enum import Enum, auto
 from typing import Final
 
-from super_node.raft.failures import INDETERMINATE
-from super_node.runtime.compiling import mypyc_attr
-from super_node.runtime.replies import Error, Reply
+from .failures import INDETERMINATE
+from .replies import Error, Reply
+from .system.compiling import mypyc_attr
 
 NEVER: Final[float] = float("inf")
 

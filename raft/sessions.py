@@ -39,8 +39,8 @@ from typing import Any
 
 import msgspec
 
-from super_node.raft.batch import decode_commands
-from super_node.runtime.replies import OK, Error, RefusedError, Reply, Simple
+from .batch import decode_commands
+from .replies import OK, Error, RefusedError, Reply, Simple
 
 KEPT_REPLIES = 64  # the number of replies that a client's session stores
 MAX_STORED_REPLY_BYTES = 4096  # the largest reply that a client's session stores

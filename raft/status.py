@@ -13,11 +13,11 @@ from enum import StrEnum
 import msgspec
 
 from super_node.runtime.figures import Figures
-from super_node.runtime.formatting import numbered
 from super_node.runtime.node_names import node_label
-from super_node.runtime.program import VERSION
-from super_node.runtime.rules import FIRST
 from super_node.settings import Member, Settings
+
+from .formatting import numbered
+from .version import FIRST_RULES, VERSION
 
 # In a local network, a node with more than this many unapplied entries is catching up, and not merely busy.
 MAX_NORMAL_LAG = 100
@@ -82,8 +82,10 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     refusal: str = ""  # why the other nodes permanently reject this node, and the fix; normally empty
     last_digest_index: int = 0  # the last index at which a majority had the same hash of the state
     disputed: bool = False  # a voter's state differs, and no majority agrees with this node's yet
-    rules: int = FIRST  # the rules version: the version of the state machine's behavior that members apply
-    newest_rules: int = FIRST  # the newest rules version that this release supports
+    rules: int = (
+        FIRST_RULES  # the rules version: the version of the state machine's behavior that members apply
+    )
+    newest_rules: int = FIRST_RULES  # the newest rules version that this release supports
 
     members: tuple[Member, ...]  # all members with their addresses, including this node
     voters: tuple[int, ...]  # ids, ascending

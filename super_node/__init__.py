@@ -49,7 +49,7 @@ _MODULES = {
     "Settings": "settings",
     "StateMachine": "raft.state_machine",
     "StorageError": "raft.storage.errors",
-    "VERSION": "runtime.program",
+    "VERSION": "raft.version",
     "load_settings": "settings",
     "main": "cli.main",
     "raft_node_worker": "raft.node",

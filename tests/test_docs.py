@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from docs.generate.markdown import anchor
-from tests.raft.core.test_tidy import FOLDERS, LAYERS, PACKAGE, RAFT_LAYERS, ROOT, SOURCES
 from tests.support.examples import for_each
+from tests.test_tidy import FOLDERS, LAYERS, PACKAGE, RAFT_LAYERS, ROOT, SOURCES
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
 TOP = "|".join((*FOLDERS, "super_node", "bench", "deploy", "docs", "tests", r"\.ci"))

@@ -58,9 +58,10 @@ from super_node.operations import effects
 from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
 from super_node.pay.bank_replies import MAX_BYTES
 from super_node.raft import sessions
+from super_node.raft.security import pem
 from super_node.raft.worker import forwarded, membership
 from super_node.restore.from_mongodb import reading
-from super_node.security import acl_rules, pem, permissions, rights
+from super_node.security import acl_rules, permissions, rights
 from super_node.security import users as users_file
 from super_node.server import relay, snapshot_streams
 from super_node.settings import files

@@ -16,23 +16,24 @@ from typing import Final
 
 import msgspec
 
-from super_node.raft.adapter import plain
-from super_node.raft.adapter.calls import ADD, PROTOCOL, REMOVE, TARGETS, Calls, MachineRequest
-from super_node.raft.adapter.machine import AdaptedMachine, is_user_command
-from super_node.raft.adapter.services import AdapterServices
-from super_node.raft.application import Application, ReplicatedMachine
-from super_node.raft.core.state import Role
-from super_node.raft.modes import LIBRARY
-from super_node.raft.request import Request
-from super_node.raft.state_machine import StateMachine
-from super_node.raft.worker.applier import BYTES_PER_READ, COMMANDS_PER_ITERATION, apply_stored
-from super_node.raft.worker.clock import Clock
-from super_node.raft.worker.parts import Parts
-from super_node.raft.worker.startup import servers_of
-from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS
-from super_node.runtime.replies import OK, Error
 from super_node.settings import Settings
 from super_node.settings.keys import RaftMember
+
+from ..application import Application, ReplicatedMachine
+from ..core.state import Role
+from ..modes import LIBRARY
+from ..replies import OK, Error
+from ..request import Request
+from ..state_machine import StateMachine
+from ..worker.applier import BYTES_PER_READ, COMMANDS_PER_ITERATION, apply_stored
+from ..worker.clock import Clock
+from ..worker.parts import Parts
+from ..worker.startup import servers_of
+from ..worker.writes import MAX_ENTRY_COMMANDS
+from . import plain
+from .calls import ADD, PROTOCOL, REMOVE, TARGETS, Calls, MachineRequest
+from .machine import AdaptedMachine, is_user_command
+from .services import AdapterServices
 
 log = logging.getLogger(__name__)
 

@@ -12,18 +12,19 @@ from typing import Any, Final
 
 import msgspec
 
-from super_node.raft.adapter import plain
-from super_node.raft.adapter.future import CallFuture
-from super_node.raft.adapter.machine import APPLY, is_inside_machine
-from super_node.raft.adapter.replies import FAILED, decode_failure, encode_reply
-from super_node.raft.request import NEVER, Request, Target
-from super_node.raft.state_machine import IndeterminateError, NotAppliedError
-from super_node.raft.worker.clock import Clock
-from super_node.raft.worker.requests import Requests
-from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS
-from super_node.runtime.replies import Reply
 from super_node.settings import LimitSettings
 from super_node.settings.keys import RaftMember
+
+from ..replies import Reply
+from ..request import NEVER, Request, Target
+from ..state_machine import IndeterminateError, NotAppliedError
+from ..worker.clock import Clock
+from ..worker.requests import Requests
+from ..worker.writes import MAX_ENTRY_COMMANDS
+from . import plain
+from .future import CallFuture
+from .machine import APPLY, is_inside_machine
+from .replies import FAILED, decode_failure, encode_reply
 
 PROTOCOL: Final = 1  # the version of the replies' encoding: see raft/adapter/replies.py
 

@@ -24,11 +24,11 @@ from typing import Any
 
 import msgspec
 
-from super_node.raft.adapter import plain
-from super_node.raft.application import ReplicatedMachine
-from super_node.raft.sessions import SavedSessions
-from super_node.raft.storage.errors import SnapshotFormatError
-from super_node.raft.storage.snapshot_format import MAX_CHUNK
+from ..application import ReplicatedMachine
+from ..sessions import SavedSessions
+from ..storage.errors import SnapshotFormatError
+from ..storage.snapshot_format import MAX_CHUNK
+from . import plain
 
 TREE_VERSION = 1
 VERSION = 2

@@ -9,7 +9,7 @@ from functools import partial
 from threading import current_thread, main_thread
 from typing import Any
 
-from super_node.raft.threads import DISK_WATCH, WORKER
+from ..threads import DISK_WATCH, WORKER
 
 log = logging.getLogger(__name__)
 

@@ -13,24 +13,17 @@ from collections.abc import Iterable
 from threading import current_thread, get_ident, main_thread
 from typing import Final
 
-from super_node.raft.adapter import frozen, plain
-from super_node.raft.adapter.replies import (
-    NONE,
-    encode_exception,
-    encode_lost_result,
-    escaped,
-    place_of,
-    text_of,
-)
-from super_node.raft.application import ReplicatedMachine
-from super_node.raft.batch import BatchFormatError
-from super_node.raft.modes import LIBRARY
-from super_node.raft.sessions import Limits, SessionTable
-from super_node.raft.state_machine import StateMachine
-from super_node.raft.storage.errors import NoSnapshotError, StorageError
-from super_node.raft.worker.forwarded import MAX_REPLY_BYTES
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.replies import OK, RefusedError, Reply
+from ..application import ReplicatedMachine
+from ..batch import BatchFormatError
+from ..modes import LIBRARY
+from ..replies import OK, RefusedError, Reply
+from ..sessions import Limits, SessionTable
+from ..state_machine import StateMachine
+from ..storage.errors import NoSnapshotError, StorageError
+from ..system.quiet_log import QuietLog
+from ..worker.forwarded import MAX_REPLY_BYTES
+from . import frozen, plain
+from .replies import NONE, encode_exception, encode_lost_result, escaped, place_of, text_of
 
 log = logging.getLogger(__name__)
 

@@ -15,9 +15,9 @@ import os
 import traceback
 from typing import Final
 
-from super_node.raft.adapter import plain
-from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError, ResultLostError
-from super_node.runtime.replies import Error, Reply
+from ..replies import Error, Reply
+from ..state_machine import CommandError, IndeterminateError, NotAppliedError, ResultLostError
+from . import plain
 
 FAILED: Final = b"\xc1"  # no msgpack value begins with this byte
 MAX_TEXT: Final = 2000  # each string of a failure is cut to this many characters

@@ -12,17 +12,18 @@ from contextlib import ExitStack
 from functools import partial
 from weakref import WeakValueDictionary
 
-from super_node.raft.adapter.calls import Calls
-from super_node.raft.application import Services
-from super_node.raft.peers.network import PeerNetwork
-from super_node.raft.peers.reachability import why_unreachable
-from super_node.raft.request import NEVER
-from super_node.raft.state_machine import StateMachine
-from super_node.raft.threads import NodeThreads
-from super_node.raft.worker.clock import Clock
-from super_node.runtime.quiet_log import QuietLog
-from super_node.security.tls import Certificates, certificates_of
 from super_node.settings import Settings
+
+from ..application import Services
+from ..peers.network import PeerNetwork
+from ..peers.reachability import why_unreachable
+from ..request import NEVER
+from ..security.tls import Certificates, certificates_of
+from ..state_machine import StateMachine
+from ..system.quiet_log import QuietLog
+from ..threads import NodeThreads
+from ..worker.clock import Clock
+from .calls import Calls
 
 log = logging.getLogger(__name__)
 

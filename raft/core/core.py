@@ -26,12 +26,12 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from super_node.raft.core import election, reads, reconfiguration, replication, snapshots, transfer
-from super_node.raft.core.configuration import Configuration
-from super_node.raft.core.effects import Effects, HardState
-from super_node.raft.core.invariants import InvariantViolation, ProtocolViolation, require
-from super_node.raft.core.log import LogReader
-from super_node.raft.core.messages import (
+from . import election, reads, reconfiguration, replication, snapshots, transfer
+from .configuration import Configuration
+from .effects import Effects, HardState
+from .invariants import InvariantViolation, ProtocolViolation, require
+from .log import LogReader
+from .messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
@@ -45,7 +45,7 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
     TimeoutNow,
 )
-from super_node.raft.core.state import CoreOptions, CoreState, Role
+from .state import CoreOptions, CoreState, Role
 
 # A message whose term is further ahead than this is corrupt: at one election per millisecond, such a jump
 # takes 34 years. A node that adopted a corrupt term would spread it to the whole cluster. If that term were

@@ -16,8 +16,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from super_node.raft.core.messages import Message
-from super_node.raft.core.persistence import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
+from .messages import Message
+from .persistence import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
 
 __all__ = ["AppendLog", "Effects", "Envelope", "HardState", "LogOperation", "ResetLog", "TruncateLog"]
 

@@ -11,10 +11,10 @@ promises not to vote for some time after each heartbeat.
 
 from __future__ import annotations
 
-from super_node.raft.core.configuration import Configuration
-from super_node.raft.core.messages import Entry, EntryKind, RequestVote, RequestVoteResponse
-from super_node.raft.core.replication import maybe_commit
-from super_node.raft.core.state import CoreState, Role
+from .configuration import Configuration
+from .messages import Entry, EntryKind, RequestVote, RequestVoteResponse
+from .replication import maybe_commit
+from .state import CoreState, Role
 
 
 def on_election_timeout(state: CoreState) -> None:

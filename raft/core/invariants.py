@@ -15,3 +15,7 @@ def require(condition: bool, message: str) -> None:
     """Raise InvariantViolation with `message` unless the condition holds."""
     if not condition:
         raise InvariantViolation(message)
+
+
+class InvariantError(Exception):
+    """The replicated state contradicts itself, which is a bug. The node must stop."""

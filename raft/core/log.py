@@ -11,9 +11,9 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from typing import Final, Protocol
 
-from super_node.raft.core.effects import AppendLog, LogOperation, ResetLog, TruncateLog
-from super_node.raft.core.invariants import InvariantViolation, require
-from super_node.raft.core.messages import Entry
+from .effects import AppendLog, LogOperation, ResetLog, TruncateLog
+from .invariants import InvariantViolation, require
+from .messages import Entry
 
 # The bytes that an entry takes in addition to its data: an estimate for memory, and an upper bound for disk.
 ENTRY_OVERHEAD: Final = 120

@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from super_node.raft.core.messages import Entry
+from .messages import Entry
 
 
 class HardState(msgspec.Struct, frozen=True):

@@ -8,9 +8,9 @@ The result of a read appears in the core's effects (raft/core/effects.py), which
 
 from __future__ import annotations
 
-from super_node.raft.core.messages import ReadIndexRequest, ReadIndexResponse
-from super_node.raft.core.replication import broadcast_append_entries
-from super_node.raft.core.state import NEVER, ROUND_GAP_MS, CoreState, PendingRead, Role
+from .messages import ReadIndexRequest, ReadIndexResponse
+from .replication import broadcast_append_entries
+from .state import NEVER, ROUND_GAP_MS, CoreState, PendingRead, Role
 
 
 def request_read(state: CoreState, request_id: int) -> None:

@@ -7,15 +7,10 @@ The leader makes all changes. Once the cluster exists, a server can vote only if
 
 from __future__ import annotations
 
-from super_node.raft.core.configuration import (
-    Configuration,
-    ConfigurationFormatError,
-    decode_configuration,
-    encode_configuration,
-)
-from super_node.raft.core.messages import Entry, EntryKind, TimeoutNow
-from super_node.raft.core.replication import maybe_commit, send_append_entries
-from super_node.raft.core.state import CoreState, Role
+from .configuration import Configuration, ConfigurationFormatError, decode_configuration, encode_configuration
+from .messages import Entry, EntryKind, TimeoutNow
+from .replication import maybe_commit, send_append_entries
+from .state import CoreState, Role
 
 
 def change_configuration(state: CoreState, configuration: Configuration) -> int | str:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
-from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind
-from super_node.raft.core.state import NEVER, CoreState, Progress, Role
+from .configuration import ConfigurationFormatError, decode_configuration
+from .invariants import ProtocolViolation
+from .messages import AppendEntries, AppendEntriesResponse, Entry, EntryKind
+from .state import NEVER, CoreState, Progress, Role
 
 _KINDS = frozenset(map(int, EntryKind))  # the entry kinds that this release supports
 

@@ -7,11 +7,11 @@ raft/worker/snapshot_receiver.py), and notifies the core once a snapshot is dura
 
 from __future__ import annotations
 
-from super_node.raft.core.configuration import Configuration
-from super_node.raft.core.invariants import ProtocolViolation, require
-from super_node.raft.core.messages import AppendEntriesResponse, InstallSnapshot, InstallSnapshotResponse
-from super_node.raft.core.replication import record_leader_contact
-from super_node.raft.core.state import CoreState, Role
+from .configuration import Configuration
+from .invariants import ProtocolViolation, require
+from .messages import AppendEntriesResponse, InstallSnapshot, InstallSnapshotResponse
+from .replication import record_leader_contact
+from .state import CoreState, Role
 
 _MAX_INDEX = 2**62  # This limit on a snapshot's index leaves room for later entries in 64 bits.
 

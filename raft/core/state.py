@@ -31,11 +31,11 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
-from super_node.raft.core.configuration import Configuration, decode_configuration
-from super_node.raft.core.effects import Effects, HardState
-from super_node.raft.core.invariants import InvariantViolation, require
-from super_node.raft.core.log import LogReader, RaftLog
-from super_node.raft.core.messages import Entry, EntryKind, ReadIndexResponse
+from .configuration import Configuration, decode_configuration
+from .effects import Effects, HardState
+from .invariants import InvariantViolation, require
+from .log import LogReader, RaftLog
+from .messages import Entry, EntryKind, ReadIndexResponse
 
 NEVER: Final[float] = float("inf")
 # The longest that a read waits for the next round to begin (raft/core/reads.py).

@@ -5,10 +5,10 @@ The leader brings a follower's log up to date, and then asks that follower to st
 
 from __future__ import annotations
 
-from super_node.raft.core.election import start_election
-from super_node.raft.core.messages import TimeoutNow
-from super_node.raft.core.replication import send_append_entries
-from super_node.raft.core.state import CoreState, Role
+from .election import start_election
+from .messages import TimeoutNow
+from .replication import send_append_entries
+from .state import CoreState, Role
 
 
 def begin_transfer(state: CoreState, target: int | None) -> str | None:

@@ -14,20 +14,12 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
-from super_node.raft.peers.dialer import Handover, IncomingConnection, shut_down
-from super_node.raft.peers.handshake import (
-    DEADLINE_S,
-    HandshakeError,
-    Hello,
-    Welcome,
-    check_dialer,
-    receive,
-    wrap_incoming,
-)
-from super_node.runtime import ports
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.sockets import Stream
-from super_node.security.tls import Certificates
+from ..security.tls import Certificates
+from ..system import ports
+from ..system.quiet_log import QuietLog
+from ..system.sockets import Stream
+from .dialer import Handover, IncomingConnection, shut_down
+from .handshake import DEADLINE_S, HandshakeError, Hello, Welcome, check_dialer, receive, wrap_incoming
 
 MAX_HANDSHAKES = 32
 

@@ -13,8 +13,8 @@ from __future__ import annotations
 import logging
 import threading
 
-from super_node.raft.core.state import CoreState
-from super_node.raft.peers.handshake import NO_MARK, Mark
+from ..core.state import CoreState
+from .handshake import NO_MARK, Mark
 
 log = logging.getLogger(__name__)
 

@@ -17,11 +17,11 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
-from super_node.raft.peers.handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.rules import FIRST
-from super_node.runtime.sockets import Stream, new_socket
-from super_node.security.tls import Certificates
+from ..security.tls import Certificates
+from ..system.quiet_log import QuietLog
+from ..system.sockets import Stream, new_socket
+from ..version import FIRST_RULES
+from .handshake import Address, HandshakeError, NoTlsError, Welcome, wrap_outgoing
 
 # The timeout leaves time for only one SYN. TCP would retransmit the SYN after 1 s, and a new dial works just
 # as well.
@@ -247,7 +247,7 @@ class IncomingConnection(NamedTuple):
     identity: str = ""  # the random id of the peer's data directory
     cluster_id: str = ""  # the peer's cluster id, or "" if the peer has none yet
     # The newest version of the state machine's behavior that the peer supports (runtime/rules.py).
-    newest_rules: int = FIRST
+    newest_rules: int = FIRST_RULES
 
 
 class Outgoing(NamedTuple):

@@ -32,7 +32,7 @@ from typing import Any, Final
 import google_crc32c
 import msgspec
 
-from super_node.raft.peers.messages import ApplicationMessage, PeerMessage, RaftMessage
+from .messages import ApplicationMessage, PeerMessage, RaftMessage
 
 MAGIC: Final = b"SNRF"
 WIRE_VERSION: Final = 1

@@ -26,8 +26,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.raft.modes import configured_name
-from super_node.raft.peers.frames import (
+from ..modes import configured_name
+from ..security.tls import FIRST_BYTE, Certificates, TlsSocket, node_name, reason
+from ..system.sockets import Stream
+from ..version import FIRST_RULES
+from .frames import (
     DECODE_ERRORS,
     MAX_HELLO_BYTES,
     BadVersionError,
@@ -36,9 +39,6 @@ from super_node.raft.peers.frames import (
     FrameType,
     encode_frame,
 )
-from super_node.runtime.rules import FIRST
-from super_node.runtime.sockets import Stream
-from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, node_name, reason
 
 PROTOCOL_VERSION = 2  # the version of the messages' meaning. WIRE_VERSION in frames.py covers their framing.
 DEADLINE_S = 2.0
@@ -83,7 +83,7 @@ class Hello(msgspec.Struct, frozen=True):
     to_identity: str = ""
     # A *rules version* numbers the state machine's behavior (runtime/rules.py). This is the newest version
     # that the dialer supports.
-    newest_rules: int = FIRST
+    newest_rules: int = FIRST_RULES
     confirmed: Mark = NO_MARK  # the mark that the dialer has recorded for `to_identity`
     dialed: Address = ("", 0)  # the address at which the dialer has reached the accepting node
 
@@ -95,7 +95,7 @@ class Welcome(msgspec.Struct, frozen=True):
     run_id: str
     identity: str = ""
     cluster_id: str = ""
-    newest_rules: int = FIRST
+    newest_rules: int = FIRST_RULES
     confirmed: Mark = NO_MARK  # the mark that the accepting node has recorded for the dialer
 
 

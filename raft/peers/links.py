@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from super_node.raft.peers.dialer import IncomingConnection, Outgoing
-from super_node.raft.peers.frames import FrameDecoder, FrameType, MessageCodec, MessageError
-from super_node.raft.peers.messages import PeerMessage
-from super_node.runtime.sockets import Buffer, receive_bytes, send, send_waiting
+from ..system.sockets import Buffer, receive_bytes, send, send_waiting
+from .dialer import IncomingConnection, Outgoing
+from .frames import FrameDecoder, FrameType, MessageCodec, MessageError
+from .messages import PeerMessage
 
 # About this many messages are read from one peer per iteration, so that a flood of small messages from one
 # peer does not delay the others.

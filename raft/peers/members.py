@@ -29,11 +29,17 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from super_node.raft.core.state import CoreState, Role
-from super_node.raft.modes import PRODUCT, Mode, describe_mode_mismatch, how_to_replace, mode_of
-from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.dialer import CONNECT_TIMEOUT_S, Dialer, Handover
-from super_node.raft.peers.handshake import (
+from super_node.runtime.program import PROGRAM
+
+from ..core.state import CoreState, Role
+from ..modes import PRODUCT, Mode, describe_mode_mismatch, how_to_replace, mode_of
+from ..security.tls import Certificates
+from ..system.quiet_log import QuietLog
+from ..system.sockets import Stream
+from ..version import FIRST_RULES
+from .confirmations import Confirmations
+from .dialer import CONNECT_TIMEOUT_S, Dialer, Handover
+from .handshake import (
     NO_MARK,
     Address,
     HandshakeError,
@@ -45,12 +51,7 @@ from super_node.raft.peers.handshake import (
     introduce,
     wrap_outgoing,
 )
-from super_node.raft.peers.links import PeerStatistics
-from super_node.runtime.program import PROGRAM
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.rules import FIRST
-from super_node.runtime.sockets import Stream
-from super_node.security.tls import Certificates
+from .links import PeerStatistics
 
 MAX_GUESTS = 16
 GUEST_LINGER_S = 10.0  # A guest is forgotten after this long without a connection.
@@ -117,7 +118,7 @@ class Peers:
         # The peers whose latest reply was that this node is not a member. follow() clears the set.
         self.not_member_according_to: frozenset[int] = frozenset()
         # The *rules version* that a peer must support (raft/worker/versions.py).
-        self.rules = FIRST
+        self.rules = FIRST_RULES
         # The members that did not support that version in their latest handshake.
         self.outdated: frozenset[int] = frozenset()
 

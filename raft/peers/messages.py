@@ -11,9 +11,10 @@ from typing import TypeAlias
 
 import msgspec
 
-from super_node.raft.core.configuration import Server
-from super_node.raft.core.messages import Message
 from super_node.runtime.figures import Figures
+
+from ..core.configuration import Server
+from ..core.messages import Message
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):

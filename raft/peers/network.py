@@ -23,18 +23,18 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from super_node.raft.peers.acceptor import Acceptor
-from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.dialer import Handover, IncomingConnection, Outgoing
-from super_node.raft.peers.frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
-from super_node.raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
-from super_node.raft.peers.links import IncomingLink, OutgoingLink
-from super_node.raft.peers.members import Peers
-from super_node.raft.peers.messages import ApplicationMessage, PeerMessage
-from super_node.runtime.forks import no_fork
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.sockets import Buffer, Poller, listen
-from super_node.security.tls import Certificates
+from ..security.tls import Certificates
+from ..system.forks import no_fork
+from ..system.quiet_log import QuietLog
+from ..system.sockets import Buffer, Poller, listen
+from .acceptor import Acceptor
+from .confirmations import Confirmations
+from .dialer import Handover, IncomingConnection, Outgoing
+from .frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
+from .handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
+from .links import IncomingLink, OutgoingLink
+from .members import Peers
+from .messages import ApplicationMessage, PeerMessage
 
 OUTBOX_BYTES = 64 * 1024 * 1024  # the default limit for the bytes that wait to be sent to one peer
 READ_BYTES = 256 * 1024  # the limit per socket and call of receive(), so that no peer starves the others

@@ -28,8 +28,8 @@ from pathlib import Path
 import google_crc32c
 import msgspec
 
-from super_node.raft.storage.disk import Disk, replace_file, sync_and_read_file
-from super_node.raft.storage.errors import DiskFullError
+from .disk import Disk, replace_file, sync_and_read_file
+from .errors import DiskFullError
 
 NAME = "confirmed.json"
 MAX_BYTES = 1 << 20

@@ -22,8 +22,8 @@ from threading import Lock, Thread, get_ident
 from time import monotonic
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from super_node.raft.storage.errors import DiskFullError, HungDiskError, StorageError
-from super_node.runtime.forks import keep_from_children, no_fork
+from ..system.forks import keep_from_children, no_fork
+from .errors import DiskFullError, HungDiskError, StorageError
 
 FULL = frozenset({errno.ENOSPC, errno.EDQUOT})  # the only write errors that a node survives
 LARGE_FILE_BYTES = 64 << 20  # The space of a file this large is freed in the background, after unlink().

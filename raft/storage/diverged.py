@@ -9,8 +9,8 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from super_node.raft.storage.disk import Disk, replace_file, sync_and_read_file
-from super_node.raft.storage.errors import DiskFullError, DivergedError, StorageError
+from .disk import Disk, replace_file, sync_and_read_file
+from .errors import DiskFullError, DivergedError, StorageError
 
 NAME = "diverged.txt"
 MAX_BYTES = 1 << 20

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from super_node.runtime.rules import OtherReleaseError
+from ..version import OtherReleaseError
 
 
 class StorageError(Exception):

@@ -18,10 +18,10 @@ from pathlib import Path
 
 import google_crc32c
 
-from super_node.raft.core.effects import HardState
-from super_node.raft.core.invariants import require
-from super_node.raft.storage.disk import Disk, replace_file, reserve_file, sync_and_read_file
-from super_node.raft.storage.errors import CorruptFileError, FormatVersionError, StorageError
+from ..core.effects import HardState
+from ..core.invariants import require
+from .disk import Disk, replace_file, reserve_file, sync_and_read_file
+from .errors import CorruptFileError, FormatVersionError, StorageError
 
 __all__ = ["HardState", "HardStateFile", "decode_hard_state", "encode_hard_state"]
 

@@ -15,17 +15,11 @@ from typing import Annotated
 
 import msgspec
 
-from super_node.raft.core.configuration import Server
-from super_node.raft.modes import describe_mode_mismatch, mode_of
-from super_node.raft.storage import hard_state, segments, snapshot_format
-from super_node.raft.storage.disk import Disk, replace_file, sync_and_read_file
-from super_node.raft.storage.errors import (
-    DamageError,
-    DirectoryLockedError,
-    FormatVersionError,
-    IdentityError,
-    StorageError,
-)
+from ..core.configuration import Server
+from ..modes import describe_mode_mismatch, mode_of
+from . import hard_state, segments, snapshot_format
+from .disk import Disk, replace_file, sync_and_read_file
+from .errors import DamageError, DirectoryLockedError, FormatVersionError, IdentityError, StorageError
 
 NAME = "identity.json"
 LOCK_NAME = "lock"

@@ -15,15 +15,15 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from super_node.raft.core.invariants import InvariantViolation, require
-from super_node.raft.core.messages import Entry, EntryKind
-from super_node.raft.storage import segments
-from super_node.raft.storage.disk import Disk, SyncError, is_full
-from super_node.raft.storage.errors import CompactedError, DiskFullError, StorageError
-from super_node.raft.storage.preparer import SegmentPreparer
-from super_node.raft.storage.record import HEADER_SIZE, RECORD_OVERHEAD, encode_records, record_size
-from super_node.raft.storage.recovery import Recovery, remove_all
-from super_node.raft.storage.segments import Segment, TermIndex
+from ..core.invariants import InvariantViolation, require
+from ..core.messages import Entry, EntryKind
+from . import segments
+from .disk import Disk, SyncError, is_full
+from .errors import CompactedError, DiskFullError, StorageError
+from .preparer import SegmentPreparer
+from .record import HEADER_SIZE, RECORD_OVERHEAD, encode_records, record_size
+from .recovery import Recovery, remove_all
+from .segments import Segment, TermIndex
 
 SEGMENT_BYTES = 16 << 20
 # With less space than this left for the log, the disk is nearly full and a leader should transfer leadership.

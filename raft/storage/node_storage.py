@@ -14,15 +14,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from super_node.raft.core.configuration import ConfigurationFormatError, Server, decode_configuration
-from super_node.raft.core.effects import HardState
-from super_node.raft.storage.confirmed import ConfirmedFile
-from super_node.raft.storage.disk import Disk, ensure_directory
-from super_node.raft.storage.errors import DamageError
-from super_node.raft.storage.hard_state import HardStateFile
-from super_node.raft.storage.identity import DirectoryLock, Identity, check_identity, correct_addresses
-from super_node.raft.storage.log_store import SEGMENT_BYTES, LogStore
-from super_node.raft.storage.snapshots import SnapshotStore
+from ..core.configuration import ConfigurationFormatError, Server, decode_configuration
+from ..core.effects import HardState
+from .confirmed import ConfirmedFile
+from .disk import Disk, ensure_directory
+from .errors import DamageError
+from .hard_state import HardStateFile
+from .identity import DirectoryLock, Identity, check_identity, correct_addresses
+from .log_store import SEGMENT_BYTES, LogStore
+from .snapshots import SnapshotStore
 
 
 @dataclass(eq=False)

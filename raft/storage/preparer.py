@@ -13,9 +13,9 @@ import logging
 import threading
 from pathlib import Path
 
-from super_node.raft.storage.disk import Disk, is_full
-from super_node.raft.storage.errors import StorageError
-from super_node.raft.storage.segments import Segment, discard, new_file
+from .disk import Disk, is_full
+from .errors import StorageError
+from .segments import Segment, discard, new_file
 
 SPARE_BYTES = 1 << 20  # the space left free for the node's other files, above all for its term and vote
 RETRY_S = 0.2  # the delay before the next attempt on a full disk

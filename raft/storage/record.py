@@ -82,7 +82,7 @@ from dataclasses import dataclass
 
 import google_crc32c
 
-from super_node.raft.core.messages import Entry, EntryKind
+from ..core.messages import Entry, EntryKind
 
 VERSION = 1
 MAGIC = b"SNRAFTLG"

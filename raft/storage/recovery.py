@@ -13,10 +13,10 @@ from array import array
 from dataclasses import dataclass
 from pathlib import Path
 
-from super_node.raft.storage import confirmed, segments
-from super_node.raft.storage.disk import Disk, read_part
-from super_node.raft.storage.errors import CorruptLogError, DamageError, FormatVersionError, StorageError
-from super_node.raft.storage.record import (
+from . import confirmed, segments
+from .disk import Disk, read_part
+from .errors import CorruptLogError, DamageError, FormatVersionError, StorageError
+from .record import (
     HEADER_SIZE,
     VERSION,
     FormatError,
@@ -25,7 +25,7 @@ from super_node.raft.storage.record import (
     find_evidence,
     scan_segment,
 )
-from super_node.raft.storage.segments import Segment, TermIndex
+from .segments import Segment, TermIndex
 
 logger = logging.getLogger(__name__)
 

@@ -13,16 +13,10 @@ from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
 from pathlib import Path
 
-from super_node.raft.core.messages import Entry
-from super_node.raft.storage.disk import Disk, read_part
-from super_node.raft.storage.errors import CorruptLogError, StorageError
-from super_node.raft.storage.record import (
-    HEADER_SIZE,
-    RECORD_OVERHEAD,
-    FormatError,
-    decode_records,
-    encode_header,
-)
+from ..core.messages import Entry
+from .disk import Disk, read_part
+from .errors import CorruptLogError, StorageError
+from .record import HEADER_SIZE, RECORD_OVERHEAD, FormatError, decode_records, encode_header
 
 _NAME = re.compile(r"log-(\d{16,20})\.seg")
 _TEMPORARY = re.compile(r"prealloc-\w+\.tmp")

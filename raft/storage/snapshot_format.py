@@ -46,7 +46,7 @@ from dataclasses import dataclass
 
 import google_crc32c
 
-from super_node.raft.storage.record import FormatError, VersionMismatchError
+from .record import FormatError, VersionMismatchError
 
 VERSION = 1
 MAGIC = b"SNSNAPSH"

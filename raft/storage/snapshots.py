@@ -19,10 +19,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from super_node.raft.core.invariants import require
-from super_node.raft.storage import segments
-from super_node.raft.storage.disk import Disk, is_full
-from super_node.raft.storage.errors import (
+from ..core.invariants import require
+from . import segments
+from .disk import Disk, is_full
+from .errors import (
     CorruptSnapshotError,
     DiskFullError,
     FormatVersionError,
@@ -30,8 +30,8 @@ from super_node.raft.storage.errors import (
     SnapshotRefusedError,
     StorageError,
 )
-from super_node.raft.storage.record import FormatError, VersionMismatchError
-from super_node.raft.storage.snapshot_format import (
+from .record import FormatError, VersionMismatchError
+from .snapshot_format import (
     FOOTER_SIZE,
     VERSION,
     SnapshotEncoder,

@@ -8,13 +8,13 @@ slow work. An iteration's *budget* is a cost of COMMANDS_PER_ITERATION.
 
 from __future__ import annotations
 
-from super_node.raft.application import Application, ReplicatedMachine
-from super_node.raft.batch import decode_batch
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.messages import Entry, EntryKind
-from super_node.raft.worker.clock import Clock
-from super_node.raft.worker.digests import DigestComparison
-from super_node.raft.worker.writes import InFlight, Proposals
+from ..application import Application, ReplicatedMachine
+from ..batch import decode_batch
+from ..core.core import RaftCore
+from ..core.messages import Entry, EntryKind
+from .clock import Clock
+from .digests import DigestComparison
+from .writes import InFlight, Proposals
 
 COMMANDS_PER_ITERATION = 4096
 BYTES_PER_COMMAND = 16  # to estimate the number of commands in a stored entry from its size

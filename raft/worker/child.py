@@ -10,9 +10,9 @@ The child has only the thread that forked. A lock that another thread held at th
 child forever. The child therefore runs only the code that dumps or hashes the state, the storage's system
 calls, and C code without locks. It must not write log messages, import, print or run exit handlers.
 
-The child first closes every file descriptor except its pipe to the parent. runtime/forks.py covers only the
-node's own lock and sockets, and not files, pipes or the connections of libraries such as pymongo. The child
-dies with its parent, and is killed after a time limit.
+The child first closes every file descriptor except its pipe to the parent. raft/system/forks.py covers only
+the node's own lock and sockets, and not files, pipes or the connections of libraries such as pymongo. The
+child dies with its parent, and is killed after a time limit.
 
 To keep the clients' latency low, the child runs at the lowest priority and sleeps after each chunk. Its file
 is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log never waits for the whole file.
@@ -29,10 +29,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
 
-from super_node.raft.application import ReplicatedMachine
-from super_node.raft.storage.errors import DiskFullError
-from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.runtime.sockets import end_with_parent, give_way
+from ..application import ReplicatedMachine
+from ..storage.errors import DiskFullError
+from ..storage.snapshots import SnapshotStore
+from ..system.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
 NICE = 19  # the lowest scheduling priority

@@ -14,9 +14,9 @@ from collections.abc import Mapping
 from math import inf
 from typing import Protocol
 
-from super_node.raft.meter import CLOCK, RaftMeter
-from super_node.raft.worker.member_clocks import AGREEMENT_MS, MemberClocks
-from super_node.runtime.formatting import short_duration
+from ..formatting import short_duration
+from ..meter import CLOCK, RaftMeter
+from .member_clocks import AGREEMENT_MS, MemberClocks
 
 # LogClock's docstring explains the four rules that use these constants.
 TOLERANCE_MS = 2000  # rule 1: a wall clock is wrong if it is more than this from the members' median clock

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import logging
 
-from super_node.raft.core.state import CoreState, Role
-from super_node.raft.meter import CLOCK, RaftMeter
-from super_node.raft.request import NEVER
-from super_node.raft.worker.clock import LogClock
-from super_node.raft.worker.pings import PingBoard
+from ..core.state import CoreState, Role
+from ..meter import CLOCK, RaftMeter
+from ..request import NEVER
+from .clock import LogClock
+from .pings import PingBoard
 
 log = logging.getLogger(__name__)
 

@@ -28,15 +28,15 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from super_node.raft.application import ReplicatedMachine
-from super_node.raft.core.core import RaftCore
-from super_node.raft.modes import PRODUCT, Mode
-from super_node.raft.peers.messages import DigestReport
-from super_node.raft.storage.errors import DivergedError, NoSnapshotError
-from super_node.raft.worker.child import ChildResult, Job, fork_result
-from super_node.raft.worker.interfaces import Network
-from super_node.raft.worker.thread_job import ThreadJob
-from super_node.runtime.invariants import InvariantError
+from ..application import ReplicatedMachine
+from ..core.core import RaftCore
+from ..core.invariants import InvariantError
+from ..modes import PRODUCT, Mode
+from ..peers.messages import DigestReport
+from ..storage.errors import DivergedError, NoSnapshotError
+from .child import ChildResult, Job, fork_result
+from .interfaces import Network
+from .thread_job import ThreadJob
 
 log = logging.getLogger(__name__)
 

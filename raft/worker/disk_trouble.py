@@ -30,13 +30,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.state import Role
-from super_node.raft.failures import NO_SPACE
-from super_node.raft.meter import FULL_DISK, RaftMeter
-from super_node.raft.storage.disk import DiskCall
-from super_node.raft.worker.interfaces import Log
-from super_node.raft.worker.router import RequestRouter
+from ..core.core import RaftCore
+from ..core.state import Role
+from ..failures import NO_SPACE
+from ..meter import FULL_DISK, RaftMeter
+from ..storage.disk import DiskCall
+from .interfaces import Log
+from .router import RequestRouter
 
 # The limit for one system call, as a multiple of the longest election timeout. It is less than 2, to leave
 # time for the checks, the replies to clients and the exit of the process.

@@ -7,11 +7,11 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from super_node.raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
-from super_node.raft.meter import FULL_DISK, RaftMeter
-from super_node.raft.storage.errors import DiskFullError
-from super_node.raft.worker.clock import Clock
-from super_node.raft.worker.interfaces import Storage
+from ..core.effects import AppendLog, HardState, LogOperation, TruncateLog
+from ..meter import FULL_DISK, RaftMeter
+from ..storage.errors import DiskFullError
+from .clock import Clock
+from .interfaces import Storage
 
 log = logging.getLogger(__name__)
 

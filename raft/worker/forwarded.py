@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from super_node.raft.application import Application
-from super_node.raft.batch import encode_commands
-from super_node.raft.failures import REPLY_TOO_LARGE
-from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.request import Request, Target
-from super_node.raft.sessions import is_node_session
-from super_node.raft.worker.writes import ARGUMENT_OVERHEAD
-from super_node.runtime.replies import Error, Reply
+from ..application import Application
+from ..batch import encode_commands
+from ..failures import REPLY_TOO_LARGE
+from ..peers.messages import Forward, ForwardReply
+from ..replies import Error, Reply
+from ..request import Request, Target
+from ..sessions import is_node_session
+from .writes import ARGUMENT_OVERHEAD
 
 MAX_COMMANDS = 4096  # in one Forward
 # The commands become one log entry. That entry must fit into a frame, even behind other entries in the same

@@ -24,17 +24,17 @@ import itertools
 from collections import deque
 from functools import partial
 
-from super_node.raft.application import Application
-from super_node.raft.core.state import CoreState
-from super_node.raft.failures import NO_SPACE, NOT_TAKEN, UNKNOWN_COMMAND
-from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.request import NEVER, Request, Target
-from super_node.raft.sessions import MAX_NAME_BYTES
-from super_node.raft.worker.forwarded import OnceRequest, may_accept, request_in
-from super_node.raft.worker.interfaces import Network
-from super_node.raft.worker.requests import RETRY_MS, Requests
-from super_node.raft.worker.writes import MAX_ENTRY_COMMANDS, Proposals
-from super_node.runtime.replies import OK, Error
+from ..application import Application
+from ..core.state import CoreState
+from ..failures import NO_SPACE, NOT_TAKEN, UNKNOWN_COMMAND
+from ..peers.messages import Forward, ForwardReply
+from ..replies import OK, Error
+from ..request import NEVER, Request, Target
+from ..sessions import MAX_NAME_BYTES
+from .forwarded import OnceRequest, may_accept, request_in
+from .interfaces import Network
+from .requests import RETRY_MS, Requests
+from .writes import MAX_ENTRY_COMMANDS, Proposals
 
 SESSIONS = 8
 MAX_JOINED_BYTES = 256 * 1024  # no further request joins a Forward that has reached this size

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from super_node.raft.core.effects import HardState
-from super_node.raft.core.log import LogReader
-from super_node.raft.core.messages import Entry
-from super_node.raft.peers.handshake import PeerAddress
-from super_node.raft.peers.messages import PeerMessage
-from super_node.raft.storage.identity import Identity
-from super_node.raft.storage.snapshots import SnapshotStore
+from ..core.effects import HardState
+from ..core.log import LogReader
+from ..core.messages import Entry
+from ..peers.handshake import PeerAddress
+from ..peers.messages import PeerMessage
+from ..storage.identity import Identity
+from ..storage.snapshots import SnapshotStore
 
 
 class Log(LogReader, Protocol):
@@ -72,7 +72,7 @@ class Members(Protocol):
 
 
 class Poller(Protocol):
-    """The poller on which the worker waits for its sockets. runtime/sockets.py documents the methods."""
+    """The poller on which the worker waits for its sockets. raft/system/sockets.py documents the methods."""
 
     def wait(self, timeout_s: float) -> list[tuple[int, int]]: ...
 

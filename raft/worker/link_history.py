@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import inf
 from statistics import median_high
 
-from super_node.raft.worker.pings import PingBoard
+from .pings import PingBoard
 
 HOUR_MS = 3_600_000
 REMEMBERED_HOURS = 24  # the usual round trip is the shortest one within this many hours

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from super_node.raft.core.messages import EntryKind
-from super_node.raft.core.state import CoreState
-from super_node.raft.worker.pings import PingBoard
+from ..core.messages import EntryKind
+from ..core.state import CoreState
+from .pings import PingBoard
 
 # Two clocks agree if they are this close. Log time, the leader's clock as stamped into log entries, also uses
 # this limit: a step of more than AGREEMENT_MS requires that a majority of the clocks agree with the new time

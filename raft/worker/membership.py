@@ -15,16 +15,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from super_node.raft.core.configuration import Configuration, Server
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.reconfiguration import caught_up, check_removal, is_promotion_due, may_vote
-from super_node.raft.core.state import CoreState, Role
-from super_node.raft.failures import NO_SPACE, NOT_LEADER
-from super_node.raft.modes import PRODUCT, Mode
-from super_node.raft.request import NEVER, Request
-from super_node.raft.worker.interfaces import Members
-from super_node.raft.worker.requests import Requests
-from super_node.runtime.replies import OK, Error, RefusedError
+from ..core.configuration import Configuration, Server
+from ..core.core import RaftCore
+from ..core.reconfiguration import caught_up, check_removal, is_promotion_due, may_vote
+from ..core.state import CoreState, Role
+from ..failures import NO_SPACE, NOT_LEADER
+from ..modes import PRODUCT, Mode
+from ..replies import OK, Error, RefusedError
+from ..request import NEVER, Request
+from .interfaces import Members
+from .requests import Requests
 
 log = logging.getLogger(__name__)
 

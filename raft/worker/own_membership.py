@@ -6,13 +6,14 @@ import logging
 
 from msgspec.structs import replace
 
-from super_node.raft.core.configuration import Server
-from super_node.raft.core.state import CoreState
-from super_node.raft.modes import Mode
-from super_node.raft.peers.members import peer_addresses
-from super_node.raft.worker.interfaces import Members
-from super_node.raft.worker.startup import servers_of
 from super_node.settings import Member
+
+from ..core.configuration import Server
+from ..core.state import CoreState
+from ..modes import Mode
+from ..peers.members import peer_addresses
+from .interfaces import Members
+from .startup import servers_of
 
 log = logging.getLogger(__name__)
 

@@ -10,31 +10,32 @@ import threading
 from collections.abc import Callable
 from typing import Protocol
 
-from super_node.raft.application import Application
-from super_node.raft.core.configuration import Configuration, encode_configuration
-from super_node.raft.core.core import RaftCore
-from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.worker.applier import Applier
-from super_node.raft.worker.clock import Clock, LogClock
-from super_node.raft.worker.clock_check import ClockCheck
-from super_node.raft.worker.digests import DigestComparison
-from super_node.raft.worker.disk_trouble import FullDisk
-from super_node.raft.worker.disk_writer import DiskWriter
-from super_node.raft.worker.interfaces import Network, Storage
-from super_node.raft.worker.member_clocks import MemberClocks
-from super_node.raft.worker.membership import Membership
-from super_node.raft.worker.own_membership import OwnMembership
-from super_node.raft.worker.pings import PingBoard
-from super_node.raft.worker.placement import Placement
-from super_node.raft.worker.requests import Requests
-from super_node.raft.worker.router import RequestRouter
-from super_node.raft.worker.snapshot_receiver import SnapshotReceiver
-from super_node.raft.worker.snapshot_sender import SnapshotSender
-from super_node.raft.worker.snapshots import Snapshots
-from super_node.raft.worker.startup import core_options, restore, warn_of_differences
-from super_node.raft.worker.status_board import StatusBoard
-from super_node.raft.worker.versions import Versions
 from super_node.settings import Settings
+
+from ..application import Application
+from ..core.configuration import Configuration, encode_configuration
+from ..core.core import RaftCore
+from ..peers.confirmations import Confirmations
+from .applier import Applier
+from .clock import Clock, LogClock
+from .clock_check import ClockCheck
+from .digests import DigestComparison
+from .disk_trouble import FullDisk
+from .disk_writer import DiskWriter
+from .interfaces import Network, Storage
+from .member_clocks import MemberClocks
+from .membership import Membership
+from .own_membership import OwnMembership
+from .pings import PingBoard
+from .placement import Placement
+from .requests import Requests
+from .router import RequestRouter
+from .snapshot_receiver import SnapshotReceiver
+from .snapshot_sender import SnapshotSender
+from .snapshots import Snapshots
+from .startup import core_options, restore, warn_of_differences
+from .status_board import StatusBoard
+from .versions import Versions
 
 
 class OwningNode(Protocol):

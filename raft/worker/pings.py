@@ -8,9 +8,10 @@ from collections.abc import Container, Iterable
 from dataclasses import dataclass, field
 from math import inf
 
-from super_node.raft.meter import Histogram, RaftMeter
-from super_node.raft.status import Heard
 from super_node.runtime.figures import Figures
+
+from ..meter import Histogram, RaftMeter
+from ..status import Heard
 
 REMEMBERED_PINGS = 32  # per peer; a pong for an older ping is ignored
 MISSED_PINGS = 2  # a peer is *silent* after more than this many consecutive pings without a pong

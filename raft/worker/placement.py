@@ -25,12 +25,12 @@ import logging
 from collections.abc import Callable
 from math import inf
 
-from super_node.raft.core.state import CoreState, Role
-from super_node.raft.meter import SLOW_S, RaftMeter
-from super_node.raft.peers.messages import Standing
-from super_node.raft.status import normal_lag_entries
-from super_node.raft.worker.link_history import LinkHistory, is_degraded
-from super_node.raft.worker.pings import PingBoard
+from ..core.state import CoreState, Role
+from ..meter import SLOW_S, RaftMeter
+from ..peers.messages import Standing
+from ..status import normal_lag_entries
+from .link_history import LinkHistory, is_degraded
+from .pings import PingBoard
 
 log = logging.getLogger(__name__)
 

@@ -11,12 +11,12 @@ from __future__ import annotations
 import itertools
 from collections import deque
 
-from super_node.raft.application import Application, ReplicatedMachine
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.state import Role
-from super_node.raft.request import Request
-from super_node.raft.worker.clock import Clock
-from super_node.raft.worker.requests import Requests
+from ..application import Application, ReplicatedMachine
+from ..core.core import RaftCore
+from ..core.state import Role
+from ..request import Request
+from .clock import Clock
+from .requests import Requests
 
 # One iteration of the Raft loop stops serving reads after this many commands, or after one slow request.
 READS_PER_ITERATION = 512

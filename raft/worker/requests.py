@@ -16,9 +16,9 @@ from __future__ import annotations
 import threading
 from collections import deque
 
-from super_node.raft.application import ReplicatedMachine
-from super_node.raft.core.state import CoreState
-from super_node.raft.failures import (
+from ..application import ReplicatedMachine
+from ..core.state import CoreState
+from ..failures import (
     BUSY,
     DISPUTED,
     NEW_DIRECTORY,
@@ -32,10 +32,10 @@ from super_node.raft.failures import (
     STOPPING,
     UNKNOWN_COMMAND,
 )
-from super_node.raft.request import NEVER, Request
-from super_node.raft.worker.interfaces import Poller
-from super_node.raft.worker.versions import Versions
-from super_node.runtime.replies import Error
+from ..replies import Error
+from ..request import NEVER, Request
+from .interfaces import Poller
+from .versions import Versions
 
 RETRY_MS = 20.0  # the pause before a request is sent to the same leader again
 

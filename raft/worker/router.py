@@ -23,23 +23,24 @@ from __future__ import annotations
 
 from functools import partial
 
-from super_node.raft.application import Application, ReplicatedMachine
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.state import Role
-from super_node.raft.failures import BUSY, DISPUTED, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
-from super_node.raft.peers.messages import Forward, ForwardReply
-from super_node.raft.request import NEVER, Request, Target
-from super_node.raft.worker.clock import Clock
-from super_node.raft.worker.forwarded import OnceRequest, may_accept, request_in
-from super_node.raft.worker.forwarding import Forwarding
-from super_node.raft.worker.interfaces import Network
-from super_node.raft.worker.membership import Membership
-from super_node.raft.worker.reads import Reads
-from super_node.raft.worker.requests import Requests
-from super_node.raft.worker.transfers import Transfers
-from super_node.raft.worker.writes import Proposals
-from super_node.runtime.replies import Error
 from super_node.runtime.rules import NEWEST
+
+from ..application import Application, ReplicatedMachine
+from ..core.core import RaftCore
+from ..core.state import Role
+from ..failures import BUSY, DISPUTED, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
+from ..peers.messages import Forward, ForwardReply
+from ..replies import Error
+from ..request import NEVER, Request, Target
+from .clock import Clock
+from .forwarded import OnceRequest, may_accept, request_in
+from .forwarding import Forwarding
+from .interfaces import Network
+from .membership import Membership
+from .reads import Reads
+from .requests import Requests
+from .transfers import Transfers
+from .writes import Proposals
 
 
 class RequestRouter:

@@ -13,17 +13,17 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import NamedTuple
 
-from super_node.raft.application import Application, ReplicatedMachine
-from super_node.raft.core.configuration import Configuration, decode_configuration
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from super_node.raft.core.snapshots import accepts_chunk
-from super_node.raft.core.state import Role
-from super_node.raft.storage.errors import DiskFullError, SnapshotFormatError, SnapshotRefusedError
-from super_node.raft.storage.snapshot_format import SnapshotHeader
-from super_node.raft.storage.snapshots import NewSnapshotFile
-from super_node.raft.worker.applier import Applier
-from super_node.raft.worker.interfaces import Network, Storage
+from ..application import Application, ReplicatedMachine
+from ..core.configuration import Configuration, decode_configuration
+from ..core.core import RaftCore
+from ..core.messages import InstallSnapshot, InstallSnapshotResponse
+from ..core.snapshots import accepts_chunk
+from ..core.state import Role
+from ..storage.errors import DiskFullError, SnapshotFormatError, SnapshotRefusedError
+from ..storage.snapshot_format import SnapshotHeader
+from ..storage.snapshots import NewSnapshotFile
+from .applier import Applier
+from .interfaces import Network, Storage
 
 log = logging.getLogger(__name__)
 

@@ -28,12 +28,12 @@ import math
 from collections import deque
 from dataclasses import dataclass, field
 
-from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse
-from super_node.raft.core.snapshots import needs_snapshot
-from super_node.raft.core.state import CoreState
-from super_node.raft.storage.snapshots import RawReader, SnapshotInfo, SnapshotStore
-from super_node.raft.worker.interfaces import Network
+from ..core.invariants import ProtocolViolation
+from ..core.messages import InstallSnapshot, InstallSnapshotResponse
+from ..core.snapshots import needs_snapshot
+from ..core.state import CoreState
+from ..storage.snapshots import RawReader, SnapshotInfo, SnapshotStore
+from .interfaces import Network
 
 log = logging.getLogger(__name__)
 

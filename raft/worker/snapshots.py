@@ -25,21 +25,16 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice
 
-from super_node.raft.application import ReplicatedMachine
-from super_node.raft.request import NEVER, Request
-from super_node.raft.storage.errors import (
-    CorruptSnapshotError,
-    FormatVersionError,
-    NoSnapshotError,
-    StorageError,
-)
-from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
-from super_node.raft.worker.applier import Applier
-from super_node.raft.worker.child import ChildResult, Job, Outcome, take_snapshot, write_snapshot
-from super_node.raft.worker.interfaces import Log
-from super_node.raft.worker.snapshot_sender import SnapshotSender
-from super_node.raft.worker.thread_job import ThreadJob
-from super_node.runtime.replies import OK, Error, Reply
+from ..application import ReplicatedMachine
+from ..replies import OK, Error, Reply
+from ..request import NEVER, Request
+from ..storage.errors import CorruptSnapshotError, FormatVersionError, NoSnapshotError, StorageError
+from ..storage.snapshots import SnapshotInfo, SnapshotStore
+from .applier import Applier
+from .child import ChildResult, Job, Outcome, take_snapshot, write_snapshot
+from .interfaces import Log
+from .snapshot_sender import SnapshotSender
+from .thread_job import ThreadJob
 
 log = logging.getLogger(__name__)
 

@@ -6,20 +6,16 @@ import logging
 import time
 from collections.abc import Callable, Iterable
 
-from super_node.raft.application import Application, ReplicatedMachine
-from super_node.raft.core.configuration import (
-    Configuration,
-    ConfigurationFormatError,
-    Server,
-    decode_configuration,
-)
-from super_node.raft.core.state import CoreOptions
-from super_node.raft.modes import PRODUCT, Mode
-from super_node.raft.storage.errors import IdentityError, SnapshotFormatError, StorageError
-from super_node.raft.storage.identity import Identity
-from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
-from super_node.runtime.rules import OtherReleaseError
 from super_node.settings import Member, RaftSettings
+
+from ..application import Application, ReplicatedMachine
+from ..core.configuration import Configuration, ConfigurationFormatError, Server, decode_configuration
+from ..core.state import CoreOptions
+from ..modes import PRODUCT, Mode
+from ..storage.errors import IdentityError, SnapshotFormatError, StorageError
+from ..storage.identity import Identity
+from ..storage.snapshots import SnapshotInfo, SnapshotStore
+from ..version import OtherReleaseError
 
 log = logging.getLogger(__name__)
 

@@ -8,22 +8,23 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from super_node.raft.application import Application, ReplicatedMachine
-from super_node.raft.core.configuration import Configuration
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.reconfiguration import is_promotion_due
-from super_node.raft.core.state import NEVER, CoreOptions, CoreState, Role
-from super_node.raft.modes import how_to_replace
-from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.members import OUTDATED_DISK
-from super_node.raft.status import NodeStatus, Timing, describe_wait, status_before_start
-from super_node.raft.worker.clock import LogClock
-from super_node.raft.worker.digests import DigestComparison
-from super_node.raft.worker.interfaces import Network
-from super_node.raft.worker.pings import PingBoard
-from super_node.raft.worker.requests import Requests
-from super_node.raft.worker.snapshots import Snapshots
 from super_node.settings import Member, Settings
+
+from ..application import Application, ReplicatedMachine
+from ..core.configuration import Configuration
+from ..core.core import RaftCore
+from ..core.reconfiguration import is_promotion_due
+from ..core.state import NEVER, CoreOptions, CoreState, Role
+from ..modes import how_to_replace
+from ..peers.confirmations import Confirmations
+from ..peers.members import OUTDATED_DISK
+from ..status import NodeStatus, Timing, describe_wait, status_before_start
+from .clock import LogClock
+from .digests import DigestComparison
+from .interfaces import Network
+from .pings import PingBoard
+from .requests import Requests
+from .snapshots import Snapshots
 
 _logger = logging.getLogger(__name__)
 

@@ -10,9 +10,9 @@ import threading
 import time
 from collections.abc import Callable
 
-from super_node.raft.storage.errors import DiskFullError
-from super_node.raft.threads import JOIN_S
-from super_node.raft.worker.child import ChildResult, Job, Outcome
+from ..storage.errors import DiskFullError
+from ..threads import JOIN_S
+from .child import ChildResult, Job, Outcome
 
 Compute = Callable[[Callable[[], bool]], bytes]
 

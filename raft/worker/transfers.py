@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.state import Role
-from super_node.raft.request import Request
-from super_node.runtime.replies import OK, Error
+from ..core.core import RaftCore
+from ..core.state import Role
+from ..replies import OK, Error
+from ..request import Request
 
 _NOT_TAKEN_OVER = Error("ERR the other node did not take over in time; the leader has not changed")
 

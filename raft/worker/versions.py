@@ -13,9 +13,9 @@ first entry. Every write then follows that entry, and reads wait until it is app
 
 from __future__ import annotations
 
-from super_node.raft.application import ReplicatedMachine
-from super_node.raft.core.state import CoreState
-from super_node.raft.worker.interfaces import Network
+from ..application import ReplicatedMachine
+from ..core.state import CoreState
+from .interfaces import Network
 
 
 class Versions:

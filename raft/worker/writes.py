@@ -12,13 +12,13 @@ import logging
 from collections import deque
 from typing import Final
 
-from super_node.raft.batch import encode_batch
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.invariants import require
-from super_node.raft.failures import NOT_LEADER
-from super_node.raft.request import NEVER, Request
-from super_node.raft.worker.requests import Requests
-from super_node.runtime.replies import Error, Reply
+from ..batch import encode_batch
+from ..core.core import RaftCore
+from ..core.invariants import require
+from ..failures import NOT_LEADER
+from ..replies import Error, Reply
+from ..request import NEVER, Request
+from .requests import Requests
 
 log = logging.getLogger(__name__)
 

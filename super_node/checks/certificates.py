@@ -10,7 +10,7 @@ import base64
 from itertools import islice
 from typing import NamedTuple
 
-from super_node.security.der import Element, children, elements, signed_fields, time_of
+from super_node.raft.security.der import Element, children, elements, signed_fields, time_of
 
 # The types and values of its attributes. String types, case and spacing do not count (RFC 5280, 7.1).
 Name = tuple[bytes, ...]

@@ -22,8 +22,8 @@ from super_node.checks.probe import Prober
 from super_node.checks.rounds import LENGTH, MOST_TRIALS, Order, Setup, Trial, framed
 from super_node.checks.schedule import Schedule
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
-from super_node.runtime.heap import release_free_pages
-from super_node.runtime.sockets import end_with_parent, give_way
+from super_node.raft.system.heap import release_free_pages
+from super_node.raft.system.sockets import end_with_parent, give_way
 
 NICE = 3  # half the weight of the node. With much less, a busy machine leaves turns unmeasured
 # The resolver has up to two sockets in a lookup. The constant part includes checks.reference.

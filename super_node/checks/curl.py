@@ -27,7 +27,7 @@ from super_node.checks.rounds import Setup
 from super_node.checks.trust import Trust, fingerprint
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
 from super_node.ledger.measurement.findings import CERTIFICATE_NOTICE_DAYS, PASSED, Fault, FindingCode
-from super_node.runtime.program import VERSION
+from super_node.raft.version import VERSION
 
 # Ends a stream that decodes to nothing. The count includes what waits in the socket's buffer.
 MOST_WIRE_BYTES = 16 * MOST_BYTES

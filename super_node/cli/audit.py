@@ -16,9 +16,10 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, ListedAuditEntry
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
+from super_node.raft.formatting import counted
 from super_node.remote.cluster import ClusterClient, ClusterError, UnavailableError, connect
 from super_node.remote.link import client_settings
-from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.formatting import utc_minute
 
 _HEAD = ("time", "user", "action", "about", "old", "new")
 _SHOWN = 100  # entries in the table, unless --count says otherwise

@@ -13,10 +13,10 @@ from pathlib import Path
 from super_node.cli.deployment import give_to_node
 from super_node.cli.options import add_config, command_line, whole_number
 from super_node.cli.output import failed
+from super_node.raft.security.authority import make_ca, make_certificate
+from super_node.raft.security.tls import client_name, node_name
 from super_node.runtime.formatting import capitalized
 from super_node.runtime.program import PROGRAM
-from super_node.security.authority import make_ca, make_certificate
-from super_node.security.tls import client_name, node_name
 from super_node.settings import Settings, load_settings
 
 HERE = ("localhost", "127.0.0.1")  # for commands on the node's own machine

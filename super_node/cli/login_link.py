@@ -13,10 +13,10 @@ from super_node.ledger.enrollment.logins import LINK_S, MAX_LINK_S, LoginRole
 from super_node.operations import people
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.settings import in_force
+from super_node.raft.formatting import short_duration
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_address, client_settings
 from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.formatting import short_duration
 from super_node.settings import ConfigError, Settings
 from super_node.settings.shared import keys_in
 

@@ -27,15 +27,15 @@ from super_node.cli.process import (
 )
 from super_node.database.client import DatabaseConfigError, check_uri
 from super_node.pay.plan import file_of
+from super_node.raft.security.pem import UnfitFileError
 from super_node.raft.storage.errors import DamageError
-from super_node.runtime.heap import share_one_heap
+from super_node.raft.system.heap import share_one_heap
+from super_node.raft.system.quiet_log import QuietLog
+from super_node.raft.system.sockets import end_with_parent, try_port
+from super_node.raft.version import VERSION, OtherReleaseError
 from super_node.runtime.private_tmp import is_in_private_tmp
-from super_node.runtime.program import VERSION, how_it_runs
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.rules import OtherReleaseError
-from super_node.runtime.sockets import end_with_parent, try_port
+from super_node.runtime.program import how_it_runs
 from super_node.runtime.threads import DaemonThreads
-from super_node.security.pem import UnfitFileError
 from super_node.security.permissions import UsersError
 from super_node.settings import (
     ConfigError,

@@ -27,11 +27,13 @@ from super_node.cli.node import check_address
 from super_node.cli.options import add_config, add_json, whole_number
 from super_node.cli.output import ended_by_sigterm, failed, print_json, tell_step
 from super_node.raft.core.configuration import Server
+from super_node.raft.formatting import numbered
 from super_node.raft.peers.members import OUTDATED_DISK
 from super_node.raft.storage import confirmed, identity
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
 from super_node.raft.storage.identity import DirectoryLock
+from super_node.raft.system.sockets import try_port
 from super_node.remote.cluster import ClusterClient, UnavailableError
 from super_node.remote.link import (
     REPLY_TIMEOUT_S,
@@ -45,9 +47,7 @@ from super_node.remote.link import (
 )
 from super_node.remote.reports import ask_cluster, ask_node
 from super_node.runtime.asking import UPGRADE_NEEDED
-from super_node.runtime.formatting import numbered
 from super_node.runtime.program import PROGRAM
-from super_node.runtime.sockets import try_port
 from super_node.settings import Member, SecuritySettings, Settings, load_settings
 from super_node.settings.paths import check_data_dir
 

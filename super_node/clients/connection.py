@@ -33,11 +33,11 @@ from super_node.machine.machine import Machine
 from super_node.machine.script_table import UNKNOWN
 from super_node.raft.meter import SLOW_S
 from super_node.raft.request import Request
+from super_node.raft.security.tls import TlsSocket
+from super_node.raft.system.quiet_log import QuietLog
+from super_node.raft.system.sockets import Poller, Stream, send, send_waiting
 from super_node.runtime.formatting import shown_address
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.sockets import Poller, Stream, send, send_waiting
 from super_node.security.permissions import User
-from super_node.security.tls import TlsSocket
 from super_node.security.users import Users
 from super_node.settings import Settings
 from super_node.status import NodeStatus

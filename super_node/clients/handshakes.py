@@ -15,10 +15,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from super_node.clients.connection import close_gently
-from super_node.runtime import ports
+from super_node.raft.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
+from super_node.raft.system import ports
+from super_node.raft.system.sockets import Stream
 from super_node.runtime.formatting import shown_address
-from super_node.runtime.sockets import Stream
-from super_node.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
 
 DEADLINE_S = 10.0
 # The limit on concurrent handshakes is the number of clients that the port can still take, but at least this

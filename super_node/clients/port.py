@@ -33,7 +33,7 @@ from super_node.clients.handler import Handler
 from super_node.clients.resp import encode_reply
 from super_node.commands import Arguments, Error
 from super_node.raft.request import Request
-from super_node.runtime.sockets import Buffer, receive_bytes
+from super_node.raft.system.sockets import Buffer, receive_bytes
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """The server side of RESP2 and RESP3: encodes replies and parses commands. This module does no I/O.
 
-runtime/replies.py defines the types of replies. bytes and str are encoded as bulk strings, None as null, and
+raft/replies.py defines the types of replies. bytes and str are encoded as bulk strings, None as null, and
 a dict as a map. Any thread may encode a reply. `encode_reply` is on the hot path, once for each command. So
 the common cases come first, and headers and fixed replies are precomputed.
 """
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from super_node.commands import OK, Error, Reply, Simple
-from super_node.runtime.sockets import in_c
+from super_node.raft.system.sockets import in_c
 
 OK_BYTES: Final = b"+OK\r\n"
 NULL_ARRAY: Final = b"*-1\r\n"

@@ -23,12 +23,12 @@ from super_node.clients.connection import Backend, Connection, ServerState, clos
 from super_node.clients.handler import Handler
 from super_node.clients.handshakes import Handshakes
 from super_node.clients.port import ClientPort
-from super_node.runtime import ports
+from super_node.raft.security.tls import Certificates
+from super_node.raft.system import ports
+from super_node.raft.system.quiet_log import QuietLog
+from super_node.raft.system.sockets import Poller, Stream, listen
 from super_node.runtime.formatting import shown_address
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.sockets import Poller, Stream, listen
 from super_node.security.permissions import User
-from super_node.security.tls import Certificates
 from super_node.security.users import Users
 from super_node.settings import Settings
 from super_node.status.meter import Meter

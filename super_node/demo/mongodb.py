@@ -23,8 +23,8 @@ from pymongo.errors import OperationFailure, PyMongoError
 from super_node.database.client import DatabaseConfigError, new_client
 from super_node.database.documents import COLLECTIONS
 from super_node.demo.plan import DemoError, port_free
+from super_node.raft.system.sockets import try_port
 from super_node.runtime import program
-from super_node.runtime.sockets import try_port
 from super_node.settings import DEMO_CLUSTER, DatabaseSettings, is_loopback, redact_uri
 
 MONGOD = "mongod"
@@ -45,7 +45,7 @@ _TO_CONNECT = re.compile(
 _LAUNCHER = """
 import os, signal, sys
 sys.path.insert(0, sys.argv[1])
-from super_node.runtime.sockets import end_with_parent
+from super_node.raft.system.sockets import end_with_parent
 end_with_parent(int(sys.argv[2]), signal.SIGKILL)
 os.execv(sys.argv[3], sys.argv[3:])
 """

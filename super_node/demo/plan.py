@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.runtime.sockets import try_port
+from super_node.raft.system.sockets import try_port
 from super_node.settings import DEMO_CLUSTER, Member, Settings
 
 MARKER = ".super-node-demo"  # stands in a directory that the demo made, and may empty

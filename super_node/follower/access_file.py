@@ -16,8 +16,8 @@ from pathlib import Path
 
 import msgspec
 
+from super_node.raft.security.pem import kept_in_memory
 from super_node.remote.link import Address, addresses
-from super_node.security.pem import kept_in_memory
 from super_node.settings import ConfigError, SecuritySettings, decode_text
 from super_node.settings.keys import LoginSettings, TlsSettings
 

@@ -37,7 +37,7 @@ from super_node.ledger.paged_list import PagedDict
 from super_node.ledger.points.claims import Adjustment, Claim, Claims, OwnClaims, PayoutProgress, PayoutRecord
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.settings import APPROVAL, SharedSettings
-from super_node.runtime.invariants import InvariantError as InvariantError
+from super_node.raft.core.invariants import InvariantError as InvariantError
 from super_node.runtime.rules import Rules
 
 OUTBOX_FULL = "outbox full: MongoDB was away too long, and will lack some outcomes, days or bans"

@@ -10,7 +10,7 @@ from heapq import heapify, heappop, heappush, heapreplace
 from itertools import islice
 from zlib import crc32
 
-from super_node.runtime.sockets import breathe
+from super_node.raft.system.sockets import breathe
 
 _LOAD = 16  # a bucket is added above an average of 16 keys per bucket, and removed below an average of 4
 _CROWDED = 256  # a bucket with this many keys becomes a dict, because removal from a list would be slow

@@ -93,7 +93,8 @@ from super_node.machine.strings import MAX_VALUE_BYTES, KeyValue
 from super_node.machine.transactions import decode_transaction
 from super_node.machine.users import CHANGED, UserTable
 from super_node.raft.application import ReplicatedMachine
-from super_node.runtime.rules import OLDEST_RUNNING, OtherReleaseError, Rules
+from super_node.raft.version import OtherReleaseError
+from super_node.runtime.rules import OLDEST_RUNNING, Rules
 from super_node.security.rights import mark_of
 
 # A command's function, its minimum arity, its maximum arity, and whether it writes.

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from super_node.machine.snapshot import MAGIC
 from super_node.raft.batch import decode_batch
-from super_node.runtime.program import PROGRAM, VERSION
-from super_node.runtime.rules import OtherReleaseError
+from super_node.raft.version import VERSION, OtherReleaseError
+from super_node.runtime.program import PROGRAM
 
 NAME = "74e8c6b"
 # A state (a snapshot) of 74e8c6b begins with a 4-byte length and then these bytes: the section number 1, and

@@ -45,7 +45,8 @@ from super_node.machine.strings import KeyValue
 from super_node.machine.users import UserTable
 from super_node.raft.sessions import Session, SessionTable
 from super_node.raft.storage.errors import SnapshotFormatError
-from super_node.runtime.rules import FIRST, OtherReleaseError
+from super_node.raft.version import OtherReleaseError
+from super_node.runtime.rules import FIRST
 
 
 class State(Protocol):

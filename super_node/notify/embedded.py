@@ -16,8 +16,8 @@ from super_node.notify.addresses import Addresses
 from super_node.notify.marks import Marks
 from super_node.notify.service import NotifierService
 from super_node.operations.notifications import Answer, Ask, LogLine, NodeView, Poll
+from super_node.raft.system.sockets import end_with_parent, give_way
 from super_node.runtime.asking import ClusterError
-from super_node.runtime.sockets import end_with_parent, give_way
 from super_node.runtime.threads import run_program
 
 POLL_S = 2.0

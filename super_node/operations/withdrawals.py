@@ -31,8 +31,8 @@ from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected
 from super_node.operations.service_history import histories_of, term_change
 from super_node.operations.undo_changes import UndoPlan
+from super_node.raft.formatting import short_duration
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError
-from super_node.runtime.formatting import short_duration
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import (

@@ -21,11 +21,11 @@ from typing import Any
 
 from hiredis import ReplyError
 
+from super_node.raft.security.pem import for_openssl
 from super_node.remote.connection import Address as Address
 from super_node.remote.connection import RespConnection, client_files, shown_at, tls_context
 from super_node.runtime.asking import fields as fields
 from super_node.runtime.program import PROGRAM
-from super_node.security.pem import for_openssl
 from super_node.settings import ConfigError, Member, SecuritySettings, Settings, load_settings
 
 OPEN = SecuritySettings()  # no TLS, no login

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose
+from super_node.raft.formatting import numbered
 from super_node.remote.link import (
     NO_REPLY,
     OPEN,
@@ -27,7 +28,6 @@ from super_node.remote.link import (
 )
 from super_node.remote.nearest import nearest
 from super_node.runtime.asking import parse_info
-from super_node.runtime.formatting import numbered
 from super_node.runtime.node_names import Sites, node_label
 from super_node.runtime.rules import FIRST, OLDEST_RUNNING
 from super_node.runtime.threads import DaemonThreads

@@ -5,11 +5,11 @@ from __future__ import annotations
 import ssl
 from pathlib import Path
 
+from super_node.raft.security.authority import has_signed
+from super_node.raft.security.certificate_fields import parse_certificate
+from super_node.raft.security.pem import read_certificates, read_fields, read_key
+from super_node.raft.security.tls import Holder, holders, out_of_date
 from super_node.remote.connection import ClosedError, client_files, shown_at
-from super_node.security.authority import has_signed
-from super_node.security.certificate_fields import parse_certificate
-from super_node.security.pem import read_certificates, read_fields, read_key
-from super_node.security.tls import Holder, holders, out_of_date
 from super_node.settings import SecuritySettings
 
 _OTHER_HOST = (62, 64)  # OpenSSL's codes for a certificate that lacks the name, or the address

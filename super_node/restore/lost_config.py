@@ -18,7 +18,7 @@ from super_node.fleet.cluster_keys import (
 )
 from super_node.ledger.settings import Values
 from super_node.ledger.state import Ledger
-from super_node.security.pem import UnfitFileError
+from super_node.raft.security.pem import UnfitFileError
 from super_node.settings import ConfigError, Settings
 from super_node.settings.scopes import (
     CA,

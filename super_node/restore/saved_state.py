@@ -11,11 +11,11 @@ from super_node.raft.storage.errors import (
     SnapshotFormatError,
     StorageError,
 )
+from super_node.raft.version import OtherReleaseError
 from super_node.restore.errors import RestoreError
 from super_node.restore.survivor import ReplayedLog, load_directory
 from super_node.restore.verification import LoadedFile, load_file
 from super_node.runtime.progress import Advance, Stage
-from super_node.runtime.rules import OtherReleaseError
 
 
 def load_state(

@@ -30,8 +30,8 @@ from super_node.raft.storage.errors import (
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.storage.record import FormatError, VersionMismatchError, decode_header, scan_segment
 from super_node.raft.storage.snapshots import SnapshotFile
+from super_node.raft.version import OtherReleaseError
 from super_node.runtime.progress import Advance, DoneSoFar
-from super_node.runtime.rules import OtherReleaseError
 from super_node.server.prerelease import refuse_prerelease
 
 LARGE = 1 << 20  # bytes of a snapshot

@@ -12,7 +12,6 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-VERSION = "0.13.0"
 PACKAGE = Path(__file__).resolve().parent.parent
 INSTALLED = not PACKAGE.with_name("super_node.py").exists()
 ROOT = PACKAGE if INSTALLED else PACKAGE.parent  # has config.yaml and deploy/

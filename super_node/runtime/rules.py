@@ -191,10 +191,3 @@ class Rules(IntEnum):
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 OLDEST_RUNNING = 13
 OLDEST_RELEASE = f"0.{OLDEST_RUNNING}.0"  # the oldest release whose nodes work with this release
-
-
-class OtherReleaseError(Exception):
-    """The data was written by a release that this release cannot follow.
-
-    The message names what was found, what this release supports, and the fix. A restart does not help, so the
-    process exits with code 2."""

@@ -7,8 +7,8 @@ from datetime import datetime
 from functools import lru_cache
 from pathlib import Path
 
-from super_node.security.pem import read_fields
-from super_node.security.tls import Holder, stamp
+from super_node.raft.security.pem import read_fields
+from super_node.raft.security.tls import Holder, stamp
 
 
 def expiring_files(ca: Path, now_s: float, days: int) -> Iterator[tuple[Path, datetime, str]]:

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from super_node.raft.security.pem import read_certificates, read_fields
 from super_node.runtime.private_files import write_private
-from super_node.security.pem import read_certificates, read_fields
 
 ADMIN_FILE = "client-admin.pem"
 RENEWAL_DAYS = 365  # before a certificate expires: the time that is left to fix a failing renewal
@@ -42,7 +42,7 @@ def renew(file: Path, ca: Path, hosts: Sequence[str] = (), *, days: int = RENEWA
     if not any(issuer.not_before <= now < issuer.not_after for issuer in cas):
         raise RenewalError(f"{failure}: {ca} is not valid on {now:%Y-%m-%d}", "Correct this machine's clock")
     try:
-        from super_node.security.authority import signed_again  # here: see security/pem.py
+        from super_node.raft.security.authority import signed_again  # here: see raft/security/pem.py
     except (ImportError, OSError) as error:  # such as during an upgrade, which must not stop the node
         raise RenewalError(f"{failure}: {error}", "If this lasts, restart the node") from None
     try:

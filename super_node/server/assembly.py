@@ -49,11 +49,11 @@ from super_node.raft.application import Services
 from super_node.raft.node import RaftNode, application_of
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.peers.reachability import why_unreachable
+from super_node.raft.security.tls import Certificates
 from super_node.raft.storage.disk import Disk
+from super_node.raft.system.sockets import Stream
 from super_node.raft.threads import NodeThreads
 from super_node.runtime.page_file import PageFile
-from super_node.runtime.sockets import Stream
-from super_node.security.tls import Certificates
 from super_node.server.advice import why_address_is_lost
 from super_node.server.application import ServerApplication
 from super_node.server.backups import AutomaticBackups

@@ -16,8 +16,8 @@ import msgspec
 from super_node.ledger.measurement.pushes import Pushes
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.system.quiet_log import QuietLog
 from super_node.runtime.program import PROGRAM
-from super_node.runtime.quiet_log import QuietLog
 from super_node.server.caddy_site import SYSTEM_DATA_DIR, UPDATE_FAILED, served_name, write_site
 from super_node.settings import Settings
 from super_node.settings.managed import MEMBERS_FILE

@@ -36,8 +36,8 @@ from super_node.operations.notifications import Answer, Ask, LogLine, NodeView, 
 from super_node.operations.sender import CANNOT_SEND
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.system.quiet_log import QuietLog
 from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.quiet_log import QuietLog
 from super_node.security.permissions import User
 from super_node.settings import PREFIX, Member, Settings
 from super_node.status import NodeStatus

@@ -25,8 +25,8 @@ from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.state import CoreState
 from super_node.raft.peers.messages import ApplicationMessage
 from super_node.raft.request import NEVER
+from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.worker.interfaces import Network
-from super_node.runtime.quiet_log import QuietLog
 
 WINDOW = 256 * 1024  # the weight of the unconfirmed messages at which sending to a member pauses
 PARCEL = 32 * 1024  # a batch (a *parcel*) takes messages until its weight reaches or exceeds this limit

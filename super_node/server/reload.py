@@ -10,10 +10,10 @@ import time
 
 from super_node.operations.diagnosis import expiring_certificates
 from super_node.raft.node import RaftNode
+from super_node.raft.security.tls import OutOfDateError, certificates_of, files_of
 from super_node.runtime.node_names import Sites, node_label
 from super_node.runtime.program import PROGRAM
 from super_node.security.renewal import ADMIN_FILE, RenewalError, renew
-from super_node.security.tls import OutOfDateError, certificates_of, files_of
 from super_node.security.users import Users
 from super_node.settings import Settings
 from super_node.status import ENDS_SOON_DAYS

@@ -50,8 +50,8 @@ from super_node.operations.lineage import HangingHandshakeError, find_relative
 from super_node.operations.superseded import behind_backup, behind_database, restored_elsewhere
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.system.quiet_log import QuietLog
 from super_node.runtime.asking import Asker
-from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import FIRST, Rules
 from super_node.runtime.threads import DaemonThreads
 from super_node.server.notifier import MailingNode

@@ -23,7 +23,8 @@ from super_node.raft.meter import (
     RaftMeter,
     RaisedAlert,
 )
-from super_node.runtime.program import VERSION, how_it_runs
+from super_node.raft.version import VERSION
+from super_node.runtime.program import how_it_runs
 from super_node.status import Figures, History
 from super_node.status.problems import Problem
 

@@ -25,10 +25,10 @@ from http import HTTPStatus
 import h11
 
 from super_node.clients.connection import MAX_WRONG_PASSWORDS
-from super_node.runtime import ports
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.sockets import Buffer, Poller, Stream, listen, receive_bytes
-from super_node.security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
+from super_node.raft.security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
+from super_node.raft.system import ports
+from super_node.raft.system.quiet_log import QuietLog
+from super_node.raft.system.sockets import Buffer, Poller, Stream, listen, receive_bytes
 from super_node.web.pages import (
     INTERNAL_ERROR,
     MAX_BODY_BYTES,

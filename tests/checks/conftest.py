@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from super_node.security.authority import make_ca
-from super_node.security.tls import Files
+from super_node.raft.security.authority import make_ca
+from super_node.raft.security.tls import Files
 from tests.support.certificates import Authority
 
 

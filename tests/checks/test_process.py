@@ -21,8 +21,8 @@ from super_node.checks.rounds import Round, Trial
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FindingCode
+from super_node.raft.security.pem import UnfitFileError
 from super_node.runtime.program import ROOT
-from super_node.security.pem import UnfitFileError
 from super_node.settings import CheckSettings
 from tests.support.services import service
 from tests.support.usage import checkers_of

@@ -16,7 +16,7 @@ import super_node
 import super_node.raft.node  # all commands
 from super_node.cli.certs import follower_user
 from super_node.commands import Error
-from super_node.security.authority import make_ca
+from super_node.raft.security.authority import make_ca
 from super_node.security.permissions import permitted
 from super_node.security.users import Users
 from super_node.settings import load_settings

@@ -12,7 +12,7 @@ from tests.support.cluster import ROOT
 
 PROGRAM = """
 import ctypes, threading
-from super_node.runtime.heap import share_one_heap
+from super_node.raft.system.heap import share_one_heap
 
 share_one_heap()
 thread = threading.Thread(target=bytearray, args=(10_000,))

@@ -23,8 +23,7 @@ from super_node.cli.main import build_parser
 from super_node.cli.node import supervise
 from super_node.cli.process import JsonFormatter, NodeSignals, configure_logging
 from super_node.raft.storage.errors import FormatVersionError
-from super_node.runtime.program import VERSION
-from super_node.runtime.rules import OtherReleaseError
+from super_node.raft.version import VERSION, OtherReleaseError
 from tests.support.cluster import ROOT, Cluster
 from tests.support.waiting import eventually
 

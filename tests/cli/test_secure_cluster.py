@@ -23,11 +23,11 @@ from msgspec.structs import replace
 
 import super_node
 from super_node.demo.protection import MONITOR
+from super_node.raft.security.authority import make_ca, make_certificate
+from super_node.raft.security.tls import client_name, node_name
 from super_node.remote.link import OPEN, login_options
 from super_node.remote.reports import ask_node
 from super_node.runtime.rules import NEWEST
-from super_node.security.authority import make_ca, make_certificate
-from super_node.security.tls import client_name, node_name
 from super_node.settings import ConfigError, LoginSettings, SecuritySettings, load_settings
 from tests.support.cluster import NAME, ROOT, Cluster, running
 from tests.support.services import page, service

@@ -10,7 +10,7 @@ import pytest
 
 from super_node.clients import connection as connection_module
 from super_node.clients.connection import Connection, ServerState, close_gently
-from super_node.runtime.sockets import Poller
+from super_node.raft.system.sockets import Poller
 from super_node.security.users import Users
 from super_node.settings import Settings
 from super_node.status.meter import Meter

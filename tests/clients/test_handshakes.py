@@ -17,7 +17,7 @@ from types import SimpleNamespace
 import pytest
 
 from super_node.clients import handshakes
-from super_node.security.tls import Certificates, Files, TlsSocket, client_name
+from super_node.raft.security.tls import Certificates, Files, TlsSocket, client_name
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, resp
 from tests.support.certificates import Authority
 from tests.support.waiting import eventually

@@ -15,7 +15,7 @@ from super_node.clients.port import ClientPort
 from super_node.commands import Error
 from super_node.raft.failures import BUSY
 from super_node.raft.request import Request
-from super_node.runtime.sockets import Poller
+from super_node.raft.system.sockets import Poller
 from super_node.security.users import Users
 from super_node.settings import LimitSettings, Settings
 from super_node.status.meter import Meter

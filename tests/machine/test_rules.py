@@ -7,7 +7,8 @@ import pytest
 from super_node.commands import Error
 from super_node.machine.machine import Machine
 from super_node.machine.snapshot import SnapshotVersionError, load
-from super_node.runtime.rules import FIRST, NEWEST, OtherReleaseError
+from super_node.raft.version import OtherReleaseError
+from super_node.runtime.rules import FIRST, NEWEST
 from tests.machine.machine_support import Driver
 from tests.support.policy import members_json, policy_json
 

@@ -16,7 +16,7 @@ import pytest
 from cryptography import x509
 
 from super_node.raft import RaftNode
-from super_node.security.tls import node_name
+from super_node.raft.security.tls import node_name
 from super_node.server.assembly import assembly_of
 from super_node.settings import Settings, TlsSettings, load_settings
 from tests.support.certificates import Authority

@@ -18,10 +18,10 @@ import msgspec
 from super_node.raft.application import Application, ReplicatedMachine
 from super_node.raft.core.configuration import Server
 from super_node.raft.node import RaftNode
+from super_node.raft.replies import OK, Error, RefusedError, Reply, Simple
 from super_node.raft.request import OnDone, Request, Target, ignore_replies
 from super_node.raft.sessions import SavedSessions
 from super_node.raft.storage.errors import SnapshotFormatError
-from super_node.runtime.replies import OK, Error, RefusedError, Reply, Simple
 from super_node.runtime.rules import FIRST
 
 READS = {b"GET", b"KEYS"}

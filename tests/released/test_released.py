@@ -18,10 +18,10 @@ from super_node.database.documents import row_document
 from super_node.ledger.projection import next_batch
 from super_node.raft import RaftNode
 from super_node.raft.storage.snapshot_format import SnapshotEncoder
+from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.clock import SystemClock
 from super_node.restore.new_cluster import restore
 from super_node.restore.verification import load_file
-from super_node.runtime.rules import OtherReleaseError
 from super_node.settings import Settings, load_settings
 from super_node.status import NodeStatus
 from tests.released.kept import CLUSTER, HERE, PRERELEASE, archive_of

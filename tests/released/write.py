@@ -23,7 +23,7 @@ from typing import Any
 import hiredis
 
 from super_node.machine.script_table import KNOWN
-from super_node.runtime.program import VERSION
+from super_node.raft.version import VERSION
 from tests.machine.machine_support import SCRIPT_ARGUMENTS
 from tests.released import since_0_11, since_0_12, since_0_13, since_0_14
 from tests.released.kept import CLUSTER, archive_of

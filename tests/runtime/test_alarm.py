@@ -7,7 +7,7 @@ from queue import SimpleQueue
 
 import pytest
 
-from super_node.runtime.alarm import Alarm
+from super_node.raft.system.alarm import Alarm
 from super_node.runtime.threads import DaemonThreads
 
 HOUR_MS = 3_600_000.0

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from super_node.runtime.sockets import Poller
+from super_node.raft.system.sockets import Poller
 from tests.support.waiting import eventually
 
 ROOT = Path(__file__).resolve().parents[2]
 CHILD = """
 import os, signal, sys, time
-from super_node.runtime.sockets import end_with_parent
+from super_node.raft.system.sockets import end_with_parent
 end_with_parent(int(sys.argv[1]), signal.SIGTERM)
 print("ready", flush=True)
 time.sleep(60)

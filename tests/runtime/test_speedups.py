@@ -12,7 +12,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from super_node.clients.resp import read_commands
-from super_node.runtime.sockets import Buffer, receive, receive_bytes, send
+from super_node.raft.system.sockets import Buffer, receive, receive_bytes, send
 from tests.clients.clients_support import resp
 from tests.support.examples import examples
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from super_node.security.authority import make_ca, make_certificate
-from super_node.security.certificate_fields import parse_certificate
-from super_node.security.pem import UnfitFileError, first_in_der, read_certificates, read_fields
+from super_node.raft.security.authority import make_ca, make_certificate
+from super_node.raft.security.certificate_fields import parse_certificate
+from super_node.raft.security.pem import UnfitFileError, first_in_der, read_certificates, read_fields
 
 URI = "super-node://test/node/1"
 HOSTS = ["node.example.org", "192.0.2.1", "2001:db8::1"]

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from super_node.raft.security.authority import make_ca, make_certificate
+from super_node.raft.security.tls import load
 from super_node.remote.link import login_options
-from super_node.security.authority import make_ca, make_certificate
-from super_node.security.tls import load
 from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
 from tests.support.certificates import Authority
 

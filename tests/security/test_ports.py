@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from super_node.raft import RaftNode
-from super_node.runtime import ports
-from super_node.runtime.quiet_log import QuietLog
-from super_node.runtime.sockets import listen, try_port
+from super_node.raft.system import ports
+from super_node.raft.system.quiet_log import QuietLog
+from super_node.raft.system.sockets import listen, try_port
 from tests.support.nodes import Nodes
 from tests.support.waiting import eventually
 

@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from super_node.security.pem import UnfitFileError
-from super_node.security.tls import (
+from super_node.raft.security.pem import UnfitFileError
+from super_node.raft.security.tls import (
     RECORD_BYTES,
     Contexts,
     TlsSocket,

@@ -15,10 +15,10 @@ from super_node.raft.core.messages import (
 from super_node.raft.core.state import Role
 from super_node.raft.housekeeping import HOUSEKEEPING_MS, MAX_WAIT_MS
 from super_node.raft.peers.messages import Forward, PeerMessage, Pong
+from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.forwarding import RETRY_MS
 from super_node.raft.worker.writes import GATHER_MS
-from super_node.runtime.rules import OtherReleaseError
 from super_node.server.relay import Delivered, Published
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
 from tests.raft.worker.runtime_support import TIMEOUT_MAX

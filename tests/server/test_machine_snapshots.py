@@ -12,11 +12,11 @@ import pytest
 from super_node.ledger.invariants import check_ledger
 from super_node.machine.machine import SMALL_BYTES, SMALL_WEIGHT, Machine
 from super_node.raft.application import ReplicatedMachine
+from super_node.raft.core.invariants import InvariantError
 from super_node.raft.peers.messages import DigestReport
 from super_node.raft.storage.errors import SnapshotFormatError
+from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.digests import Digester
-from super_node.runtime.invariants import InvariantError
-from super_node.runtime.rules import OtherReleaseError
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
 from tests.raft.worker.install_support import Follower, Source, check_installed, install
 from tests.raft.worker.snapshot_support import take, until, write

@@ -15,12 +15,12 @@ import pytest
 import time_machine
 
 from super_node.raft import RaftNode
+from super_node.raft.security.authority import DAYS, is_for_host, make_ca, make_certificate
+from super_node.raft.security.pem import read_certificates
+from super_node.raft.security.tls import client_name, node_name
 from super_node.remote.link import client_settings
 from super_node.runtime.program import ROOT
-from super_node.security.authority import DAYS, is_for_host, make_ca, make_certificate
-from super_node.security.pem import read_certificates
 from super_node.security.renewal import RENEWAL_DAYS
-from super_node.security.tls import client_name, node_name
 from super_node.server.reload import CertificateWatch
 from super_node.settings import ConfigError, load_settings
 from super_node.status.problems import Code
@@ -106,7 +106,7 @@ assert "cryptography" not in sys.modules
 def test_a_renewal_is_repeated_after_a_failed_import(files: Installation) -> None:
     files.issue(DUE + 1)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setitem(sys.modules, "super_node.security.authority", None)
+        patch.setitem(sys.modules, "super_node.raft.security.authority", None)
         watch = files.watch()
     assert [problem.code for problem in watch.problems()] == [Code.RENEWAL_FAILED]
     watch.refresh()

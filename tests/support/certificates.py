@@ -6,8 +6,8 @@ from datetime import datetime
 from pathlib import Path
 from urllib.parse import quote
 
-from super_node.security.authority import make_ca, make_certificate
-from super_node.security.tls import Certificates, Files, client_name, node_name
+from super_node.raft.security.authority import make_ca, make_certificate
+from super_node.raft.security.tls import Certificates, Files, client_name, node_name
 
 CLUSTER = "test"
 

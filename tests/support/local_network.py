@@ -44,10 +44,10 @@ from super_node.notify.notifier import Notifier
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.settings import NodeSettings
 from super_node.raft.request import Request
+from super_node.raft.system.sockets import Poller
 from super_node.remote.cluster import ClusterClient
 from super_node.remote.link import client_address
 from super_node.runtime.rules import Rules
-from super_node.runtime.sockets import Poller
 from super_node.security.users import Users
 from super_node.server.problems import ProblemList
 from super_node.settings import Settings, load_settings

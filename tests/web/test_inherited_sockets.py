@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from typing import Any
 from unittest import mock
 
-from super_node.runtime import ports
+from super_node.raft.system import ports
 from tests.support.local_network import LocalNetwork
 
 

@@ -16,8 +16,8 @@ from typing import NamedTuple
 import pytest
 
 import super_node
-from super_node.security.authority import make_ca, make_certificate
-from super_node.security.tls import node_name
+from super_node.raft.security.authority import make_ca, make_certificate
+from super_node.raft.security.tls import node_name
 from tests.support.certificates import Authority
 from tests.support.cluster import ROOT
 from tests.support.nodes import Nodes

@@ -23,6 +23,7 @@ from rich.markup import escape
 from super_node.cli.options import PROGRESS_FILE, Between, add_config, add_json
 from super_node.cli.output import console, ended_by_sigterm, failed, print_json, progress_bar
 from super_node.ledger.lineage import REFUSAL
+from super_node.raft.formatting import counted
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk, ensure_directory
 from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from super_node.raft.storage.snapshot_format import SnapshotHeader
@@ -41,7 +42,6 @@ from super_node.remote.link import (
 )
 from super_node.remote.reports import problems_in
 from super_node.runtime.asking import TRY_AGAIN, parse_info
-from super_node.runtime.formatting import counted
 from super_node.runtime.mounts import missing_mount
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.progress import Advance, DoneSoFar, Stage

@@ -14,10 +14,11 @@ from super_node.ledger.measurement.uptime import MAX_OUTAGES
 from super_node.operations.corrections import preview_excuse
 from super_node.operations.fleet.maintenance import excuse_downtime, lasting_outages
 from super_node.operations.fleet.roster import RETRY_S, Roster, read_roster
+from super_node.raft.formatting import counted, short_duration
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import ClusterError
-from super_node.runtime.formatting import counted, printable, short_duration, utc_minute
+from super_node.runtime.formatting import printable, utc_minute
 from super_node.settings import ConfigError
 
 

@@ -47,10 +47,11 @@ from super_node.operations.payouts.runs import Run, RunState, mark_paid, similar
 from super_node.operations.payouts.statements import StatementError
 from super_node.operations.settings import read_if_possible
 from super_node.pay.compute import PlanError
+from super_node.raft.formatting import counted
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.formatting import counted, printable
+from super_node.runtime.formatting import printable
 from super_node.settings import Settings
 
 _HEAD = ("follower", "points")

@@ -30,9 +30,10 @@ from super_node.operations.payouts.review import PayoutStep
 from super_node.operations.settings import read_if_possible
 from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
+from super_node.raft.formatting import counted
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
-from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.formatting import utc_minute
 
 _MAX_SHOWN = 12  # periods, for people
 

@@ -48,8 +48,9 @@ from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
 from super_node.pay.plan import in_words, thresholds
 from super_node.pay.variables import PlanVariables
+from super_node.raft.formatting import counted
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import counted, printable
+from super_node.runtime.formatting import printable
 from super_node.settings import Settings
 from super_node.settings.shared import keys_in, with_values
 

@@ -17,7 +17,7 @@ import msgspec
 from super_node.checks.host_names import ascii_host, resolve
 from super_node.cli.init.answers import in_url
 from super_node.cli.setup.errors import SetupError
-from super_node.runtime.sockets import is_own_address
+from super_node.raft.system.sockets import is_own_address
 from super_node.settings.keys import WebUrl
 
 HTTPS_PATIENCE_S = 60.0

@@ -16,13 +16,13 @@ from super_node.ledger.node_invitations import MAX_VALID_S
 from super_node.operations import joining
 from super_node.operations.settings import in_force
 from super_node.operations.sites import read_sites
+from super_node.raft.formatting import short_duration
+from super_node.raft.security.pem import first_in_der
 from super_node.remote.cluster import UnavailableError, connect
 from super_node.remote.link import client_settings
 from super_node.remote.reports import ClusterReport, ask_cluster
 from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.formatting import short_duration
 from super_node.runtime.program import PROGRAM
-from super_node.security.pem import first_in_der
 from super_node.settings import Settings
 from super_node.settings.managed import ManagedMachine
 

@@ -11,7 +11,7 @@ from super_node.cli.setup import common, machine_checks
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.inviter import Inviter, MemberError, UnavailableMemberError
 from super_node.operations.joining import JoinApplication, Offer, ports_of, unreachable_ports
-from super_node.runtime.formatting import numbered
+from super_node.raft.formatting import numbered
 from super_node.settings import Member, is_loopback, is_loopback_uri
 
 

@@ -19,8 +19,8 @@ from super_node.database.client import DatabaseConfigError, new_client
 from super_node.database.documents import COLLECTIONS
 from super_node.database.faults import DatabaseFault, brief, fault_of
 from super_node.operations.joining import ports_of, unreachable_ports
-from super_node.runtime.formatting import numbered
-from super_node.runtime.sockets import listen, try_port
+from super_node.raft.formatting import numbered
+from super_node.raft.system.sockets import listen, try_port
 from super_node.settings import DatabaseSettings, Member, redact_uri
 
 _POLL_S = 0.05

@@ -24,8 +24,8 @@ from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetProblem
 from super_node.operations.fleet.undialable import address_problems
 from super_node.operations.plans import find_plan
+from super_node.raft.formatting import counted
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, NoPermissionError, parse_info
-from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import PayoutSettings, Settings

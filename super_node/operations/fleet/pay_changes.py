@@ -20,8 +20,8 @@ from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetProblem
 from super_node.operations.payouts.statement_facts import read_audit
+from super_node.raft.formatting import counted
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import abridged, worded

@@ -31,8 +31,8 @@ from super_node.operations.fleet.maintenance import (
 )
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.plans import find_plan
+from super_node.raft.formatting import counted, short_duration
 from super_node.runtime.asking import ClusterError
-from super_node.runtime.formatting import counted, short_duration
 from super_node.runtime.wording import service_label
 from super_node.web.forms import SUGGESTED, Previewed, done, one_line, refusals, refuse, show
 from super_node.web.moment_field import MomentField

@@ -22,7 +22,7 @@ from super_node.operations.joining import (
     unreachable_ports,
 )
 from super_node.operations.sites import read_sites
-from super_node.security.pem import first_in_der
+from super_node.raft.security.pem import first_in_der
 from super_node.security.rights import hash_of
 from super_node.settings.managed import COPIED_FILES, without_defaults
 from super_node.web import sessions

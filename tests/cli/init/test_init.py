@@ -20,8 +20,8 @@ from super_node.cli.replace import ReplaceError, replace
 from super_node.operations.fleet.planning import make_plan
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import read_sheet
+from super_node.raft.security.authority import is_for_host
 from super_node.remote.reports import NodeReport
-from super_node.security.authority import is_for_host
 from super_node.security.permissions import permitted
 from super_node.security.users import Users
 from super_node.settings import Settings, load_settings, shipped_file

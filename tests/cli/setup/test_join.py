@@ -18,10 +18,10 @@ from super_node.cli.setup.inviter import Inviter, UnavailableMemberError
 from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.operations.joining import JoinApplication, Token, parse_token
+from super_node.raft.security.pem import read_key
 from super_node.remote.cluster import connect
 from super_node.remote.reports import NodeReport, ask_cluster, ask_node
 from super_node.runtime.asking import ClusterError
-from super_node.security.pem import read_key
 from super_node.settings import load_settings
 from tests.cli.setup.conftest import Refused, files_in
 from tests.support.machines import Machine, Machines, machines_in

@@ -31,8 +31,8 @@ sys.path.insert(0, str(ROOT))
 from super_node.fleet import calendar  # noqa: E402
 from super_node.raft.core.core import RaftCore  # noqa: E402
 from super_node.raft.peers.dialer import Dialer  # noqa: E402
+from super_node.raft.system.sockets import end_with_parent  # noqa: E402
 from super_node.raft.worker.clock import SystemClock  # noqa: E402
-from super_node.runtime.sockets import end_with_parent  # noqa: E402
 from tests.support.zones import short_days  # noqa: E402
 
 

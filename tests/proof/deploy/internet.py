@@ -23,7 +23,7 @@ from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
 from playwright.sync_api import Page, sync_playwright
 
-from super_node.security.authority import make_ca, make_certificate
+from super_node.raft.security.authority import make_ca, make_certificate
 from tests.proof.chaos.network import run
 from tests.proof.deploy.machine import Machine
 from tests.support.waiting import eventually

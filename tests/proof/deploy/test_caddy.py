@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from super_node.cli.setup.caddy import CADDYFILE, IMPORT_LINE, INSTALLED_SITE, SERVICE, WANTED_SITE
-from super_node.security.authority import make_ca
+from super_node.raft.security.authority import make_ca
 from super_node.server.caddy_site import UPDATE_FAILED, CaddySite
 from super_node.settings import Member
 from tests.proof.deploy.machine import Machine

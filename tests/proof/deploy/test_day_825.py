@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from super_node.cli.node import REFRESH_S
-from super_node.security.authority import DAYS
+from super_node.raft.security.authority import DAYS
 from super_node.security.renewal import RENEWAL_DAYS
 from tests.proof.chaos.network import run
 from tests.support.machines import Machine, Machines, machines_in

@@ -18,7 +18,7 @@ import pytest
 
 from super_node.database.client import new_client
 from super_node.database.documents import retention_days
-from super_node.security.authority import make_ca, make_certificate
+from super_node.raft.security.authority import make_ca, make_certificate
 from tests.proof.deploy import steps
 from tests.proof.deploy.internet import GATEWAY, Host, Internet
 from tests.proof.deploy.steps import DOMAIN, OPERATOR, as_anna

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from super_node.security.authority import DAYS, signed_again
-from super_node.security.pem import read_certificates
+from super_node.raft.security.authority import DAYS, signed_again
+from super_node.raft.security.pem import read_certificates
 from tests.proof.deploy import steps
 from tests.proof.deploy.internet import GATEWAY, MAIL_PASSWORD, Host, Internet
 from tests.proof.deploy.steps import DOMAIN, SETUP, SITE, fetch

@@ -51,8 +51,8 @@ from super_node.raft.peers.messages import Forward, PeerMessage
 from super_node.raft.request import Request
 from super_node.raft.storage.hard_state import encode_hard_state
 from super_node.raft.storage.record import encode_header, encode_records, scan_segment
+from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.worker.forwarded import OnceRequest, SendReply, may_accept, request_in
-from super_node.runtime.quiet_log import QuietLog
 from super_node.runtime.rules import NEWEST
 from super_node.server.application import MESSAGE_TYPES
 from super_node.settings import ClusterSettings, Member, Settings

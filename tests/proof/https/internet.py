@@ -12,7 +12,7 @@ from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
 from typing import Any
 
-from super_node.security.authority import make_ca, make_certificate
+from super_node.raft.security.authority import make_ca, make_certificate
 from tests.support.waiting import eventually
 
 NAME, OTHER_NAME = "fleet.example.org", "pay.example.org"

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from super_node.security.tls import node_name
+from super_node.raft.security.tls import node_name
 from super_node.server.caddy_site import write_site
 from super_node.settings import Member
 from tests.proof.chaos.network import run

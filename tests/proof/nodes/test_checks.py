@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
+from super_node.raft.security.tls import node_name
 from super_node.remote.link import fields
-from super_node.security.tls import node_name
 from tests.support import servers
 from tests.support.certificates import Authority
 from tests.support.cluster import PROGRAM, Cluster, running

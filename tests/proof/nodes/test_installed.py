@@ -92,7 +92,7 @@ from super_node.clients.connection import Connection, ServerState
 from super_node.status.meter import Meter
 from super_node.security.users import Users
 from super_node.settings import Settings
-from super_node.runtime.sockets import Poller
+from super_node.raft.system.sockets import Poller
 
 server, (ours, theirs) = ServerState(None, Settings(), Poller(), Users(), Meter()), socket.socketpair()
 connection = Connection(ours, "there", server)

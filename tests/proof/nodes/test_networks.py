@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from super_node.security.authority import make_ca, make_certificate
+from super_node.raft.security.authority import make_ca, make_certificate
 from tests.cli.fleet.fleet_support import guide_sheets
 from tests.support import servers
 from tests.support.cluster import PROGRAM, ROOT, Cluster, running

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from super_node.runtime.program import VERSION
+from super_node.raft.version import VERSION
 from tests.proof.release.environment import Environment, built
 from tests.support.cluster import ROOT
 from tests.support.ports import DEMOS, absent_mongodb, free_ports

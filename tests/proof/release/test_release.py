@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from super_node.runtime.program import VERSION
+from super_node.raft.version import VERSION
 from tests.proof.release.environment import Environment, built
 from tests.support.ports import absent_mongodb, free_client_port
 from tests.support.waiting import eventually

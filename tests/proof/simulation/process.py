@@ -34,9 +34,10 @@ from super_node.raft.node import RaftNode
 from super_node.raft.peers.messages import ApplicationMessage, Forward, NodeMessage, PeerMessage
 from super_node.raft.storage.errors import DiskFullError
 from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.applier import Applier
 from super_node.raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
-from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, OtherReleaseError
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from super_node.settings import (
     ClusterSettings,
     LimitSettings,

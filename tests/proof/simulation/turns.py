@@ -9,8 +9,9 @@ from functools import partial
 from super_node.fleet.messages import FindingsReport
 from super_node.raft.peers.messages import PeerMessage, Pong
 from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.disk_writer import RETRY_S
-from super_node.runtime.rules import NEWEST, OtherReleaseError
+from super_node.runtime.rules import NEWEST
 from tests.proof.simulation import disk_faults
 from tests.proof.simulation.checker import Checker, violated
 from tests.proof.simulation.faults import Faults, Scenario

@@ -20,8 +20,8 @@ import pytest
 from super_node import IndeterminateError, NotAppliedError, RaftNode, StorageError
 from super_node.cli.certs import certify_node
 from super_node.raft.adapter.frozen import SMALL_BYTES
+from super_node.raft.security.authority import make_ca
 from super_node.raft.sessions import Limits
-from super_node.security.authority import make_ca
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.waiting import eventually
 

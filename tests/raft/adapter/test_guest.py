@@ -16,7 +16,7 @@ import pytest
 
 from super_node import IndeterminateError, NotAppliedError, RaftNode, StorageError
 from super_node.raft.storage.disk import Disk
-from super_node.runtime.sockets import listen
+from super_node.raft.system.sockets import listen
 from super_node.settings import settings_from
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.support.waiting import eventually

@@ -29,7 +29,7 @@ from super_node.raft.peers.handshake import (
 )
 from super_node.raft.peers.messages import Ping
 from super_node.raft.peers.network import PeerNetwork
-from super_node.runtime.quiet_log import QuietLog
+from super_node.raft.system.quiet_log import QuietLog
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
     HOST,

@@ -13,7 +13,7 @@ from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.links import MESSAGES_PER_READ, IncomingLink, PeerStatistics
 from super_node.raft.peers.messages import PeerMessage, Ping
 from super_node.raft.peers.network import READ_BYTES
-from super_node.runtime.sockets import Buffer
+from super_node.raft.system.sockets import Buffer
 
 
 class Peer:

@@ -25,7 +25,7 @@ from super_node.raft.peers.handshake import (
     receive,
 )
 from super_node.raft.peers.messages import Ping
-from super_node.security.tls import Certificates, Files, TlsSocket, load, node_name
+from super_node.raft.security.tls import Certificates, Files, TlsSocket, load, node_name
 from tests.raft.peers.transport_helpers import CLUSTER, dial_raw, drive, poll, taken
 from tests.support.certificates import Authority
 from tests.support.ports import free_port

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from super_node.raft.core.configuration import Configuration
+from super_node.raft.core.invariants import InvariantError
 from super_node.raft.core.state import Role
 from super_node.raft.failures import DISPUTED
 from super_node.raft.peers.frames import MessageCodec
@@ -26,7 +27,6 @@ from super_node.raft.worker.digests import (
     Digester,
     fork,
 )
-from super_node.runtime.invariants import InvariantError
 from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import Bench, following, leading
 

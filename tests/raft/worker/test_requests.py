@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from super_node.raft.replies import OK
 from super_node.raft.request import Request
 from super_node.raft.worker.requests import Requests
-from super_node.runtime.replies import OK
 from tests.raft.tiny import TinyRequest
 from tests.raft.worker.runtime_support import Bench, is_error
 

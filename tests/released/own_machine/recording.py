@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from super_node import RaftNode, StateMachine
-from super_node.runtime.program import VERSION
+from super_node.raft.version import VERSION
 from super_node.settings import settings_from
 from tests.support.ports import free_port
 from tests.support.waiting import eventually

@@ -20,10 +20,11 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
 from super_node.runtime.program import PROGRAM
-from super_node.runtime.sockets import Buffer, receive, send
-from super_node.security.certificate_fields import CertificateFields, parse_certificate
-from super_node.security.pem import UnfitFileError, first_in_der, for_openssl
 from super_node.settings import TlsSettings
+
+from ..system.sockets import Buffer, receive, send
+from .certificate_fields import CertificateFields, parse_certificate
+from .pem import UnfitFileError, first_in_der, for_openssl
 
 FIRST_BYTE = b"\x16"  # of every TLS connection
 RECORD_BYTES = 17 * 1024  # the largest piece that TLS encrypts in one, with what it adds

@@ -19,7 +19,7 @@ import threading
 from contextlib import suppress
 from typing import Any, Protocol
 
-from super_node.runtime.forks import keep_from_children, no_fork
+from .forks import keep_from_children, no_fork
 
 _PIECE_BYTES = 1 << 20
 _SEND_FLAGS = int(socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)  # the program may not ignore SIGPIPE
@@ -27,7 +27,7 @@ _RECEIVE_FLAGS = int(socket.MSG_DONTWAIT)
 
 
 class Stream(Protocol):
-    """A connected socket, plain or one that speaks TLS (security/tls.py)."""
+    """A connected socket, plain or one that speaks TLS (raft/security/tls.py)."""
 
     def send(self, data: bytes | memoryview, /) -> int: ...
     def sendall(self, data: bytes, /) -> None: ...
@@ -53,7 +53,7 @@ class Buffer:
 def in_c[Function](name: str, twin: Function) -> Function:
     """The function of this name in _speedups.c if that was compiled; else its twin in Python."""
     try:
-        found: Function = getattr(importlib.import_module("super_node.runtime._speedups"), name)
+        found: Function = getattr(importlib.import_module(f"{__package__}._speedups"), name)
     except ImportError:
         return twin
     return found

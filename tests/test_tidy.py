@@ -7,13 +7,14 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from functools import cache
+from importlib.util import resolve_name
 from pathlib import Path
 
 import pytest
 
 from tests.support.examples import for_each
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[1]
 PACKAGE = ROOT / "super_node"
 FOLDERS = sorted(path.parent.name for path in PACKAGE.glob("*/__init__.py"))
 SOURCES = sorted(
@@ -46,7 +47,15 @@ def name_of(path: Path) -> str:
 
 @cache
 def parse(path: Path) -> ast.Module:
-    return ast.parse(path.read_text(encoding="utf-8"), str(path))
+    """Return the file's tree, in which the relative imports of raft/ are absolute."""
+    tree = ast.parse(path.read_text(encoding="utf-8"), str(path))
+    if path.is_relative_to(PACKAGE / "raft"):
+        package = ".".join(path.relative_to(ROOT).parent.parts)
+        for node in statements(tree):
+            if isinstance(node, ast.ImportFrom) and node.level:
+                node.module = resolve_name("." * node.level + (node.module or ""), package)
+                node.level = 0
+    return tree
 
 
 def statements(tree: ast.AST) -> Iterator[ast.AST]:

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from super_node.security.pem import UnfitFileError, read_certificates, read_fields, read_key
+from .pem import UnfitFileError, read_certificates, read_fields, read_key
 
 CA_DAYS = 3650
 DAYS = 825  # of the certificates that a CA signs
@@ -46,7 +46,7 @@ def make_certificate(
     *,
     password: str = "",
 ) -> Path:
-    """A certificate for the node or client that uri names (security/tls.py), signed by the CA in the
+    """A certificate for the node or client that uri names (raft/security/tls.py), signed by the CA in the
     directory: directory/FILE.pem and FILE.key. hosts: names and addresses at which clients may find it.
     password: of FILE.p12, which has both for a browser; "": there is none. Raises OSError, and ValueError
     for a CA that cannot be used."""

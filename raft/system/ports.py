@@ -13,8 +13,8 @@ import socket
 import time
 from contextlib import suppress
 
-from super_node.runtime.forks import keep_from_children, no_fork
-from super_node.runtime.quiet_log import QuietLog
+from .forks import keep_from_children, no_fork
+from .quiet_log import QuietLog
 
 OWN = 64  # log, snapshots, peers, MongoDB, listeners
 FULL_SHARE = 128

@@ -11,7 +11,7 @@ from datetime import datetime
 from ipaddress import ip_address
 from typing import NamedTuple
 
-from super_node.security.der import Element, elements, signed_fields, time_of
+from .der import Element, elements, signed_fields, time_of
 
 # DER tags
 _EXTENSIONS = 0xA3

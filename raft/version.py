@@ -1,0 +1,13 @@
+"""The version of this release, and the first version of a state machine's rules."""
+
+from __future__ import annotations
+
+VERSION = "0.13.0"
+FIRST_RULES = 1  # the rules version of an empty log: see raft/worker/versions.py
+
+
+class OtherReleaseError(Exception):
+    """The data was written by a release that this release cannot follow.
+
+    The message names what was found, what this release supports, and the fix. A restart does not help, so the
+    process exits with code 2."""

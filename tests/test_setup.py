@@ -10,7 +10,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from setup import COMPILED
-from tests.raft.core.test_tidy import PACKAGE, ROOT, SOURCES
+from tests.test_tidy import PACKAGE, ROOT, SOURCES
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 

@@ -25,7 +25,7 @@ WAITING_GROUPS = {
         "tests/follower/test_pool.py",
         "tests/notify/test_delivery.py",
         "tests/notify/test_server_check.py",
-        "tests/raft/test_node.py",
+        "tests/cluster/test_node.py",
         "tests/test_main_job.py",  # conftest.py puts it among the first files, and with it this whole group
     },
 }

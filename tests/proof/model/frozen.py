@@ -31,8 +31,8 @@ from super_node.raft.core.effects import Effects, HardState
 from super_node.raft.core.log import RaftLog
 from super_node.raft.core.messages import Entry
 from super_node.raft.core.state import CoreOptions, CoreState, PendingRead, Progress, Role
-from tests.proof.simulation.disk import Disk
-from tests.proof.simulation.node import Node
+from tests.raft.core.disk import Disk
+from tests.raft.core.node import Node
 
 NOW = 10_000.0  # the time at which every thawed node begins its turn
 OPTIONS = CoreOptions()

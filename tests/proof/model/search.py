@@ -36,7 +36,7 @@ from tests.proof.model.scopes import Scope
 from tests.proof.model.tables import Numbers, State, Tables, is_stale_term
 from tests.proof.model.turns import Event, Outcome, Sent, Turns, deliveries
 from tests.proof.simulation.checker import SafetyViolation
-from tests.proof.simulation.disk import Disk
+from tests.raft.core.disk import Disk
 
 
 class Move(NamedTuple):

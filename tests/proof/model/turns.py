@@ -23,8 +23,8 @@ from super_node.raft.core.messages import Entry, Message, RequestVote, RequestVo
 from super_node.raft.core.state import Role
 from tests.proof.model.frozen import NOW, NUMBERS, OPTIONS, Frozen, NotAtRest, freeze, thaw
 from tests.proof.simulation.checker import Checker, Committed, SafetyViolation, Seen, violated
-from tests.proof.simulation.disk import Disk, Image
-from tests.proof.simulation.node import Node
+from tests.raft.core.disk import Disk, Image
+from tests.raft.core.node import Node
 
 LATE = NOW + 2 * OPTIONS.election_timeout_max_ms  # a clock that shows this finds every deadline passed
 PROPOSAL = b"x"  # every proposal's data: (index, term) tells them apart already

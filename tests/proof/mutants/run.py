@@ -34,9 +34,9 @@ MUTANTS = (*core.MUTANTS, *storage.MUTANTS, *node.MUTANTS, *machine.MUTANTS)
 STAGES = {
     "raft/core": ("tests/raft/core/test_scripts.py", "tests/raft/core", "tests/raft/worker"),
     "raft/storage": ("tests/raft/storage",),
-    "raft/worker": ("tests/raft/worker", "tests/server", "tests/fleet", "tests/raft/test_followers.py"),
+    "raft/worker": ("tests/raft/worker", "tests/server", "tests/fleet", "tests/cluster/test_followers.py"),
     "raft/sessions.py": ("tests/machine/test_sessions.py", "tests/raft/worker"),
-    "fleet": ("tests/fleet", "tests/raft/test_followers.py"),
+    "fleet": ("tests/fleet", "tests/cluster/test_followers.py"),
     "machine": ("tests/machine", "tests/server"),
     "clients": ("tests/clients", "tests/server"),
     "raft/peers": ("tests/raft/peers",),
@@ -44,7 +44,7 @@ STAGES = {
     "settings/paths.py": ("tests/raft/adapter/test_one_history.py",),
     "raft/node.py": (
         "tests/raft/worker/test_loop.py",
-        "tests/raft/test_node.py",
+        "tests/cluster/test_node.py",
         "tests/proof/nodes/test_hung_disk.py",
     ),
     "ledger/money": ("tests/cli/payouts/test_books.py", "tests/ledger", "tests/operations"),

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.manual.guide import follow_the_steps
 from tests.proof.release.environment import Environment, built
-from tests.raft.adapter.guide import follow_the_steps
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(600)]
 

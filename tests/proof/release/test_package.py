@@ -127,7 +127,7 @@ def test_in_the_folder_of_a_project(installed: Environment, tmp_path: Path) -> N
 
 def test_a_subclass_of_the_compiled_node_works_as_in_a_checkout(installed: Environment) -> None:
     assert installed.says("super-node", "--version").endswith(", compiled\n")
-    installed.says("python", str(ROOT / "tests/raft/subclass_program.py"), "one.yaml")
+    installed.says("python", str(ROOT / "tests/cluster/subclass_program.py"), "one.yaml")
 
 
 def test_an_upgrade_from_0_13_0_leaves_no_import_hook_and_no_other_name(

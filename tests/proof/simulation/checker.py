@@ -23,8 +23,8 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
 )
 from super_node.raft.core.state import CoreOptions, CoreState, Progress, Role
-from tests.proof.simulation.disk import Snapshot
-from tests.proof.simulation.node import Node
+from tests.raft.core.disk import Snapshot
+from tests.raft.core.node import Node
 
 
 class SafetyViolation(AssertionError):
@@ -67,7 +67,7 @@ _decoded = lru_cache(256)(decode_configuration)  # asked for after every iterati
 
 
 class Checker:
-    """Watches all nodes of a cluster (tests.proof.simulation.node.Observer)."""
+    """Watches all nodes of a cluster (tests.raft.core.node.Observer)."""
 
     def __init__(self, nodes: dict[int, Node]) -> None:
         self.nodes = nodes  # filled by the cluster
@@ -93,7 +93,7 @@ class Checker:
         self.wiped[node.node_id] = node.disk.synced_index()
         self.votes = {key: vote for key, vote in self.votes.items() if key[0] != node.node_id}
 
-    # --- tests.proof.simulation.node.Observer -----------------------------------------------------------
+    # --- tests.raft.core.node.Observer -----------------------------------------------------------
 
     def started(self, node: Node) -> None:
         """A new incarnation: volatile state begins again."""

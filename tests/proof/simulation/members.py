@@ -19,7 +19,7 @@ from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.core.state import Role
 from tests.proof.simulation.checker import Checker
 from tests.proof.simulation.faults import Changes
-from tests.proof.simulation.node import Node
+from tests.raft.core.node import Node
 
 
 class Members:

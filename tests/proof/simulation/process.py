@@ -48,9 +48,9 @@ from super_node.settings import (
     Settings,
     StorageSettings,
 )
-from tests.proof.simulation.disk import Snapshot
-from tests.proof.simulation.node import Observer
 from tests.proof.simulation.stored import CLUSTER, StoredDisk
+from tests.raft.core.disk import Snapshot
+from tests.raft.core.node import Observer
 
 if TYPE_CHECKING:
     from tests.proof.simulation.faults import Scenario

@@ -44,8 +44,8 @@ from tests.proof.simulation.revisions import Reviser
 from tests.proof.simulation.services import Services, SimulatedTester
 from tests.proof.simulation.shared_settings import Operator
 from tests.proof.simulation.stored import StoredDisk
-from tests.proof.simulation.streaming import Library
 from tests.proof.simulation.workload import Workload
+from tests.raft.core.streaming import Library
 from tests.support.policy import START_MS
 from tests.support.zones import short_days
 

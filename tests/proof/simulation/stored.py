@@ -19,10 +19,10 @@ from super_node.raft.storage.errors import DiskFullError
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.storage.preparer import SegmentPreparer
 from super_node.raft.storage.snapshots import SnapshotInfo
-from tests.proof.simulation.disk import NO_SNAPSHOT, Snapshot
 from tests.proof.simulation.platter import DIRECTORY, Place, Platter
-from tests.proof.simulation.streaming import Library
 from tests.proof.simulation.witness import Found, Witness
+from tests.raft.core.disk import NO_SNAPSHOT, Snapshot
+from tests.raft.core.streaming import Library
 
 CLUSTER = "simulated"
 SPARE_BYTES = 1000

@@ -15,13 +15,13 @@ from super_node.raft.core.messages import AppendEntriesResponse, RequestVoteResp
 from super_node.raft.peers.messages import Forward
 from super_node.raft.sessions import SessionTable
 from tests.proof.simulation.checker import Checker, SafetyViolation
-from tests.proof.simulation.disk import Disk
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.faults import ServicePlan
 from tests.proof.simulation.machines import LAST, NEVER_SET, Machines
 from tests.proof.simulation.model import Model
 from tests.proof.simulation.network import Network
 from tests.proof.simulation.simulation import scenario_of
+from tests.raft.core.disk import Disk
 from tests.raft.core.lab import Lab, log_of
 
 POLICY = Policy(

@@ -12,12 +12,12 @@ from super_node.raft.core.messages import Entry
 from super_node.raft.storage.errors import CorruptLogError, DiskFullError, StorageError
 from super_node.raft.storage.record import record_size
 from tests.proof.simulation.checker import SafetyViolation
-from tests.proof.simulation.disk import NO_SNAPSHOT, Image, Snapshot
 from tests.proof.simulation.platter import DIRECTORY, Place, RetriedAfterFailureError
 from tests.proof.simulation.stored import StorageOptions, StoredDisk
-from tests.proof.simulation.streaming import Library
 from tests.proof.simulation.witness import Found, Witness
+from tests.raft.core.disk import NO_SNAPSHOT, Image, Snapshot
 from tests.raft.core.lab import log_of, terms_of
+from tests.raft.core.streaming import Library
 from tests.raft.storage.memory_disk import PowerLoss
 
 NEVER_VOTED = HardState()

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from super_node.raft.core.effects import AppendLog, HardState, LogOperation, TruncateLog
 from super_node.raft.core.messages import Entry
 from tests.proof.simulation.checker import violated
-from tests.proof.simulation.disk import NO_SNAPSHOT, Disk, Image, Record, Snapshot
+from tests.raft.core.disk import NO_SNAPSHOT, Disk, Image, Record, Snapshot
 
 KEPT = 4  # snapshots to remember: the storage keeps two
 

@@ -21,9 +21,9 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
 )
 from super_node.raft.core.state import CoreOptions, CoreState, Role
-from tests.proof.simulation.disk import Disk
-from tests.proof.simulation.node import Node
-from tests.proof.simulation.streaming import Library
+from tests.raft.core.disk import Disk
+from tests.raft.core.node import Node
+from tests.raft.core.streaming import Library
 
 TIMEOUT_MIN, TIMEOUT_MAX, HEARTBEAT = 300.0, 600.0, 60.0
 

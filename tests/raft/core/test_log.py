@@ -7,7 +7,7 @@ import pytest
 from super_node.raft.core.invariants import InvariantViolation
 from super_node.raft.core.log import RaftLog
 from super_node.raft.core.messages import Entry, EntryKind
-from tests.proof.simulation.disk import Disk
+from tests.raft.core.disk import Disk
 from tests.raft.core.lab import log_of
 
 

@@ -15,7 +15,7 @@ from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import Entry, EntryKind, Message, RequestVote, RequestVoteResponse
 from super_node.raft.core.reconfiguration import check_voter_identities
 from super_node.raft.core.state import CoreOptions, Role
-from tests.proof.simulation.disk import Disk
+from tests.raft.core.disk import Disk
 from tests.raft.core.lab import TIMEOUT_MAX
 
 FOUNDING = Configuration((1, 2, 3), servers=tuple(Server(n, "h", 1, 2, 3) for n in (1, 2, 3)))

@@ -51,9 +51,9 @@ from super_node.raft.core.messages import (
     TimeoutNow,
 )
 from super_node.raft.core.state import CoreOptions
-from tests.proof.simulation.disk import Snapshot
-from tests.proof.simulation.node import Node
+from tests.raft.core.disk import Snapshot
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MAX, TIMEOUT_MIN, Lab, server
+from tests.raft.core.node import Node
 
 INDENT = "    "
 
@@ -72,7 +72,7 @@ def play(script: str) -> str:
 
 
 class Player:
-    """Runs commands and writes down what the nodes do (tests.proof.simulation.node.Observer)."""
+    """Runs commands and writes down what the nodes do (tests.raft.core.node.Observer)."""
 
     def __init__(self) -> None:
         self.lab = Lab(1, up=())

@@ -22,10 +22,10 @@ from tests.proof.simulation.faults import Scenario, ServicePlan, draw_read_race,
 from tests.proof.simulation.hosts import Host
 from tests.proof.simulation.members import Members
 from tests.proof.simulation.network import Link
-from tests.proof.simulation.node import Node
 from tests.proof.simulation.races import Races
 from tests.proof.simulation.simulation import Simulation, Surroundings, is_read_race
 from tests.proof.simulation.stored import StoredDisk
+from tests.raft.core.node import Node
 
 STOP_WEIGHT = 0.15  # among the faults
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse, Message
-from tests.proof.simulation.disk import Snapshot
+from tests.raft.core.disk import Snapshot
 
 STALL_MS = 100.0
 PIECE = 1000

@@ -19,7 +19,7 @@ from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, Reque
 from super_node.server.assembly import assembly_of
 from super_node.server.successor_watch import SuccessorWatch
 from super_node.settings import load_settings
-from tests.raft import subclass_program
+from tests.cluster import subclass_program
 from tests.support.asking import connect, word
 from tests.support.cluster import Cluster
 from tests.support.examples import sample

@@ -2,7 +2,8 @@
 on a disk in memory, one step at a time.
 
 carry_out() is a generator that stops before every single effect, in the order of raft/core/effects.py, so
-that a crash can be put between any two. The simulation runs the real node instead (process.py).
+that a crash can be put between any two. The simulation runs the real node instead
+(tests/proof/simulation/process.py).
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ from super_node.raft.core.effects import Effects, LogOperation, ResetLog, Trunca
 from super_node.raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse, Message
 from super_node.raft.core.snapshots import accepts_chunk, needs_snapshot
 from super_node.raft.core.state import CoreOptions, Role
-from tests.proof.simulation.disk import Disk, Snapshot
-from tests.proof.simulation.streaming import Library, Receiver, Sender
+from tests.raft.core.disk import Disk, Snapshot
+from tests.raft.core.streaming import Library, Receiver, Sender
 
 
 class Observer(Protocol):

@@ -1,18 +1,16 @@
-"""The cluster for tests that only talk to one.
-
-The fixture imports what it needs, because each mutant of the core starts pytest again and does not use it.
-"""
+"""The cluster for tests that only talk to one."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 import pytest
 
-if TYPE_CHECKING:
-    from tests.support.cluster import Cluster
+from super_node.demo.mongodb import NoServerError
+from tests.support.cluster import Cluster, running
+from tests.support.followers import REWARDS
+from tests.support.ledger import check_balances
 
 
 @pytest.fixture(scope="module")
@@ -21,11 +19,6 @@ def calm(
 ) -> Iterator[Cluster]:
     """Three nodes that no test stops. They are patient, so that a busy machine brings no election: no turn is
     excused."""
-    from super_node.demo.mongodb import NoServerError
-    from tests.support.cluster import running
-    from tests.support.followers import REWARDS
-    from tests.support.ledger import check_balances
-
     raft = {"election_timeout_ms": [2000, 4000]}
     database = {"name": request.path.stem}
     with suppress(NoServerError):  # only the tests that read MongoDB need one

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from super_node import load_settings
-from tests.raft.adapter.guide import RESCUE, TEST, save_files
+from tests.manual.guide import RESCUE, TEST, save_files
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ import yaml
 from super_node import ConfigError, RaftNode, load_settings, main
 from super_node.raft.storage.errors import IdentityError
 from super_node.settings import settings_from
+from tests.raft.adapter.conftest import nodes as nodes
 from tests.raft.adapter.support import Nodes, read, write
 from tests.support.cluster import ROOT
 from tests.support.ports import free_ports

@@ -11,7 +11,6 @@ socket's methods, which release the lock. Other sockets than plain ones (TLS) ar
 from __future__ import annotations
 
 import ctypes
-import importlib
 import os
 import select
 import socket
@@ -19,8 +18,10 @@ import threading
 from contextlib import suppress
 from typing import Any, Protocol
 
+from .compiling import in_c
 from .forks import keep_from_children, no_fork
 
+_SPEEDUPS = f"{__package__}._speedups"
 _PIECE_BYTES = 1 << 20
 _SEND_FLAGS = int(socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)  # the program may not ignore SIGPIPE
 _RECEIVE_FLAGS = int(socket.MSG_DONTWAIT)
@@ -48,15 +49,6 @@ class Buffer:
         self.size = size
         self.data = bytearray(size)
         self.view = memoryview(self.data)
-
-
-def in_c[Function](name: str, twin: Function) -> Function:
-    """The function of this name in _speedups.c if that was compiled; else its twin in Python."""
-    try:
-        found: Function = getattr(importlib.import_module(f"{__package__}._speedups"), name)
-    except ImportError:
-        return twin
-    return found
 
 
 def _send(sock: Stream, data: bytes) -> int:
@@ -99,9 +91,9 @@ def _receive_bytes(sock: Stream, buffer: Buffer, most: int = 0) -> bytes:
     return bytes(buffer.view[: _receive(sock, buffer, most)])
 
 
-send = in_c("send", _send)
-receive = in_c("receive", _receive)
-receive_bytes = in_c("receive_bytes", _receive_bytes)
+send = in_c(_SPEEDUPS, "send", _send)
+receive = in_c(_SPEEDUPS, "receive", _receive)
+receive_bytes = in_c(_SPEEDUPS, "receive_bytes", _receive_bytes)
 
 
 class Poller:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from super_node.commands import OK, Error, Reply, Simple
-from super_node.raft.system.sockets import in_c
+from super_node.raft.system.compiling import in_c
 
 OK_BYTES: Final = b"+OK\r\n"
 NULL_ARRAY: Final = b"*-1\r\n"
@@ -323,7 +323,7 @@ def split_commands(data: bytes, limit: int, max_bytes: int) -> tuple[list[list[b
 
 
 read_commands: Final[Callable[[bytes, int, int], tuple[list[list[bytes]], int]]] = in_c(
-    "read_commands", split_commands
+    "super_node.clients._speedups", "read_commands", split_commands
 )
 
 

@@ -78,9 +78,10 @@ def test_the_simulation_finds_nothing_in_compiled_modules(python: Callable[..., 
 def test_the_functions_in_c_do_what_their_twins_do(python: Callable[..., str]) -> None:
     program = """
 import sys, pytest
-from super_node.clients import resp
-from super_node.runtime import _speedups, sockets
-assert sockets.send is _speedups.send and resp.read_commands is _speedups.read_commands
+from super_node.clients import _speedups, resp
+assert resp.read_commands is _speedups.read_commands
+from super_node.raft.system import _speedups, sockets
+assert sockets.send is _speedups.send
 sys.exit(pytest.main(["-q", "tests/runtime/test_speedups.py"]))
 """
     python("-c", program)

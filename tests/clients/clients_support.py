@@ -22,7 +22,7 @@ from super_node.runtime.rules import NEWEST
 from super_node.security.users import Users
 from super_node.settings import CheckSettings, LimitSettings, Member, Settings
 from super_node.status import NodeStatus
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 
 DEADLINE_S = 20.0
 

@@ -12,7 +12,8 @@ from super_node.fleet.summary import MIN_SCANNED, SHOWN, LedgerSummary
 from super_node.machine.machine import Machine
 from tests.ledger.findings_support import allow_maintenance, check
 from tests.ledger.ledger_driver import Driver
-from tests.support.policy import START_MS, members_json, policy_json
+from tests.support.clock import START_MS
+from tests.support.policy import members_json, policy_json
 
 
 @pytest.fixture

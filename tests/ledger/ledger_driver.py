@@ -13,7 +13,8 @@ from super_node.ledger.outbox import DEFAULT_BYTES
 from super_node.ledger.state import UNNAMED, Actor, Context, Ledger
 from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST
-from tests.support.policy import START_MS, members_json, policy_json
+from tests.support.clock import START_MS
+from tests.support.policy import members_json, policy_json
 
 _DIGESTER = Machine("test")  # every read takes two digests, and a new machine costs more than a digest
 

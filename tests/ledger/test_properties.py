@@ -13,8 +13,9 @@ from super_node.ledger.points.claims import Adjustment, Claim
 from super_node.ledger.projection import next_batch
 from super_node.runtime.rules import NEWEST
 from tests.ledger.ledger_driver import Driver
+from tests.support.clock import START_MS
 from tests.support.examples import examples
-from tests.support.policy import POLICY, START_MS, members_json, policy_json
+from tests.support.policy import POLICY, members_json, policy_json
 
 OUTSIDE = ["a", "b", "c", "d"]
 MEMBERS = ["node-1", "node-2", "node-3"]

@@ -23,7 +23,7 @@ from super_node.runtime.rules import NEWEST, Rules
 from super_node.security.rights import hash_of
 from tests.ledger.findings_support import allow_maintenance, check, judge
 from tests.ledger.ledger_driver import Driver
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 
 PASSES, FAILS = "~INGRESS http://proxy", "~INGRESS http://proxy 10000"
 

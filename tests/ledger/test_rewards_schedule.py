@@ -7,7 +7,8 @@ import msgspec
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.turns.interval_commands import next_system_command
 from tests.ledger.ledger_driver import Driver
-from tests.support.policy import POLICY, START_MS
+from tests.support.clock import START_MS
+from tests.support.policy import POLICY
 
 NOW = START_MS
 policy = msgspec.convert(POLICY, Policy)

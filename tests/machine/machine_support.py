@@ -8,7 +8,7 @@ import redis
 
 from super_node.commands import Error, Reply
 from super_node.machine.machine import Machine
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 from tests.support.waiting import eventually
 
 # What libraries give for each argument that a Script `takes`. Times are long, so that no clock decides.

@@ -15,8 +15,8 @@ from super_node.machine.keys import ExpiryTimes, KeyIndex
 from super_node.machine.machine import Machine
 from super_node.machine.strings import KeyValue
 from tests.machine.machine_support import Driver
+from tests.support.clock import START_MS
 from tests.support.examples import examples
-from tests.support.policy import START_MS
 
 
 def all_pages(index: KeyIndex, count: int = 10) -> list[bytes]:

@@ -10,7 +10,8 @@ from super_node.machine.strings import MAX_VALUE_BYTES
 from super_node.machine.transactions import encode_transaction
 from super_node.raft.batch import encode_commands
 from tests.machine.machine_support import Driver
-from tests.support.policy import START_MS, members_json, policy_json
+from tests.support.clock import START_MS
+from tests.support.policy import members_json, policy_json
 
 POLICY, MEMBERS = policy_json(ban_threshold=10, max_spam=10), members_json("node-1")
 

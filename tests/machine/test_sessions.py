@@ -25,8 +25,8 @@ from super_node.raft.sessions import (
     SessionTable,
 )
 from tests.machine.machine_support import Driver
+from tests.support.clock import START_MS
 from tests.support.examples import examples
-from tests.support.policy import START_MS
 
 EXPIRED = "ERR session expired"
 TOO_OLD = "ERR this sequence number is below"

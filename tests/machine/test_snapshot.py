@@ -11,7 +11,8 @@ from super_node.machine.snapshot import CHUNK, SnapshotVersionError
 from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.runtime.rules import NEWEST
 from tests.machine.machine_support import Driver
-from tests.support.policy import START_MS, members_json, policy_json
+from tests.support.clock import START_MS
+from tests.support.policy import members_json, policy_json
 
 POLICY, MEMBERS = policy_json().decode(), members_json("node-1").decode()
 

@@ -8,7 +8,7 @@ from super_node.raft.core.messages import Entry
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
 from tests.raft.worker.test_member_clocks import DAY, LOG, ColdStart
 from tests.server.product_bench import ProductBench
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 
 
 def test_the_first_entry_after_a_long_stop_has_the_right_time() -> None:

@@ -46,7 +46,8 @@ from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, Rules
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings, parse_yaml
 from tests.machine.machine_support import as_bytes
-from tests.support.policy import POLICY, START_MS, members_json
+from tests.support.clock import START_MS
+from tests.support.policy import POLICY, members_json
 
 IBAN, OTHER_IBAN = "DE89370400440532013000", "GB82WEST12345698765432"
 MEMBER = "node-1"

@@ -1,11 +1,10 @@
-"""The policy of rewards and the first millisecond that tests begin with."""
+"""The policy of rewards that tests begin with."""
 
 from __future__ import annotations
 
 import json
 from typing import Any
 
-START_MS = 1_700_000_000_000
 POLICY: dict[str, Any] = {
     "interval_ms": 2000,
     "reward": 10,

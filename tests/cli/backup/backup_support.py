@@ -17,10 +17,11 @@ from super_node.restore.verification import load_file
 from super_node.runtime.rules import NEWEST
 from super_node.server import raft_commands
 from super_node.server.snapshot_streams import SnapshotStreams
+from tests.support.clock import START_MS
 from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, fake_cluster
 from tests.support.local_cluster import Result
 from tests.support.local_network import LocalNetwork
-from tests.support.policy import START_MS, members_json, policy_json
+from tests.support.policy import members_json, policy_json
 
 TERM = 4
 POLICY, MEMBERS = policy_json().decode(), members_json("node-1").decode()

@@ -22,8 +22,8 @@ from tests.cli.backup.backup_support import POLICY, TERM, FilledMachine, write_s
 from tests.cli.backup.test_restore import opened, run, settings_of, tree
 from tests.cli.backup.test_roll_forward import Lost
 from tests.released.kept import HERE
+from tests.support.clock import START_MS
 from tests.support.examples import sample
-from tests.support.policy import START_MS
 
 
 def survivor(directory: Path, snapshot: Machine | None, *commands: str) -> Path:

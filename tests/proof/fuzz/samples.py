@@ -9,7 +9,7 @@ from super_node.fleet.messages import FindingsReport
 from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.machine.machine import Machine
 from super_node.machine.transactions import encode_transaction
-from super_node.raft.batch import encode_batch, encode_commands
+from super_node.raft.batch import encode_commands
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.messages import (
     AppendEntries,
@@ -27,7 +27,8 @@ from super_node.raft.core.messages import (
 from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
 from super_node.runtime.rules import NEWEST
 from super_node.server.relay import Delivered, Published
-from tests.support.policy import START_MS
+from tests.raft.core.situations import CONFIGURATION, entries
+from tests.support.clock import START_MS
 
 POLICY = (
     b'{"interval_ms":2000,"reward":10,"penalty":5,"ban_threshold":2,"ban_cooldown_s":60,"max_spam":3,'
@@ -91,8 +92,6 @@ BEFORE_FINDINGS: tuple[list[bytes], ...] = (
 )  # fmt: skip
 LOGGED = [spec for spec in COMMANDS.values() if spec.kind in (Kind.READ, Kind.WRITE)]
 
-SERVERS = tuple(Server(n, "127.0.0.1", 7100 + n, 7200 + n, 7300 + n, "ab" * 16) for n in (1, 2, 3))
-CONFIGURATION = Configuration((1, 2, 3), servers=SERVERS, cluster_id="cd" * 16)
 CONFIGURATIONS = (
     Configuration((1,)),
     CONFIGURATION,
@@ -102,12 +101,6 @@ CONFIGURATIONS = (
 TRANSACTION = encode_transaction(
     [(b"a", 3), (b"q", 99)], [[b"SET", b"a", b"1"], [b"TTL", b"a"], [b"GET", b"a"]]
 )
-
-
-def entries(first: int, *terms: int, data: bytes = b"") -> tuple[Entry, ...]:
-    """COMMANDS entries of these terms."""
-    payload = data or encode_batch(START_MS, [[b"SET", b"k", b"v"]])
-    return tuple(Entry(first + n, term, EntryKind.COMMANDS, payload) for n, term in enumerate(terms))
 
 
 def forward(commands: list[list[bytes]], session: bytes = b"~2.run.1", number: int = 1) -> Forward:

@@ -34,8 +34,8 @@ from super_node.raft.storage.snapshot_format import (
     SnapshotHeader,
 )
 from super_node.raft.storage.snapshots import SnapshotFile
-from tests.proof.fuzz import samples
 from tests.proof.fuzz.target import Feed, Target, check
+from tests.raft.core.situations import CONFIGURATION, SERVERS
 from tests.raft.storage.faulty_disk import FaultyDisk
 
 DIRECTORY = Path("/data")
@@ -74,7 +74,7 @@ def _written() -> tuple[dict[str, bytes], list[Entry]]:
 
 
 def _data(n: int) -> bytes:
-    return encode_configuration(samples.CONFIGURATION) if n == 3 else bytes([n]) * (n * 7 % 60)
+    return encode_configuration(CONFIGURATION) if n == 3 else bytes([n]) * (n * 7 % 60)
 
 
 FILES, ENTRIES = _written()
@@ -171,7 +171,7 @@ def identity(data: bytes) -> None:
 
 def _identity_seeds() -> Iterator[bytes]:
     disk = _disk()
-    check_identity(DIRECTORY, "test", 1, founding=samples.SERVERS, disk=disk)
+    check_identity(DIRECTORY, "test", 1, founding=SERVERS, disk=disk)
     yield disk.file(DIRECTORY / "identity.json")
     yield b'{"format_version": 3, "x": [[[[[[[[]]]]]]]]}'
 
@@ -181,7 +181,7 @@ def _identity_seeds() -> Iterator[bytes]:
 
 def snapshot_bytes(chunks: list[bytes]) -> bytes:
     """A snapshot file."""
-    header = SnapshotHeader(9, 3, "test", encode_configuration(samples.CONFIGURATION))
+    header = SnapshotHeader(9, 3, "test", encode_configuration(CONFIGURATION))
     encoder = SnapshotEncoder(header)
     return b"".join([encoder.header(), *map(encoder.chunk, chunks), encoder.footer()])
 

@@ -35,6 +35,7 @@ from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import STREAM
 from tests.proof.fuzz.storage_targets import FILES, _identity_seeds, seal_log, seal_snapshot, snapshot_bytes
 from tests.proof.fuzz.target import Feed, Target, check, piece
+from tests.raft.core.situations import CONFIGURATION
 
 MEMBERS = tuple(
     Member(id=n, host="127.0.0.1", raft_port=7100 + n, client_port=7200 + n, http_port=7300 + n)
@@ -199,7 +200,7 @@ def _shown(report: DirectoryReport) -> None:
 
 def _snapshot() -> bytes:
     """One that agrees with the log beside it."""
-    header = snapshot_format.SnapshotHeader(9, 2, "test", encode_configuration(samples.CONFIGURATION))
+    header = snapshot_format.SnapshotHeader(9, 2, "test", encode_configuration(CONFIGURATION))
     encoder = snapshot_format.SnapshotEncoder(header)
     machine = Machine("test")
     machine.applied_index, machine.applied_term = 9, 2

@@ -30,6 +30,7 @@ from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import _answerable
 from tests.proof.fuzz.target import Feed, Target, check, piece
 from tests.proof.fuzz.wire_targets import _codec, _payload
+from tests.raft.core.situations import CONFIGURATION
 from tests.web import web_support
 
 
@@ -165,7 +166,7 @@ class _ReadableMembership:
 
     def add(self, server: Server, _request: Request, _now: float, *, promote: bool) -> None:
         if server.id not in (1, 2, 3):  # the real Membership refuses a member
-            changed = samples.CONFIGURATION.with_learner(server, promote=promote)
+            changed = CONFIGURATION.with_learner(server, promote=promote)
             check(decode_configuration(encode_configuration(changed)) == changed, f"{server} cannot be read")
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import random
 from collections.abc import Iterator
 from functools import cache
 from typing import Any, cast
@@ -19,11 +18,8 @@ from super_node.raft.core.configuration import (
     decode_configuration,
     encode_configuration,
 )
-from super_node.raft.core.core import RaftCore
-from super_node.raft.core.effects import AppendLog, Effects, HardState, TruncateLog
 from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.core.messages import AppendEntries, Entry, Message, RequestVote, RequestVoteResponse
-from super_node.raft.core.state import CoreOptions, Role
+from super_node.raft.core.messages import AppendEntries, Message, RequestVote
 from super_node.raft.node import RaftNode, application_of
 from super_node.raft.peers.dialer import Handover
 from super_node.raft.peers.frames import (
@@ -49,8 +45,6 @@ from super_node.raft.peers.handshake import (
 from super_node.raft.peers.members import Peers
 from super_node.raft.peers.messages import Forward, PeerMessage
 from super_node.raft.request import Request
-from super_node.raft.storage.hard_state import encode_hard_state
-from super_node.raft.storage.record import encode_header, encode_records, scan_segment
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.worker.forwarded import OnceRequest, SendReply, may_accept, request_in
 from super_node.runtime.rules import NEWEST
@@ -58,6 +52,7 @@ from super_node.server.application import MESSAGE_TYPES
 from super_node.settings import ClusterSettings, Member, Settings
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.target import Feed, Target, check, piece
+from tests.raft.core.situations import PreparedNode, entries
 
 _codec = MessageCodec(MESSAGE_TYPES)
 _pack = msgspec.msgpack.encode
@@ -227,117 +222,10 @@ def configuration(data: bytes) -> None:
 # --- the core -------------------------------------------------------------------------------------------
 
 
-class MemoryLog:
-    """A log in memory that refuses what the disk's format cannot take."""
-
-    def __init__(self, stored: tuple[Entry, ...] = (), base: int = 0, base_term: int = 0) -> None:
-        self.stored = list(stored)
-        self.base, self.base_term = base, base_term
-
-    @property
-    def first_index(self) -> int:
-        return self.base + 1
-
-    @property
-    def last_index(self) -> int:
-        return self.base + len(self.stored)
-
-    def term(self, index: int) -> int:
-        if index == self.base:
-            return self.base_term
-        if not self.base < index <= self.last_index:
-            raise IndexError(index)
-        return self.stored[index - self.base - 1].term
-
-    def entries(self, lo: int, hi: int, max_bytes: int) -> tuple[Entry, ...]:
-        return tuple(self.stored[lo - self.base - 1 : hi - self.base - 1])
-
-    def write(self, effects: Effects) -> None:
-        for operation in effects.log:
-            if isinstance(operation, AppendLog):
-                pieces, _, _ = encode_records(operation.entries, 0, 32)
-                first = operation.entries[0].index
-                scan = scan_segment(encode_header(first, 0) + b"".join(pieces), first, 0)
-                check(
-                    scan.fault is None and len(scan.offsets) == len(operation.entries), "not readable again"
-                )
-                self.stored += operation.entries
-            elif isinstance(operation, TruncateLog):
-                del self.stored[operation.from_index - self.base - 1 :]
-            else:
-                self.stored, self.base, self.base_term = [], operation.index, operation.term
-
-
-class Node:
-    """Node 1 of 3 in one of several situations, with term 3; what it wants done is done in memory."""
-
-    SITUATIONS = 6
-
-    def __init__(self, situation: int) -> None:
-        snapshot = situation in (1, 4)
-        stored = samples.entries(6, 2, 2, 3) if snapshot else samples.entries(1, 1, 1, 1, 2, 2, 2, 2, 3)
-        self.log = MemoryLog(stored, 5, 2) if snapshot else MemoryLog(stored)
-        self.now = 1000.0
-        self.core = RaftCore(
-            *(1, samples.CONFIGURATION, self.log),
-            hard_state=HardState(3, None),
-            options=CoreOptions(lease_reads=situation == 5),
-            rng=random.Random(1),
-            now=self.now,
-            identity="ab" * 16,
-            snapshot_index=5 if snapshot else 0,
-        )
-        self.settle()
-        if situation in (2, 4, 5):
-            self._lead()
-        elif situation == 3:
-            self.now += 2000
-            self.core.tick(self.now)
-        else:
-            self.receive(2, AppendEntries(3, 2, 8, 3, (), 6, 1))
-            self.core.read(99, self.now)
-        self.settle()
-
-    def _lead(self) -> None:
-        self.now += 2000
-        self.core.tick(self.now)
-        self.receive(2, RequestVoteResponse(4, True, True))
-        self.receive(2, RequestVoteResponse(4, True))
-        check(self.core.state.role is Role.LEADER, "not elected")
-        self.core.propose([b"\x92\x00\x90"], self.now)
-
-    def receive(self, sender: int, each: Message) -> None:
-        self.core.receive(sender, each, self.now)
-        self.settle()
-
-    def settle(self) -> None:
-        """Carry out the effects; everything must fit its format on disk and on the wire."""
-        for _ in range(20):
-            effects = self.core.take_effects()
-            if effects.hard_state is not None:
-                encode_hard_state(effects.hard_state)
-            for _, each in (*effects.early_messages, *effects.messages):
-                _codec.decode(_codec.encode(each)[HEADER_BYTES:])
-            if not effects.log:
-                return
-            self.log.write(effects)
-            last = self.log.last_index
-            check(last < 2**63, f"the log ends at {last}")
-            self.core.disk_done(last, self.log.term(last), self.now)
-        check(False, "the core does not come to rest")
-
-    def picture(self) -> str:
-        """All of the state that a refused message must leave as it was."""
-        state = self.core.state
-        parts = {name: value for name, value in vars(state).items() if name not in ("now", "log", "rng")}
-        log = {name: value for name, value in vars(state.log).items() if name != "reader"}
-        return repr((parts, vars(state.effects) if hasattr(state.effects, "__dict__") else "", log))
-
-
 def core(data: bytes) -> None:
     """Messages to a core: refused with nothing changed, or taken; then the node can still be led or lead."""
     feed = Feed(data)
-    node = Node(feed.byte() % Node.SITUATIONS)
+    node = PreparedNode(feed.byte() % PreparedNode.SITUATIONS)
     for _ in range(8):
         if not feed.more:
             break
@@ -353,7 +241,7 @@ def core(data: bytes) -> None:
     _go_on(node)
 
 
-def _receive(node: Node, sender: int, decoded: PeerMessage) -> None:
+def _receive(node: PreparedNode, sender: int, decoded: PeerMessage) -> None:
     named = getattr(decoded, "leader_id", getattr(decoded, "candidate_id", sender))
     if not isinstance(decoded, Message) or (
         isinstance(decoded, AppendEntries | RequestVote) and named != sender
@@ -367,16 +255,14 @@ def _receive(node: Node, sender: int, decoded: PeerMessage) -> None:
     node.settle()
 
 
-def _go_on(node: Node) -> None:
+def _go_on(node: PreparedNode) -> None:
     """A correct leader of the next term is followed, and what it sends is committed."""
     state = node.core.state
     node.now += 5000
     node.core.tick(node.now)
     node.settle()
     term, last = state.term + 1, state.log.last_index
-    node.receive(
-        3, AppendEntries(term, 3, last, state.log.term(last), samples.entries(last + 1, term), last + 1)
-    )
+    node.receive(3, AppendEntries(term, 3, last, state.log.term(last), entries(last + 1, term), last + 1))
     check(
         state.leader_id == 3 and state.commit_index == last + 1, "a correct leader is not followed any more"
     )
@@ -384,7 +270,7 @@ def _go_on(node: Node) -> None:
 
 def _core_seeds() -> Iterator[bytes]:
     payloads = [_payload(each) for each in samples.messages() if isinstance(each, Message)]
-    for situation in range(Node.SITUATIONS):
+    for situation in range(PreparedNode.SITUATIONS):
         for at, each in enumerate(payloads):
             yield bytes([situation, 0]) + piece(each)
             if at % 4 == 0:
@@ -400,7 +286,7 @@ def core_packed(data: bytes) -> None:
 
 
 def _core_packed_seeds() -> Iterator[bytes]:
-    for situation in range(Node.SITUATIONS):
+    for situation in range(PreparedNode.SITUATIONS):
         for each in samples.messages():
             if isinstance(each, Message):
                 yield bytes([situation, 0]) + _payload(each)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from super_node.raft.peers.messages import PeerMessage
 from tests.proof.simulation.events import Plan
 from tests.proof.simulation.process import SimulatedNode, Turn
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 
 MIDNIGHT_MS = START_MS + -START_MS % 86_400_000
 

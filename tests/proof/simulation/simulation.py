@@ -46,7 +46,7 @@ from tests.proof.simulation.shared_settings import Operator
 from tests.proof.simulation.stored import StoredDisk
 from tests.proof.simulation.workload import Workload
 from tests.raft.core.streaming import Library
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 from tests.support.zones import short_days
 
 TURNS_A_PIECE = (2, 3, 100)  # so that a few followers make intervals of several pieces

@@ -23,7 +23,7 @@ from super_node.raft.worker.snapshot_receiver import SnapshotReceiver
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import FakeNetwork
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 
 CLUSTER = "test"
 CONFIGURATION = Configuration((1, 2, 3))

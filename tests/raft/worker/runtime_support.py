@@ -45,7 +45,7 @@ from super_node.settings import (
     StorageSettings,
 )
 from tests.raft.tiny import TinyApplication, TinyNode, TinyRequest
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 
 TIMEOUT_MIN, TIMEOUT_MAX, HEARTBEAT = 300.0, 600.0, 60.0
 

@@ -10,7 +10,7 @@ from super_node.raft.core.messages import Entry, EntryKind, RequestVoteResponse
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import Ping, Pong
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench
-from tests.support.policy import START_MS
+from tests.support.clock import START_MS
 
 MINUTE, DAY = 60_000, 86_400_000
 LOG = [Entry(1, 1, EntryKind.COMMANDS, encode_batch(START_MS, [[b"SET", b"a", b"1"]]))]

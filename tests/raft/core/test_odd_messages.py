@@ -17,10 +17,7 @@ from super_node.raft.core.messages import (
     TimeoutNow,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.peers.messages import Forward
-from super_node.raft.worker.forwarded import MAX_FORWARD_BYTES
-from tests.proof.fuzz import samples
-from tests.proof.fuzz.wire_targets import Node, accepted
+from tests.raft.core.situations import PreparedNode, entries
 
 FOLLOWER, LEADER, AFTER_SNAPSHOT = 0, 2, 1
 
@@ -32,10 +29,10 @@ FOLLOWER, LEADER, AFTER_SNAPSHOT = 0, 2, 1
         pytest.param(FOLLOWER, AppendEntries(3, 2, 8, 3, (Entry(9, 3, 3, b""),), 0), id="unknown kind"),
         pytest.param(FOLLOWER, AppendEntries(3, 2, 8, 3, (Entry(9, 3, 256, b""),), 0), id="unreadable kind"),
         pytest.param(FOLLOWER, AppendEntries(3, 2, -1, 0, (Entry(0, 0, 1, b""),), 0), id="index below 0"),
-        pytest.param(FOLLOWER, AppendEntries(3, 2, 3, 1, samples.entries(4, 3), 4), id="another entry"),
+        pytest.param(FOLLOWER, AppendEntries(3, 2, 3, 1, entries(4, 3), 4), id="another entry"),
         pytest.param(FOLLOWER, AppendEntries(3, 2, 3, 2, (), 4), id="contradicts it in prev_log_term"),
         pytest.param(
-            AFTER_SNAPSHOT, AppendEntries(3, 2, 3, 1, samples.entries(4, 1, 1, 1), 4), id="below a snapshot"
+            AFTER_SNAPSHOT, AppendEntries(3, 2, 3, 1, entries(4, 1, 1, 1), 4), id="below a snapshot"
         ),
         pytest.param(LEADER, AppendEntries(4, 2, 0, 0, (), 0), id="a second leader"),
         pytest.param(LEADER, InstallSnapshot(4, 2, 99, 3, 0, 1, b""), id="a second leader with a snapshot"),
@@ -48,7 +45,7 @@ FOLLOWER, LEADER, AFTER_SNAPSHOT = 0, 2, 1
 )  # fmt: skip
 def test_one_odd_message_of_a_peer_is_refused_and_changes_nothing(situation: int, message: Message) -> None:
     """Each of these has stopped a node, some of them for good; in the end only the sender is wrong."""
-    node = Node(situation)
+    node = PreparedNode(situation)
     role, before = node.core.state.role, node.picture()
     with pytest.raises(ProtocolViolation):
         node.core.receive(2, message, node.now)
@@ -57,17 +54,9 @@ def test_one_odd_message_of_a_peer_is_refused_and_changes_nothing(situation: int
     assert (role is Role.LEADER) == (situation == LEADER)
 
 
-def test_a_forward_that_no_frame_could_carry_as_an_entry_is_not_accepted() -> None:
-    """A Forward of a full frame became an entry longer than one: to encode it ended the leader."""
-    fits = Forward(1, 2, [[b"SET", b"a", bytes(MAX_FORWARD_BYTES - 100)]], b"~2.run.1", 1)
-    assert accepted(fits)
-    assert not accepted(Forward(1, 2, [[b"SET", b"a", bytes(MAX_FORWARD_BYTES)]], b"~2.run.1", 1))
-    assert not accepted(Forward(1, 2, [[b"DEL", *[b""] * (MAX_FORWARD_BYTES // 5)]], b"~2.run.1", 1))
-
-
 def test_who_has_acknowledged_nothing_has_lost_nothing() -> None:
     """A peer that refuses the log's beginning again and again is no line in the log each time."""
-    node = Node(LEADER)
+    node = PreparedNode(LEADER)
     for _ in range(3):
         node.core.receive(3, AppendEntriesResponse(4, False, 0, 1), node.now)
     assert node.core.take_effects().log_lines == []

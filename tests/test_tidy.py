@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from importlib.util import resolve_name
 from pathlib import Path
@@ -236,20 +237,40 @@ def loaded_by(module: str) -> set[str]:
     return {name.removeprefix("super_node.") for name in output.split()}
 
 
-@pytest.mark.parametrize("module", ["super_node.raft.node", "tests.raft.worker.runtime_support"])
-def test_the_node_and_its_test_bench_load_nothing_of_the_product(module: str) -> None:
-    loaded = loaded_by(module)
+def with_their_support(paths: Iterable[Path]) -> set[Path]:
+    """Return these files and all files of tests/ that they import, directly or not, even in a function."""
+    reached = set()
+    waiting = list(paths)
+    while waiting:
+        path = waiting.pop()
+        if path in reached or not path.is_file():
+            continue
+        reached.add(path)
+        for module, names in imports(parse(path)):
+            if module.startswith("tests"):
+                base = ROOT / module.replace(".", "/")
+                waiting += [base.with_suffix(".py"), *(base / f"{name}.py" for name in names)]
+    return reached
+
+
+# This also matches the target of a patch, and a program that a test starts.
+NAMES_THE_PRODUCT = re.compile(r"\bsuper_node\b(?!\.raft\b)")
+
+
+@pytest.mark.slow
+def test_the_tests_of_the_raft_use_nothing_of_the_product() -> None:
+    paths = sorted(with_their_support((ROOT / "tests/raft").rglob("*.py")))
+    mentions = []
+    for path in paths:
+        lines = path.read_text(encoding="utf-8").splitlines()
+        mentions += [f"{path.relative_to(ROOT)}: {line}" for line in lines if NAMES_THE_PRODUCT.search(line)]
+    assert mentions == []
+
+    modules = [".".join(path.relative_to(ROOT).with_suffix("").parts) for path in paths]
+    loaded = loaded_by(", ".join(["tests.conftest", *modules]))
     assert "raft.node" in loaded
-    ours = {name for name in loaded if part_of(name) in (*FOLDERS, "commands")}
-    assert {name for name in ours if not is_open_to_the_raft(name)} == set()
+    assert {part_of(name) for name in loaded} & {*FOLDERS, "commands", "bench", "docs"} == {"raft"}
     assert not loaded & {"flask", "pymongo"}
-
-
-def test_the_tests_of_the_worker_import_nothing_of_the_product() -> None:
-    for path in (ROOT / "tests/raft/worker").glob("*.py"):
-        for module, _ in imports(parse(path)):
-            is_product = part_of(module) in (*FOLDERS, "commands") and not is_open_to_the_raft(module)
-            assert not is_product and not module.startswith("tests.server"), f"{path.name} imports {module}"
 
 
 PROCESS_STATE = {

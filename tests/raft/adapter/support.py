@@ -48,6 +48,7 @@ class Nodes:
         self.directory = directory
         self.ports = dict(enumerate(free_ports(4), 1))
         self.size = 3
+        self.node_class = RaftNode
         self.sections: dict[str, dict[str, Any]] = {}
         self.running: dict[int, RaftNode] = {}
 
@@ -62,7 +63,7 @@ class Nodes:
         return settings_from(self.sections | {"cluster": {"nodes": members}, "storage": storage})
 
     def start(self, node_id: int, machine: StateMachine | None = None, **options: Any) -> RaftNode:
-        node = RaftNode(node_id, settings=self.settings(), machine=machine or Notes(), **options)
+        node = self.node_class(node_id, settings=self.settings(), machine=machine or Notes(), **options)
         node.start()
         self.running[node_id] = node
         return node

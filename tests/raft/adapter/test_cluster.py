@@ -18,11 +18,10 @@ from typing import Any
 import pytest
 
 from super_node import IndeterminateError, NotAppliedError, RaftNode, StorageError
-from super_node.cli.certs import certify_node
 from super_node.raft.adapter.frozen import SMALL_BYTES
-from super_node.raft.security.authority import make_ca
 from super_node.raft.sessions import Limits
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
+from tests.support.certificates import Authority
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.slow
@@ -398,9 +397,9 @@ def test_nodes_use_tls_and_watch_their_certificates(
 ) -> None:
     caplog.set_level(logging.INFO)
     certs = nodes.directory / "certs"
-    make_ca(certs, "super-node")
+    authority = Authority(certs, "super-node")
     for node_id in (1, 2, 3):
-        certify_node(certs, "super-node", node_id, "127.0.0.1")
+        authority.node(node_id)
     files = {"cert": f"{certs}/node-{{id}}.pem", "key": f"{certs}/node-{{id}}.key", "ca": f"{certs}/ca.pem"}
     nodes.sections["security"] = {"tls": files}
     nodes.start_all()
@@ -409,7 +408,7 @@ def test_nodes_use_tls_and_watch_their_certificates(
 
     for file in certs.glob("node-1.*"):
         file.unlink()
-    certify_node(certs, "super-node", 1, "127.0.0.1")
+    authority.node(1)
     monkeypatch.setattr("super_node.raft.adapter.services.EXPIRES_SOON_S", float("inf"))
     eventually(lambda: "the changed certificate is in use" in caplog.text, "the renewal")
     eventually(lambda: "node-1.pem: expires in" in caplog.text, "the warning")

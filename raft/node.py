@@ -63,8 +63,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from super_node.settings import Member, Settings, load_settings
-from super_node.settings.paths import check_data_dir, with_absolute_paths
+from super_node.settings import Settings, load_settings
 
 from .adapter.application import Adapter
 from .adapter.calls import REMOVE, TRANSFER
@@ -84,6 +83,8 @@ from .peers.confirmations import Confirmations
 from .peers.members import peer_addresses
 from .peers.messages import Forward, PeerMessage, Ping
 from .request import NEVER, Request
+from .settings import Member
+from .settings.paths import check_data_dir, with_absolute_paths
 from .state_machine import StateMachine
 from .status import NodeState, NodeStatus, status_before_start, without_leader
 from .storage.disk import Disk

@@ -14,9 +14,10 @@ import msgspec
 
 from super_node.runtime.figures import Figures
 from super_node.runtime.node_names import node_label
-from super_node.settings import Member, Settings
+from super_node.settings import Settings
 
 from .formatting import numbered
+from .settings import Member
 from .version import FIRST_RULES, VERSION
 
 # In a local network, a node with more than this many unapplied entries is catching up, and not merely busy.

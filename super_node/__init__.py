@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from super_node.cli.main import main
     from super_node.raft.node import RaftNode, raft_node_worker
+    from super_node.raft.settings import ConfigError
     from super_node.raft.state_machine import (
         CommandError,
         IndeterminateError,
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     )
     from super_node.raft.status import NodeStatus
     from super_node.raft.storage.errors import StorageError
-    from super_node.settings import ConfigError, Settings, load_settings
+    from super_node.settings import Settings, load_settings
 
 __all__ = [
     "CommandError",
@@ -40,7 +41,7 @@ __all__ = [
 
 _MODULES = {
     "CommandError": "raft.state_machine",
-    "ConfigError": "settings",
+    "ConfigError": "raft.settings",
     "IndeterminateError": "raft.state_machine",
     "NodeStatus": "raft.status",
     "NotAppliedError": "raft.state_machine",

@@ -10,10 +10,12 @@ import yaml
 from super_node.commands import Error
 from super_node.machine.machine import Machine
 from super_node.raft.security.pem import UnfitFileError, read_certificates, read_key
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.files import parse_yaml
 from super_node.raft.storage.errors import DamageError
 from super_node.raft.storage.identity import decode_identity
 from super_node.security.users import Users
-from super_node.settings import ConfigError, load_settings, parse_yaml, settings_from
+from super_node.settings import load_settings, settings_from
 from tests.proof.fuzz import samples
 
 

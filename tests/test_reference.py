@@ -52,9 +52,10 @@ from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.raft import RaftNode
 from super_node.raft import sessions as session_table
+from super_node.raft.settings.values import all_keys
 from super_node.runtime.program import ROOT
 from super_node.runtime.rules import Rules
-from super_node.settings.values import all_keys
+from super_node.settings import Settings
 from super_node.status import NodeStatus
 from super_node.web import pages
 from super_node.web.metric_table import METRICS, PREFIX
@@ -127,7 +128,7 @@ def test_the_command_reference_has_one_anchor_for_every_command_and_group() -> N
 
 def test_every_key_of_config_yaml_has_a_comment_of_one_or_two_lines() -> None:
     comments = configuration.comments()
-    assert comments.keys() == all_keys().keys() - {""}
+    assert comments.keys() == all_keys(Settings).keys() - {""}
 
     fix = "move the details to `configuration` in docs/generate/fields.yaml"
     for key, lines in comments.items():

@@ -11,8 +11,10 @@ import msgspec
 import pytest
 import yaml
 
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.conflicts import is_loopback
 from super_node.remote.link import client_settings
-from super_node.settings import ConfigError, Settings, is_loopback, load_settings, redact_uri
+from super_node.settings import Settings, load_settings, redact_uri
 from tests.saved_files import SAVED
 
 SHIPPED = Path(__file__).resolve().parents[1] / "config.yaml"

@@ -1,4 +1,4 @@
-"""configuration.md: types, bounds and defaults from settings/keys.py.
+"""configuration.md: types, bounds and defaults from settings/keys.py and raft/settings/keys.py.
 
 A key's description is its comment in config.yaml, followed by its entry under `configuration` in fields.yaml.
 """
@@ -14,9 +14,11 @@ from msgspec import inspect
 
 from docs.generate.fields import DATA
 from docs.generate.markdown import Blocks, code, code_block, link, listed, table
-from super_node.settings import PREFIX, Settings, shipped_file
+from super_node.raft.settings.environment import PREFIX
+from super_node.raft.settings.values import all_keys
+from super_node.settings import Settings, shipped_file
+from super_node.settings.keys import SECTIONS
 from super_node.settings.shared import SHARED_KEYS
-from super_node.settings.values import all_keys
 
 _INTRODUCTION = """\
 # Configuration reference
@@ -46,8 +48,9 @@ not there is looked up beside the configuration file. `storage.data_dir` is not.
 def page() -> Blocks:
     descriptions = _descriptions()
     defaults = msgspec.to_builtins(Settings())
-    keys = {key: kind for key, kind in all_keys().items() if key}
+    keys = {key: kind for key, kind in all_keys(Settings).items() if key}
     sections = [key for key, kind in keys.items() if isinstance(kind, inspect.StructType)]
+    sections.sort(key=lambda section: SECTIONS.index(section.partition(".")[0]))
     yield _INTRODUCTION
     yield f"Sections: {', '.join(map(link, sections))}."
     for section in sections:

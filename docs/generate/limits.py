@@ -59,12 +59,12 @@ from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
 from super_node.pay.bank_replies import MAX_BYTES
 from super_node.raft import sessions
 from super_node.raft.security import pem
+from super_node.raft.settings import files
 from super_node.raft.worker import forwarded, membership
 from super_node.restore.from_mongodb import reading
 from super_node.security import acl_rules, permissions, rights
 from super_node.security import users as users_file
 from super_node.server import relay, snapshot_streams
-from super_node.settings import files
 from super_node.tables import cells, reader, xlsx
 from super_node.web import app, earnings, fleet_view, forms, gate, history, jobs, lanes, pages, public, server
 from super_node.web.views import api, login

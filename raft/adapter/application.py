@@ -17,13 +17,13 @@ from typing import Final
 import msgspec
 
 from super_node.settings import Settings
-from super_node.settings.keys import RaftMember
 
 from ..application import Application, ReplicatedMachine
 from ..core.state import Role
 from ..modes import LIBRARY
 from ..replies import OK, Error
 from ..request import Request
+from ..settings.keys import RaftMember
 from ..state_machine import StateMachine
 from ..worker.applier import BYTES_PER_READ, COMMANDS_PER_ITERATION, apply_stored
 from ..worker.clock import Clock

@@ -12,11 +12,10 @@ from typing import Any, Final
 
 import msgspec
 
-from super_node.settings import LimitSettings
-from super_node.settings.keys import RaftMember
-
 from ..replies import Reply
 from ..request import NEVER, Request, Target
+from ..settings import LimitSettings
+from ..settings.keys import RaftMember
 from ..state_machine import IndeterminateError, NotAppliedError
 from ..worker.clock import Clock
 from ..worker.requests import Requests

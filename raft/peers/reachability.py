@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from ipaddress import ip_address
 
-from super_node.settings import ClusterSettings, Member
+from ..settings import ClusterSettings, Member
 
 
 def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> str | None:

@@ -17,8 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from super_node.settings import read_limited
-
+from ..settings.files import read_limited
 from .certificate_fields import CertificateFields, parse_certificate
 
 # The functions import cryptography themselves: it is large, and most nodes need it only to renew a

@@ -20,8 +20,8 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
 from super_node.runtime.program import PROGRAM
-from super_node.settings import TlsSettings
 
+from ..settings import TlsSettings
 from ..system.sockets import Buffer, receive, send
 from .certificate_fields import CertificateFields, parse_certificate
 from .pem import UnfitFileError, first_in_der, for_openssl

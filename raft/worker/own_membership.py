@@ -6,12 +6,11 @@ import logging
 
 from msgspec.structs import replace
 
-from super_node.settings import Member
-
 from ..core.configuration import Server
 from ..core.state import CoreState
 from ..modes import Mode
 from ..peers.members import peer_addresses
+from ..settings import Member
 from .interfaces import Members
 from .startup import servers_of
 

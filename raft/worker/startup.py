@@ -6,12 +6,11 @@ import logging
 import time
 from collections.abc import Callable, Iterable
 
-from super_node.settings import Member, RaftSettings
-
 from ..application import Application, ReplicatedMachine
 from ..core.configuration import Configuration, ConfigurationFormatError, Server, decode_configuration
 from ..core.state import CoreOptions
 from ..modes import PRODUCT, Mode
+from ..settings import Member, RaftSettings
 from ..storage.errors import IdentityError, SnapshotFormatError, StorageError
 from ..storage.identity import Identity
 from ..storage.snapshots import SnapshotInfo, SnapshotStore

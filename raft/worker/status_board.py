@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from super_node.settings import Member, Settings
+from super_node.settings import Settings
 
 from ..application import Application, ReplicatedMachine
 from ..core.configuration import Configuration
@@ -18,6 +18,7 @@ from ..core.state import NEVER, CoreOptions, CoreState, Role
 from ..modes import how_to_replace
 from ..peers.confirmations import Confirmations
 from ..peers.members import OUTDATED_DISK
+from ..settings import Member
 from ..status import NodeStatus, Timing, describe_wait, status_before_start
 from .clock import LogClock
 from .digests import DigestComparison

@@ -36,9 +36,10 @@ from super_node.checks.rounds import (
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.raft.security.pem import UnfitFileError, read_der
+from super_node.raft.settings import ConfigError
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import Poller, send_waiting
-from super_node.settings import CheckSettings, ConfigError
+from super_node.settings import CheckSettings
 
 log = logging.getLogger(__name__)
 

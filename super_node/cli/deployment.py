@@ -6,8 +6,10 @@ import os
 from pathlib import Path
 
 from super_node.cli.options import command_line
-from super_node.settings import SERVICE_CONFIG, ConfigError, Settings, is_loopback, is_loopback_uri
-from super_node.settings.paths import has_files
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.conflicts import is_loopback
+from super_node.raft.settings.paths import has_files
+from super_node.settings import SERVICE_CONFIG, Settings, is_loopback_uri
 
 _UNIT_FOLDERS = (Path("/etc/systemd/system"), Path("/usr/lib/systemd/system"))
 UNIT = "super-node@.service"

@@ -9,8 +9,8 @@ from super_node.cli.options import add_config
 from super_node.cli.process import StopSignal, configure_logging, end_with_any_thread
 from super_node.follower import access_file
 from super_node.follower.pool import FollowerPool, ReportingFollower
+from super_node.raft.settings import ConfigError
 from super_node.remote.link import addresses, client_settings
-from super_node.settings import ConfigError
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -166,7 +166,8 @@ def _run(given: Sequence[str] | None) -> int:
         parser.error(f"--id N runs a node; it cannot be used with {options.command}")
     with importing():
         module = import_module(f"super_node.{COMMANDS[options.command][0] if options.command else NODE}")
-    from super_node.settings import SERVICE_CONFIG, ConfigError  # here, as it needs a package
+    from super_node.raft.settings import ConfigError  # here, as it needs a package
+    from super_node.settings import SERVICE_CONFIG  # here, as it needs a package
 
     has_none = options.config == Path(SERVICE_CONFIG.name) and not os.path.lexists(options.config)
     is_set_up = os.path.lexists(SERVICE_CONFIG.with_name(PROGRESS_FILE))

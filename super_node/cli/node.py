@@ -28,6 +28,8 @@ from super_node.cli.process import (
 from super_node.database.client import DatabaseConfigError, check_uri
 from super_node.pay.plan import file_of
 from super_node.raft.security.pem import UnfitFileError
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.paths import check_data_dir
 from super_node.raft.storage.errors import DamageError
 from super_node.raft.system.heap import share_one_heap
 from super_node.raft.system.quiet_log import QuietLog
@@ -37,14 +39,7 @@ from super_node.runtime.private_tmp import is_in_private_tmp
 from super_node.runtime.program import how_it_runs
 from super_node.runtime.threads import DaemonThreads
 from super_node.security.permissions import UsersError
-from super_node.settings import (
-    ConfigError,
-    DatabaseSettings,
-    Settings,
-    ambiguities,
-    load_settings,
-)
-from super_node.settings.paths import check_data_dir
+from super_node.settings import DatabaseSettings, Settings, ambiguities, load_settings
 
 # A full collection pauses all threads, so Python starts one only very rarely. Assembly.refresh runs one each
 # minute, unless the state is large.

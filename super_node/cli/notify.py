@@ -23,10 +23,11 @@ from super_node.notify.marks import LEASE_S, LeaseLost, Marks
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED
 from super_node.operations.settings import read_shared
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.program import PROGRAM
-from super_node.settings import ConfigError, Settings
+from super_node.settings import Settings
 from super_node.settings.shared import with_values
 
 

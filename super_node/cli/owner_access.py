@@ -14,8 +14,8 @@ from super_node.follower.access_file import Access
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.people import owner_rules
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import ClusterClient
-from super_node.settings import ConfigError
 
 _COMMAND = "owner-access"
 

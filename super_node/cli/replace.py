@@ -29,6 +29,8 @@ from super_node.cli.output import ended_by_sigterm, failed, print_json, tell_ste
 from super_node.raft.core.configuration import Server
 from super_node.raft.formatting import numbered
 from super_node.raft.peers.members import OUTDATED_DISK
+from super_node.raft.settings import Member
+from super_node.raft.settings.paths import check_data_dir
 from super_node.raft.storage import confirmed, identity
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DirectoryLockedError, DiskFullError, StorageError
@@ -48,8 +50,7 @@ from super_node.remote.link import (
 from super_node.remote.reports import ask_cluster, ask_node
 from super_node.runtime.asking import UPGRADE_NEEDED
 from super_node.runtime.program import PROGRAM
-from super_node.settings import Member, SecuritySettings, Settings, load_settings
-from super_node.settings.paths import check_data_dir
+from super_node.settings import SecuritySettings, Settings, load_settings
 
 RETRY_S = 30.0  # for one change of the members, whatever happens to the leader meanwhile
 

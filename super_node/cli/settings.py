@@ -15,11 +15,12 @@ from super_node.ledger.money.plans import CONFIG_USER
 from super_node.ledger.settings import FROM_SET, is_hidden
 from super_node.ledger.settings_replies import SettingRow
 from super_node.operations import settings as shared
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import printable, utc_minute
-from super_node.settings import ConfigError, Settings
+from super_node.settings import Settings
 from super_node.settings.shared import SHARED_KEYS, require_shared, to_json, typed_value
 
 _CHECKED_KEYS = ("notify.mail_server", "web.url")

@@ -25,8 +25,8 @@ import msgspec
 
 from super_node.clients.connection import REDIS_VERSION, Connection, ServerState
 from super_node.commands import ANY, CONNECTION, Arguments, Error, Reply, command
+from super_node.raft.settings import Member
 from super_node.raft.system.ports import most_clients
-from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.status.meter import by_shown_name
 

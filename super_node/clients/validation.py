@@ -31,11 +31,11 @@ from super_node.ledger.measurement.check_types import SECRET_PART, Check
 from super_node.ledger.settings import PAYER_IBAN, PLAN_KEYS
 from super_node.ledger.settings_commands import MAX_VALUE_BYTES
 from super_node.raft.failures import UNKNOWN_COMMAND
+from super_node.raft.settings import ConfigError
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 from super_node.security.acl_rules import checked_rule
 from super_node.security.rights import user_of
-from super_node.settings import ConfigError
 from super_node.settings.shared import to_json, valid_value
 
 _guard = lru_cache(1)(Guard)

@@ -47,11 +47,12 @@ from super_node.demo.services import Services
 from super_node.fleet.intervals import policy
 from super_node.follower.pool import FollowerPool, ReportingFollower
 from super_node.operations.people import site_url
+from super_node.raft.settings import Member
 from super_node.remote.cluster import connect
 from super_node.remote.link import OPEN, Link, LinkLost, client_address
 from super_node.remote.reports import ask_cluster
 from super_node.runtime.program import INSTALLED, PROGRAM, START
-from super_node.settings import DEMO_CLUSTER, Member, Settings, load_settings, settings_from, shipped_file
+from super_node.settings import DEMO_CLUSTER, Settings, load_settings, settings_from, shipped_file
 
 STOP_S = 25.0  # for all nodes; then they are killed
 FIRST_LEADER_S = 30.0

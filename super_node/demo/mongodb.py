@@ -23,9 +23,10 @@ from pymongo.errors import OperationFailure, PyMongoError
 from super_node.database.client import DatabaseConfigError, new_client
 from super_node.database.documents import COLLECTIONS
 from super_node.demo.plan import DemoError, port_free
+from super_node.raft.settings.conflicts import is_loopback
 from super_node.raft.system.sockets import try_port
 from super_node.runtime import program
-from super_node.settings import DEMO_CLUSTER, DatabaseSettings, is_loopback, redact_uri
+from super_node.settings import DEMO_CLUSTER, DatabaseSettings, redact_uri
 
 MONGOD = "mongod"
 STAND_IN = "secantusd-py"

@@ -9,8 +9,10 @@ from typing import Any
 
 import msgspec
 
+from super_node.raft.settings import Member
 from super_node.raft.system.sockets import try_port
-from super_node.settings import DEMO_CLUSTER, Member, Settings
+from super_node.settings import DEMO_CLUSTER, Settings
+from super_node.settings.keys import in_file_order
 
 MARKER = ".super-node-demo"  # stands in a directory that the demo made, and may empty
 QUICK_RULES = {"interval_ms": 2000, "away_notice_s": 0}
@@ -52,7 +54,7 @@ def plan_settings(
     are those of another cluster, and are left out. So is database.uri: it may hold a password, and the nodes
     get it in their environment.
     """
-    tree: dict[str, Any] = msgspec.to_builtins(base)
+    tree = in_file_order(msgspec.to_builtins(base))
     tree["cluster"] = {"name": DEMO_CLUSTER, "nodes": [msgspec.to_builtins(member) for member in members]}
     tree["storage"]["data_dir"] = str(data_dir.resolve() / "nodes")
     tree["checks"]["networks"] = [*base.checks.networks, services_address(members)[0]]

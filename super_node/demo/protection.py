@@ -9,8 +9,9 @@ from typing import NamedTuple
 
 from super_node.cli.certs import certify_client, certify_node, follower_user, operator_user
 from super_node.raft.security.authority import make_ca
+from super_node.raft.settings import TlsSettings
 from super_node.security.rights import hash_of
-from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
+from super_node.settings import LoginSettings, SecuritySettings
 
 ADMIN, MONITOR = "admin", "monitor"
 _MONITOR_RIGHTS = (

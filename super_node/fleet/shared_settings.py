@@ -40,7 +40,8 @@ from super_node.ledger.settings_commands import Update, version_of
 from super_node.ledger.state import Ledger
 from super_node.pay.plan import file_of
 from super_node.pay.plan_keys import changed_plan, plan_file, plan_values, with_plan, without_plan
-from super_node.settings import ConfigError, PayoutSettings, Settings
+from super_node.raft.settings import ConfigError
+from super_node.settings import PayoutSettings, Settings
 from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, with_values
 
 log = logging.getLogger(__name__)

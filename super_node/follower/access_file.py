@@ -17,9 +17,11 @@ from pathlib import Path
 import msgspec
 
 from super_node.raft.security.pem import kept_in_memory
+from super_node.raft.settings import ConfigError, TlsSettings
+from super_node.raft.settings.files import decode_text
 from super_node.remote.link import Address, addresses
-from super_node.settings import ConfigError, SecuritySettings, decode_text
-from super_node.settings.keys import LoginSettings, TlsSettings
+from super_node.settings import SecuritySettings
+from super_node.settings.keys import LoginSettings
 
 _KEYS = ("follower", "user", "secret", "connect", "version")
 ANY_OWN = "*"  # in place of a follower's id, in an owner's file

@@ -22,9 +22,10 @@ from typing import Any
 
 from super_node.ledger_client.follower import join_command, leave_command, report_command
 from super_node.ledger_client.section import CommandWords
+from super_node.raft.settings import ConfigError
 from super_node.remote.link import OPEN, REPLY_TIMEOUT_S, Address, Link, LinkLost, error_text, login_options
 from super_node.runtime.asking import TRY_AGAIN
-from super_node.settings import ConfigError, SecuritySettings
+from super_node.settings import SecuritySettings
 
 LATE_S = 0.05  # after an interval should be open, its followers begin to answer: it opens a little late
 AGAIN_S = 0.5  # after a turn that it does not answer, a follower asks for its next one this often

@@ -21,11 +21,12 @@ from super_node.notify.service import NotifierService
 from super_node.operations.diagnosis import expiring_certificates
 from super_node.operations.notifications import NotifierSetup
 from super_node.operations.settings import read_if_possible, read_shared
+from super_node.raft.settings import Member
 from super_node.remote.cluster import connect
 from super_node.remote.reports import ClusterReport, ask_cluster
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.threads import DaemonThreads
-from super_node.settings import Member, Settings
+from super_node.settings import Settings
 from super_node.settings.managed import managed_machine
 from super_node.settings.shared import with_values
 from super_node.status.problems import Code

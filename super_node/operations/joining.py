@@ -27,11 +27,12 @@ import msgspec
 from msgspec import Meta
 
 from super_node.ledger_client import LedgerClient
+from super_node.raft.settings import Member
+from super_node.raft.settings.keys import Host, Port
 from super_node.runtime.asking import Asker
 from super_node.runtime.threads import DaemonThreads
 from super_node.security.rights import hash_of
-from super_node.settings import DatabaseSettings, Member
-from super_node.settings.keys import Host, Port
+from super_node.settings import DatabaseSettings
 
 PREFIX = "sn1"
 DIAL_S = 4.0

@@ -11,7 +11,8 @@ from typing import Any
 import msgspec
 
 from super_node.operations.people import site_url
-from super_node.settings import Member, NotifySettings, Settings
+from super_node.raft.settings import Member
+from super_node.settings import NotifySettings, Settings
 from super_node.status.problems import Problem
 
 ALERT_AFTER_S = 60  # a problem must last so long before it is sent, and be gone so long before its end is

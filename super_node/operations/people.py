@@ -11,6 +11,7 @@ from super_node.ledger.enrollment.login_replies import LoginRow, LoginState
 from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREFIX, LoginRole, Proposal
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.login import add_command, invite_command
+from super_node.raft.settings import Member
 from super_node.runtime.asking import (
     Asker,
     BatchAsker,
@@ -21,7 +22,7 @@ from super_node.runtime.asking import (
 from super_node.runtime.formatting import shown_address
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.security.rights import hash_of
-from super_node.settings import Member, Settings
+from super_node.settings import Settings
 
 STAFF_RULES: dict[LoginRole, str] = {
     LoginRole.OPERATOR: "on ~* &* +@all",

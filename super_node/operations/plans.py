@@ -24,10 +24,11 @@ from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import to_money
 from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
+from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
-from super_node.settings import ConfigError, PayoutSettings, settings_from
+from super_node.settings import PayoutSettings, settings_from
 
 
 class Chosen(NamedTuple):

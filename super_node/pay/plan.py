@@ -15,16 +15,9 @@ from super_node.ledger.money.plans import MAX_PLAN_BYTES, Budget, PlanFile, Plan
 from super_node.ledger.money.plans import Plan as Plan
 from super_node.ledger.money.plans import Step as Step
 from super_node.pay.currency_units import as_percent, display, to_money, to_units
+from super_node.raft.settings import ConfigError
 from super_node.runtime.wording import worded
-from super_node.settings import (
-    ConfigError,
-    PayoutSettings,
-    ambiguities,
-    budgets_of,
-    exact_amount,
-    iso_currency,
-    steps_of,
-)
+from super_node.settings import PayoutSettings, ambiguities, budgets_of, exact_amount, iso_currency, steps_of
 from super_node.settings.keys import BudgetSettings
 
 

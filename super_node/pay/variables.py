@@ -8,7 +8,9 @@ from msgspec.structs import replace
 
 from super_node.ledger.money.plans import Plan, PlanFile
 from super_node.pay.plan import as_settings, file_of, plan_of, with_pool
-from super_node.settings import PREFIX, ConfigError, PayoutSettings
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.environment import PREFIX
+from super_node.settings import PayoutSettings
 from super_node.settings.amounts import amount_keys
 
 VARIABLE_PREFIX = f"{PREFIX}PAYOUTS__"

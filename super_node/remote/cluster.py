@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from super_node.raft.settings import Member
 from super_node.remote.link import REPLY_TIMEOUT_S, Address, Link, LinkLost, client_address, error_text
 from super_node.remote.link import TryNextNode as TryNextNode
 from super_node.remote.nearest import nearest
@@ -21,7 +22,7 @@ from super_node.runtime.asking import TRY_AGAIN, UPGRADE_NEEDED, cluster_error, 
 from super_node.runtime.asking import ClusterError as ClusterError
 from super_node.runtime.formatting import shown_address
 from super_node.runtime.rules import OLDEST_RELEASE
-from super_node.settings import Member, SecuritySettings, Settings
+from super_node.settings import SecuritySettings, Settings
 
 ROUND_PAUSE_S = 0.2  # after every node has failed once
 

@@ -22,11 +22,12 @@ from typing import Any
 from hiredis import ReplyError
 
 from super_node.raft.security.pem import for_openssl
+from super_node.raft.settings import ConfigError, Member
 from super_node.remote.connection import Address as Address
 from super_node.remote.connection import RespConnection, client_files, shown_at, tls_context
 from super_node.runtime.asking import fields as fields
 from super_node.runtime.program import PROGRAM
-from super_node.settings import ConfigError, Member, SecuritySettings, Settings, load_settings
+from super_node.settings import SecuritySettings, Settings, load_settings
 
 OPEN = SecuritySettings()  # no TLS, no login
 # For each wait. With a round trip of 400 ms, TCP needs about 4 s for a packet that is lost twice.

@@ -14,6 +14,7 @@ import msgspec
 
 from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose
 from super_node.raft.formatting import numbered
+from super_node.raft.settings import Member
 from super_node.remote.link import (
     NO_REPLY,
     OPEN,
@@ -31,7 +32,7 @@ from super_node.runtime.asking import parse_info
 from super_node.runtime.node_names import Sites, node_label
 from super_node.runtime.rules import FIRST, OLDEST_RUNNING
 from super_node.runtime.threads import DaemonThreads
-from super_node.settings import Member, SecuritySettings
+from super_node.settings import SecuritySettings
 from super_node.settings.managed import ManagedMachine
 from super_node.status.problems import Code, Problem, distinct
 

@@ -19,7 +19,8 @@ from super_node.fleet.cluster_keys import (
 from super_node.ledger.settings import Values
 from super_node.ledger.state import Ledger
 from super_node.raft.security.pem import UnfitFileError
-from super_node.settings import ConfigError, Settings
+from super_node.raft.settings import ConfigError
+from super_node.settings import Settings
 from super_node.settings.scopes import (
     CA,
     CLUSTER_KEYS,

@@ -26,10 +26,10 @@ from pathlib import Path
 from weakref import WeakValueDictionary
 
 from super_node.commands import Error
+from super_node.raft.settings.files import NOT_UTF_8, decode_text, is_misread, read_limited
 from super_node.security.acl_log import Refusals
 from super_node.security.permissions import MAX_PROBLEMS, User, UsersError
 from super_node.security.rights import HASH, NAME, mark_of
-from super_node.settings import NOT_UTF_8, decode_text, is_misread, read_limited
 
 WRONG_PASS = Error("WRONGPASS invalid username-password pair or user is disabled.")
 

@@ -7,8 +7,9 @@ from collections.abc import Container
 from super_node.operations.joining import unreachable_ports
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers.reachability import addresses_of
+from super_node.raft.settings import Member
 from super_node.raft.system.sockets import is_own_address
-from super_node.settings import ClusterSettings, Member
+from super_node.settings import ClusterSettings
 
 
 def why_address_is_lost(cluster: ClusterSettings, me: Member) -> str | None:

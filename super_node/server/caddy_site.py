@@ -20,9 +20,9 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import Meta
 
+from super_node.raft.settings import Member
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.runtime.formatting import shown_address
-from super_node.settings import Member
 
 DIRECTORY = "caddy"
 SITE_FILE = "site.json"

@@ -34,12 +34,14 @@ from super_node.machine.machine import Machine
 from super_node.operations import notifications
 from super_node.operations.notifications import Answer, Ask, LogLine, NodeView, NotifierSetup, Poll
 from super_node.operations.sender import CANNOT_SEND
+from super_node.raft.settings import Member
+from super_node.raft.settings.environment import PREFIX
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.security.permissions import User
-from super_node.settings import PREFIX, Member, Settings
+from super_node.settings import Settings
 from super_node.status import NodeStatus
 from super_node.status.problems import Problem
 

@@ -14,11 +14,11 @@ import msgspec
 from super_node.commands import COMMANDS, LEADER, NODE, Arguments, Reach, RefusedError, command, wrong_use
 from super_node.raft.core.configuration import Server
 from super_node.raft.request import Request
+from super_node.raft.settings import Member
 from super_node.raft.worker.membership import Membership
 from super_node.raft.worker.snapshots import Snapshots
 from super_node.raft.worker.transfers import Transfers
 from super_node.server.snapshot_streams import SnapshotStreams
-from super_node.settings import Member
 
 # Declares a command for administrators. Reach.NOTHING means that it needs no permission for any key.
 _admin = partial(command, reach=Reach.NOTHING, admin=True, group="cluster")

@@ -1,8 +1,9 @@
 """The settings of a node: config.yaml and SUPER_NODE_ environment variables, checked and frozen.
 
-load_settings(path) reads them; settings_from(mapping) does the same for a plain dict (tests, demo). Either
-gives a complete, immutable Settings or raises ConfigError. It has a line for each mistake, which names the
-file or the variable, the key, what it wants and what it got. No value that may hold a password is ever shown.
+They extend the Raft's settings (raft/settings/), which have the code that reads files, variables and values.
+load_settings returns a complete, immutable Settings or raises ConfigError. It has a line for each mistake,
+which names the file or the variable, the key, what it wants and what it got. No value that may hold a
+password is ever shown.
 
 A key's type decides what its value means, and not YAML: 07101 is the port 7101, 1.10 the version "1.10".
 """
@@ -16,25 +17,15 @@ from super_node.settings.keys import (
     BackupSettings,
     CheckSettings,
     ClusterSettings,
-    ConfigError,
     DatabaseSettings,
     LimitSettings,
     LoggingSettings,
     LoginSettings,
-    Member,
-    Milliseconds,
     NotifySettings,
-    NotNegative,
     PayoutSettings,
-    Port,
-    Positive,
-    RaftSettings,
     RewardSettings,
-    Section,
     SecuritySettings,
     Settings,
-    StorageSettings,
-    TlsSettings,
     Version,
     WebSettings,
     redact_uri,
@@ -42,92 +33,57 @@ from super_node.settings.keys import (
 
 if TYPE_CHECKING:
     from super_node.settings.amounts import ambiguities, budgets_of, exact_amount, iso_currency, steps_of
-    from super_node.settings.conflicts import is_loopback, is_loopback_uri
+    from super_node.settings.conflicts import is_loopback_uri
     from super_node.settings.files import (
-        NOT_UTF_8,
         SERVICE_CONFIG,
-        decode_text,
-        is_misread,
-        parse_yaml,
-        read_limited,
-        read_yaml,
+        read_config,
         shipped_file,
-        yaml_problem,
     )
-    from super_node.settings.loading import PREFIX, load_settings, settings_from
-    from super_node.settings.values import meant_path
+    from super_node.settings.loading import load_settings, settings_from
 
 __all__ = [
     "DEMO_CLUSTER",
-    "NOT_UTF_8",
-    "PREFIX",
     "PUBLIC",
     "SERVICE_CONFIG",
     "BackupSettings",
     "CheckSettings",
     "ClusterSettings",
-    "ConfigError",
     "DatabaseSettings",
     "LimitSettings",
     "LoggingSettings",
     "LoginSettings",
-    "Member",
-    "Milliseconds",
-    "NotNegative",
     "NotifySettings",
     "PayoutSettings",
-    "Port",
-    "Positive",
-    "RaftSettings",
     "RewardSettings",
-    "Section",
     "SecuritySettings",
     "Settings",
-    "StorageSettings",
-    "TlsSettings",
     "Version",
     "WebSettings",
     "ambiguities",
     "budgets_of",
-    "decode_text",
     "exact_amount",
-    "is_loopback",
     "is_loopback_uri",
-    "is_misread",
     "iso_currency",
     "load_settings",
-    "meant_path",
-    "parse_yaml",
-    "read_limited",
-    "read_yaml",
+    "read_config",
     "redact_uri",
     "settings_from",
     "shipped_file",
     "steps_of",
-    "yaml_problem",
 ]
 
 _MODULES = {
-    "NOT_UTF_8": "files",
-    "PREFIX": "loading",
     "SERVICE_CONFIG": "files",
     "ambiguities": "amounts",
     "budgets_of": "amounts",
-    "decode_text": "files",
     "exact_amount": "amounts",
-    "is_loopback": "conflicts",
     "is_loopback_uri": "conflicts",
-    "is_misread": "files",
     "iso_currency": "amounts",
     "load_settings": "loading",
-    "meant_path": "values",
-    "parse_yaml": "files",
-    "read_limited": "files",
-    "read_yaml": "files",
+    "read_config": "files",
     "settings_from": "loading",
     "shipped_file": "files",
     "steps_of": "amounts",
-    "yaml_problem": "files",
 }
 
 

@@ -14,9 +14,11 @@ from functools import cache
 
 from msgspec.structs import asdict, fields, replace
 
-from super_node.runtime.numbers import has_two_readings, parse_decimal, parse_number
+from super_node.raft.quantities import parse_number
+from super_node.raft.settings import ConfigError
+from super_node.runtime.numbers import has_two_readings, parse_decimal
 from super_node.runtime.wording import worded
-from super_node.settings.keys import Amount, ConfigError, PayoutSettings
+from super_node.settings.keys import Amount, PayoutSettings
 
 _DIGITS = r"(?P<number>[-+0-9.,'’_ ]*[0-9])"
 _SYMBOL = r"[A-Za-z0-9._-]{0,15}"

@@ -1,14 +1,17 @@
-"""Every key, with its type, bounds and default."""
+"""The keys that the product adds to the Raft's (raft/settings/keys.py), with types, bounds and defaults."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 import msgspec
 from msgspec import Meta
+
+from super_node.raft.settings import keys as raft_keys
+from super_node.raft.settings.keys import DAY_MS, ConfigError, Member, NotNegative, Positive, Section
+from super_node.runtime.program import PROGRAM
 
 DEMO_CLUSTER = "super-node-demo"
 PUBLIC = "public"  # in checks.networks: all addresses that the internet routes
@@ -17,17 +20,17 @@ DECIMAL = r"^[0-9]+(\.[0-9]+)?\Z"
 AMOUNT = r"^[0-9]+([.,][0-9]+)?( \S+)?\Z"
 PERCENT = r"^[0-9]+(\.[0-9]+)?%?\Z"
 
-_DAY_MS = 86_400_000
+# The order in files and in the reference. In Settings, the inherited sections come first.
+SECTIONS = (
+    *("cluster", "raft", "storage", "database", "rewards", "payouts", "checks"),
+    *("security", "web", "limits", "logging", "notify", "backup"),
+)
+
 _HOST = r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(:[0-9]{1,5})?"  # of a URI
 
-Port = Annotated[int, Meta(ge=1, le=65535)]
-Milliseconds = Annotated[int, Meta(ge=1, le=_DAY_MS)]
-Positive = Annotated[int, Meta(ge=1, le=10**9)]
-NotNegative = Annotated[int, Meta(ge=0, le=10**9)]
 Version = Annotated[
     str, Meta(pattern=r"^[!-~]{1,64}\Z", description="a version of 1 to 64 ASCII characters without spaces")
 ]
-Host = Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:-]{1,253}\Z", description="a host name or an IP address")]
 Network = Annotated[str, Meta(pattern=rf"^((?i:{PUBLIC})|[0-9A-Fa-f:./]{{2,49}})\Z", description=A_NETWORK)]
 MailServer = Annotated[str, Meta(pattern=r"^(?i:mailtos?)://", description="a mailtos:// or mailto:// URL")]
 # checks/process.py checks the rest of the URL when a node starts.
@@ -93,93 +96,20 @@ Token = Annotated[
 ]
 
 
-class ConfigError(Exception):
-    """The configuration is invalid.
-
-    The message has one line for each mistake, which names the file or environment variable, the key and the
-    problem. The attributes `key` (such as "raft.ping_interval_ms"; may be empty) and `problem` describe the
-    first mistake.
-    """
-
-    def __init__(self, key: str, problem: str, source: str = "settings") -> None:
-        self.key, self.problem = key, problem
-        super().__init__(" ".join(": ".join(filter(None, (source, key, problem))).split()))
-
-    @classmethod
-    def of_all(cls, errors: Sequence[ConfigError]) -> ConfigError:
-        """One error with the lines of all, and the key and problem of the first."""
-        joined = cls(errors[0].key, errors[0].problem)
-        joined.args = ("\n".join(map(str, errors)),)
-        return joined
-
-
-class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """What every part of the settings is: immutable, and without room for a misspelt key."""
-
-
-class Member(Section, frozen=True, omit_defaults=True):
-    """One node of the cluster: `host` is where the others and clients reach its three ports."""
-
-    id: Annotated[int, Meta(ge=1, le=2**31 - 1)]
-    host: Host
-    raft_port: Port
-    client_port: Port
-    http_port: Port
-    priority: Annotated[int, Meta(ge=-1000, le=1000)] = 0
-
-
-class RaftMember(Member, frozen=True, kw_only=True):
-    """The keys of a node that replicates a user's StateMachine. Its Member has two ports of 0."""
-
-    client_port: int = 0
-    http_port: int = 0
-
-
-class ClusterSettings(Section, frozen=True):
+class ClusterSettings(raft_keys.ClusterSettings, frozen=True):
     """`cluster`: the cluster's name and founding members."""
 
-    name: Annotated[
-        str, Meta(pattern=r"^[A-Za-z0-9._-]{1,64}\Z", description="1 to 64 ASCII letters, digits and . _ -")
-    ] = "super-node"
-    listen: Host | None = None
     nodes: Annotated[tuple[Member, ...], Meta(min_length=1)] = tuple(
         Member(id=n, host="127.0.0.1", raft_port=7100 + n, client_port=7200 + n, http_port=7300 + n)
         for n in (1, 2, 3)
     )
     managed: bool = False
 
-    def has_only_raft_ports(self) -> bool:
-        """Return whether the nodes have no ports for clients and HTTP."""
-        return not self.nodes[0].client_port
-
     def require_all_ports(self, source: str = "settings") -> None:
         """Raise ConfigError, naming `source`, if the nodes lack the ports of the super node program."""
         if self.has_only_raft_ports():
             problem = "is missing: only RaftNode(machine=…) runs without client_port and http_port"
             raise ConfigError("cluster.nodes[0].client_port", problem, source)
-
-
-class RaftSettings(Section, frozen=True):
-    """`raft`: timing of the consensus; times in milliseconds where the name does not say otherwise."""
-
-    election_timeout_ms: tuple[Milliseconds, Milliseconds] = (300, 600)  # shortest, longest
-    heartbeat_interval_ms: Milliseconds = 60
-    ping_interval_ms: Milliseconds = 1000
-    lease_reads: bool = False
-    digest_interval_s: NotNegative = 60
-
-
-class StorageSettings(Section, frozen=True):
-    """`storage`: where and how a node keeps its log."""
-
-    data_dir: Annotated[str, Meta(min_length=1, description="the name of a directory")] = "data"
-    fsync: bool = True
-    segment_bytes: Annotated[int, Meta(ge=2**16, le=2**30)] = 16 << 20
-    snapshot_every_entries: Positive = 200_000
-
-    def node_dir(self, node_id: int) -> Path:
-        """The directory that belongs to node `node_id` alone."""
-        return Path(self.data_dir) / f"node-{node_id}"
 
 
 class DatabaseSettings(Section, frozen=True):
@@ -208,7 +138,7 @@ class DatabaseSettings(Section, frozen=True):
 class RewardSettings(Section, frozen=True):
     """`rewards`: the policy that the leader stamps into each interval."""
 
-    interval_ms: Annotated[int, Meta(ge=10, le=_DAY_MS)] = 60_000
+    interval_ms: Annotated[int, Meta(ge=10, le=DAY_MS)] = 60_000
     reward: NotNegative = 10
     penalty: NotNegative = 5
     ban_threshold: Positive = 60
@@ -269,15 +199,6 @@ class CheckSettings(Section, frozen=True):
     reference: Annotated[tuple[Reference, ...], Meta(max_length=8)] = ()
 
 
-class TlsSettings(Section, frozen=True):
-    """`security.tls`: file names, in which {id} stands for the node's id."""
-
-    cert: str | None = None
-    key: str | None = None
-    ca: str | None = None
-    migrating: bool = False
-
-
 class LoginSettings(Section, frozen=True):
     """`security.login`: the user as whom operators' commands and the reference follower log in."""
 
@@ -288,23 +209,18 @@ class LoginSettings(Section, frozen=True):
         return f"LoginSettings(user={self.user!r})"
 
 
-class SecuritySettings(Section, frozen=True):
+class SecuritySettings(raft_keys.SecuritySettings, frozen=True):
     """`security`: off by default on loopback; any other address needs it, or `insecure: true`."""
 
-    insecure: bool = False
-    tls: TlsSettings = TlsSettings()
     client_tls: bool = False
     users_file: str | None = None
     login: LoginSettings = LoginSettings()
 
 
-class LimitSettings(Section, frozen=True):
+class LimitSettings(raft_keys.LimitSettings, frozen=True):
     """`limits`: the bounds of what clients may take up on one node."""
 
     max_clients: Positive = 10_000
-    # At most half of what one frame between nodes carries: a command must fit into one with room to spare.
-    max_request_bytes: Annotated[int, Meta(ge=1024, le=2**23)] = 1_048_576
-    max_pending_requests: Positive = 20_000
 
 
 class WebSettings(Section, frozen=True):
@@ -349,12 +265,19 @@ class LoggingSettings(Section, frozen=True):
     format: Literal["text", "json"] = "text"
 
 
-class Settings(Section, frozen=True, dict=True):  # written.py and paths.py use the dict
+class Settings(raft_keys.Settings, frozen=True):
     """Everything in config.yaml; `Settings()` is the shipped file."""
 
+    program: ClassVar[str] = PROGRAM
+    path_keys: ClassVar[tuple[str, ...]] = (
+        *raft_keys.Settings.path_keys,
+        "backup.dir",
+        "checks.ca",
+        "web.logo",
+        "security.users_file",
+    )
+
     cluster: ClusterSettings = ClusterSettings()
-    raft: RaftSettings = RaftSettings()
-    storage: StorageSettings = StorageSettings()
     database: DatabaseSettings = DatabaseSettings()
     rewards: RewardSettings = RewardSettings()
     payouts: PayoutSettings = PayoutSettings()
@@ -371,13 +294,10 @@ class Settings(Section, frozen=True, dict=True):  # written.py and paths.py use 
         """The directory that has a subdirectory with each node's automatic backups."""
         return Path(self.backup.dir or Path(self.storage.data_dir, "backups"))
 
-    def member(self, node_id: int, source: str = "settings") -> Member:
-        """The founding member `node_id`. Raises ConfigError, naming `source` and the ids, for any other."""
-        for member in self.cluster.nodes:
-            if member.id == node_id:
-                return member
-        ids = ", ".join(str(member.id) for member in self.cluster.nodes)
-        raise ConfigError("cluster.nodes", f"has no node with id {node_id}; its ids are {ids}", source)
+
+def in_file_order(tree: dict[str, Any]) -> dict[str, Any]:
+    """Return a tree of settings with its sections in the order of config.yaml."""
+    return {section: tree[section] for section in SECTIONS if section in tree}
 
 
 def redact_uri(uri: str) -> str:

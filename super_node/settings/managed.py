@@ -13,9 +13,11 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from super_node.raft.settings import Member
+from super_node.raft.settings.files import MAX_CONFIG_BYTES, read_limited
 from super_node.runtime.program import PROGRAM
-from super_node.settings.files import MAX_CONFIG_BYTES, SERVICE_CONFIG, read_limited
-from super_node.settings.keys import Member, Settings
+from super_node.settings.files import SERVICE_CONFIG
+from super_node.settings.keys import Settings, in_file_order
 
 MEMBERS_FILE = "members.json"
 USERS_KEY = "security.users_file"
@@ -82,7 +84,7 @@ def _known_members(data_dir: Path) -> list[Member]:
 
 def without_defaults(settings: Settings) -> dict[str, Any]:
     """Return the values that differ from the defaults, shaped as config.yaml."""
-    return _differences(settings, Settings())
+    return in_file_order(_differences(settings, Settings()))
 
 
 def _differences(section: msgspec.Struct, defaults: msgspec.Struct) -> dict[str, Any]:

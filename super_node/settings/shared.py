@@ -13,14 +13,19 @@ import msgspec
 import yaml
 from msgspec import inspect
 
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.environment import PREFIX, parse_value, variable_of
+from super_node.raft.settings.values import all_keys, bare, meant_key
 from super_node.settings.amounts import iso_currency
-from super_node.settings.keys import ConfigError, Settings
-from super_node.settings.loading import PREFIX, parse_value, variable_of
+from super_node.settings.keys import Settings
 from super_node.settings.scopes import checked_value, with_keys
-from super_node.settings.values import all_keys, bare, meant_key
 
 SHARED_KEYS = (
-    *(key for key in all_keys() if key.startswith(("payouts.", "web.", "notify.")) and key != "web.logo"),
+    *(
+        key
+        for key in all_keys(Settings)
+        if key.startswith(("payouts.", "web.", "notify.")) and key != "web.logo"
+    ),
     "backup.keep",
     "database.enabled",
 )
@@ -66,10 +71,10 @@ def typed_value(key: str, text: str) -> Any:
     """Return what a value on the command line means. A list may omit its brackets. Raises ConfigError."""
     require_shared(key)
     try:
-        given = parse_value(text, key)
+        given = parse_value(Settings, text, key)
     except UnicodeEncodeError, yaml.YAMLError:
         given = text  # the error below then says what the key takes
-    if isinstance(bare(all_keys()[key]), inspect.VarTupleType) and not isinstance(given, list):
+    if isinstance(bare(all_keys(Settings)[key]), inspect.VarTupleType) and not isinstance(given, list):
         # Unlike YAML, this accepts a ? in a URL without quotes.
         given = [] if given is None else _ITEM.findall(text.strip("[] "))
     value = valid_value(key, given)
@@ -81,11 +86,11 @@ def require_shared(key: str) -> None:
     """Raise ConfigError unless the cluster shares this key."""
     if key in SHARED_KEYS:
         return
-    if "." in key and key in all_keys():
+    if "." in key and key in all_keys(Settings):
         raise ConfigError(
             key, "is not shared: change it in each node's config.yaml, and restart the node", ""
         )
-    near = meant_key(key, "", cutoff=1) or next(
+    near = meant_key(Settings, key, "", cutoff=1) or next(
         iter(difflib.get_close_matches(key.lower(), SHARED_KEYS)), None
     )
     advice = f"did you mean {near}?" if near else "`settings show` lists the keys"

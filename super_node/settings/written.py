@@ -11,15 +11,16 @@ from typing import Any
 
 import msgspec
 
-from super_node.settings.keys import Section, Settings
-from super_node.settings.values import all_keys
+from super_node.raft.settings.keys import Section
+from super_node.raft.settings.values import all_keys
+from super_node.settings.keys import Settings
 
 _ATTRIBUTE = "_omitted_keys"
 
 
 def record_omitted(settings: Settings, tree: Mapping[str, Any]) -> Settings:
     """Record in newly loaded settings which keys the file and the environment lack, and return them."""
-    vars(settings)[_ATTRIBUTE] = frozenset(all_keys()).difference(_keys_of(tree))
+    vars(settings)[_ATTRIBUTE] = frozenset(all_keys(Settings)).difference(_keys_of(tree))
     return settings
 
 

@@ -6,7 +6,8 @@ import re
 from collections.abc import Callable
 from fractions import Fraction
 
-from super_node.runtime.numbers import decimal_mark, parse_number
+from super_node.raft.quantities import parse_number
+from super_node.runtime.numbers import decimal_mark
 from super_node.tables.reader import Row, Table
 
 __all__ = ["number_reader", "parse_number"]

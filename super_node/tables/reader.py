@@ -15,7 +15,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import NamedTuple
 
-from super_node.settings.files import read_limited
+from super_node.raft.settings.files import read_limited
 from super_node.tables.cells import (
     COMPUTED_ZERO,
     MAX_COLUMNS,

@@ -38,9 +38,10 @@ from super_node.pay.currency_units import display, to_money
 from super_node.pay.explanation import Calculation
 from super_node.pay.plan import Plan, file_of, thresholds
 from super_node.pay.what_if import WhatIf
+from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.program import PROGRAM
-from super_node.settings import ConfigError, PayoutSettings
+from super_node.settings import PayoutSettings
 from super_node.web.outlook import Outlook, Outlooks, OwnerForecast, WaitingBackPay
 
 PAGE = 100  # services

@@ -6,7 +6,7 @@ import hashlib
 import logging
 from pathlib import Path
 
-from super_node.settings import read_limited
+from super_node.raft.settings.files import read_limited
 from super_node.web.pages import JSON, Page
 
 MAX_LOGO_BYTES = 1 << 20

@@ -17,10 +17,10 @@ from flask import Response, make_response, request, session, url_for
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.logins import TicketKind
 from super_node.ledger_client.follower import info_command
+from super_node.raft.settings.conflicts import is_loopback
 from super_node.runtime.wording import on_page
 from super_node.security.permissions import NO_AUTH
 from super_node.security.rights import hash_of
-from super_node.settings import is_loopback
 from super_node.status import NodeStatus
 from super_node.web import sessions
 from super_node.web.forms import done

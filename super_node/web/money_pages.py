@@ -24,11 +24,11 @@ from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout, require_in_force
 from super_node.pay.compute import PlanError
+from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.formatting import capitalized
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import owner_label
-from super_node.settings import ConfigError
 from super_node.web.fleet_view import searchable
 from super_node.web.forms import Form, Paged, refusals, refuse, sentence
 from super_node.web.visit import visit

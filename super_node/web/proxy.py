@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from urllib.parse import urlsplit
 
-from super_node.settings import Member
+from super_node.raft.settings import Member
 from super_node.web.pages import HttpRequest
 
 _HEADERS = frozenset(

@@ -17,7 +17,8 @@ from super_node.checks.guard import Address
 from super_node.checks.process import ChildTester
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, FindingCode
-from super_node.settings import CheckSettings, ConfigError, load_settings
+from super_node.raft.settings import ConfigError
+from super_node.settings import CheckSettings, load_settings
 from tests.checks.support import results, seen
 from tests.support.ports import free_port
 from tests.support.services import page, service

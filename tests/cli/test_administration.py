@@ -18,7 +18,7 @@ from super_node.cli.fleet.moments import moment
 from super_node.follower import access_file
 from super_node.follower.pool import FollowerPool, ReportingFollower
 from super_node.ledger.measurement.uptime_replies import ListedWindow
-from super_node.settings import ConfigError
+from super_node.raft.settings import ConfigError
 from tests.cli.test_follower_access import as_owner
 from tests.cli.test_follower_access import net as net
 from tests.support.local_network import LocalNetwork

@@ -20,11 +20,11 @@ from super_node.cli.certs import follower_user
 from super_node.follower import access_file
 from super_node.follower.access_file import Access, to_text
 from super_node.raft.security.authority import make_ca
+from super_node.raft.settings import ConfigError
 from super_node.remote.link import login_options
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.program import PROGRAM
 from super_node.security.rights import user_of
-from super_node.settings import ConfigError
 from tests.support.asking import connect, pack, read_replies, word
 from tests.support.fake_nodes import FakeError, fake_cluster
 from tests.support.local_network import LocalNetwork, local_network

@@ -25,10 +25,11 @@ import super_node
 from super_node.demo.protection import MONITOR
 from super_node.raft.security.authority import make_ca, make_certificate
 from super_node.raft.security.tls import client_name, node_name
+from super_node.raft.settings import ConfigError
 from super_node.remote.link import OPEN, login_options
 from super_node.remote.reports import ask_node
 from super_node.runtime.rules import NEWEST
-from super_node.settings import ConfigError, LoginSettings, SecuritySettings, load_settings
+from super_node.settings import LoginSettings, SecuritySettings, load_settings
 from tests.support.cluster import NAME, ROOT, Cluster, running
 from tests.support.services import page, service
 from tests.support.waiting import eventually

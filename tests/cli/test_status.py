@@ -17,11 +17,12 @@ from super_node.cli.output import styled
 from super_node.cli.status import missing, to_table, to_tree
 from super_node.cli.status_summary import FleetOverview, summary_line
 from super_node.notify.alerts import alerts_of
+from super_node.raft.settings import Member
 from super_node.remote.link import Failure
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge
 from super_node.runtime.asking import parse_info
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
-from super_node.settings import Member, Settings, load_settings, settings_from
+from super_node.settings import Settings, load_settings, settings_from
 from super_node.settings.managed import ManagedMachine
 from super_node.status.problems import Code, Problem
 from tests.support.fake_nodes import FakeCluster, FakeError, fake_cluster

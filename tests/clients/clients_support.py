@@ -17,10 +17,11 @@ from super_node.machine.machine import Machine
 from super_node.raft.failures import BUSY
 from super_node.raft.request import Request
 from super_node.raft.security.tls import Certificates
+from super_node.raft.settings import Member
 from super_node.raft.system.sockets import Poller, Stream
 from super_node.runtime.rules import NEWEST
 from super_node.security.users import Users
-from super_node.settings import CheckSettings, LimitSettings, Member, Settings
+from super_node.settings import CheckSettings, LimitSettings, Settings
 from super_node.status import NodeStatus
 from tests.support.clock import START_MS
 

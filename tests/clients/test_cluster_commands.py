@@ -15,9 +15,9 @@ from redis.cluster import LoadBalancingStrategy, RedisCluster
 
 from super_node.clients.cluster_commands import cluster_id
 from super_node.commands import Error
+from super_node.raft.settings import Member
 from super_node.raft.status import Heard
 from super_node.raft.version import VERSION
-from super_node.settings import Member
 from super_node.status import Figures
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, make_status, resp
 from tests.support.waiting import eventually

@@ -17,8 +17,9 @@ from cryptography import x509
 
 from super_node.raft import RaftNode
 from super_node.raft.security.tls import node_name
+from super_node.raft.settings import TlsSettings
 from super_node.server.assembly import assembly_of
-from super_node.settings import Settings, TlsSettings, load_settings
+from super_node.settings import Settings, load_settings
 from tests.support.certificates import Authority
 from tests.support.cluster import NAME, PROGRAM, ROOT, Cluster
 from tests.support.nodes import Nodes, through

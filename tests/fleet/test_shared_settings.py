@@ -17,9 +17,10 @@ from super_node.machine.machine import Machine
 from super_node.operations import settings as shared
 from super_node.operations.plans import find_plan, set_plan
 from super_node.pay.plan import file_of
+from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import cluster_error
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.settings import ConfigError, Settings, settings_from
+from super_node.settings import Settings, settings_from
 from super_node.settings.shared import typed_value
 from tests.ledger.ledger_driver import Driver
 

@@ -17,7 +17,8 @@ from super_node.demo.sample_fleet import Flaky
 from super_node.follower.access_file import Access, to_text
 from super_node.follower.pool import LISTEN_S, FollowerPool, ReportingFollower, readable_outcome
 from super_node.raft.security.authority import make_ca
-from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
+from super_node.raft.settings import TlsSettings
+from super_node.settings import LoginSettings, SecuritySettings
 from tests.support.cluster import ROOT, running
 from tests.support.fake_nodes import FakeCluster, FakeError, FakeNode, fake_cluster
 from tests.support.ledger import follower_info

@@ -20,10 +20,10 @@ from super_node.notify.delivery import AddressError, Message, send, service_for
 from super_node.notify.events import Event, PointsInPayout
 from super_node.notify.messages import of_events
 from super_node.notify.network import NetworkFacts
+from super_node.raft.settings import Member
 from super_node.remote.reports import NodeReport, judge
 from super_node.runtime.asking import parse_info
 from super_node.runtime.rules import NEWEST
-from super_node.settings import Member
 from tests.support.cluster import Cluster
 from tests.support.inboxes import MailServer, Webhook, inbox
 from tests.support.ports import free_port

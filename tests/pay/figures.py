@@ -5,7 +5,8 @@ from __future__ import annotations
 from super_node.ledger.money.payments import Share
 from super_node.pay.compute import Payee
 from super_node.pay.plan import Plan, plan_of
-from super_node.settings import parse_yaml, settings_from
+from super_node.raft.settings.files import parse_yaml
+from super_node.settings import settings_from
 
 DAY_MS = 86_400_000
 MONTH_MS = 30 * DAY_MS

@@ -11,7 +11,8 @@ import pytest
 from super_node.ledger.money.plans import PlanKey
 from super_node.pay.currency_units import display, to_money, to_units
 from super_node.pay.plan import Plan, Step, in_words, plan_of, typed_amount
-from super_node.settings import ConfigError, PayoutSettings, Settings, load_settings, settings_from
+from super_node.raft.settings import ConfigError
+from super_node.settings import PayoutSettings, Settings, load_settings, settings_from
 from tests.pay.figures import plan
 
 

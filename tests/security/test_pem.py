@@ -12,8 +12,9 @@ import pytest
 
 from super_node.raft.security.authority import make_ca, make_certificate
 from super_node.raft.security.tls import load
+from super_node.raft.settings import TlsSettings
 from super_node.remote.link import login_options
-from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
+from super_node.settings import LoginSettings, SecuritySettings
 from tests.support.certificates import Authority
 
 SAVED: dict[str, Callable[[str], bytes]] = {

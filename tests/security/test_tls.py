@@ -29,7 +29,7 @@ from super_node.raft.security.tls import (
     load,
     node_name,
 )
-from super_node.settings import TlsSettings
+from super_node.raft.settings import TlsSettings
 from tests.support.certificates import Authority
 
 Pair = tuple[socket.socket, socket.socket]

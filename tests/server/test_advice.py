@@ -8,8 +8,9 @@ import pytest
 
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.peers.reachability import why_unreachable
+from super_node.raft.settings import Member
 from super_node.server.advice import why_address_is_lost, why_no_election
-from super_node.settings import ClusterSettings, Member
+from super_node.settings import ClusterSettings
 
 NAMES = {"debian": "127.0.1.1", "localhost": "127.0.0.1", "a": "10.0.0.1", "b": "10.0.0.2"}
 

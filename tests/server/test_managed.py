@@ -9,16 +9,10 @@ import pytest
 
 from super_node.ledger.measurement.push_urls import KEPT_MS
 from super_node.ledger.measurement.pushes import Job, Pushes
+from super_node.raft.settings import StorageSettings, TlsSettings
 from super_node.server import managed
 from super_node.server.caddy_site import CaddySite
-from super_node.settings import (
-    ClusterSettings,
-    SecuritySettings,
-    Settings,
-    StorageSettings,
-    TlsSettings,
-    WebSettings,
-)
+from super_node.settings import ClusterSettings, SecuritySettings, Settings, WebSettings
 from tests.web.web_support import status
 
 READY = status(role="leader", leader_id=1, last_log_index=5)

@@ -18,11 +18,12 @@ from super_node.raft import RaftNode
 from super_node.raft.security.authority import DAYS, is_for_host, make_ca, make_certificate
 from super_node.raft.security.pem import read_certificates
 from super_node.raft.security.tls import client_name, node_name
+from super_node.raft.settings import ConfigError
 from super_node.remote.link import client_settings
 from super_node.runtime.program import ROOT
 from super_node.security.renewal import RENEWAL_DAYS
 from super_node.server.reload import CertificateWatch
-from super_node.settings import ConfigError, load_settings
+from super_node.settings import load_settings
 from super_node.status.problems import Code
 from tests.support.cluster import NAME, Cluster
 from tests.support.waiting import eventually

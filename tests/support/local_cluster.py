@@ -40,11 +40,12 @@ from super_node.machine.machine import Machine
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan, set_plan
 from super_node.pay.calendar import period_at
+from super_node.raft.settings.files import parse_yaml
 from super_node.remote.cluster import ClusterClient, try_nodes
 from super_node.remote.link import OPEN
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, Rules
 from super_node.runtime.zones import zone_named
-from super_node.settings import PayoutSettings, parse_yaml
+from super_node.settings import PayoutSettings
 from tests.machine.machine_support import as_bytes
 from tests.support.clock import START_MS
 from tests.support.policy import POLICY, members_json
@@ -232,7 +233,9 @@ class LocalCluster(ClusterClient):
         with (
             self.connected(),
             mock.patch("super_node.cli.main.build_parser", lambda _: _parser(words[0])),
-            mock.patch("super_node.settings.files.parse_yaml", lambda text: deepcopy(_parsed_yaml(text))),
+            mock.patch(
+                "super_node.raft.settings.files.parse_yaml", lambda text: deepcopy(_parsed_yaml(text))
+            ),
         ):
             return run_program(*words, "--config", config)
 

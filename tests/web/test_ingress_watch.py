@@ -18,8 +18,9 @@ import pytest
 
 from super_node.ledger.measurement.pushes import Ingress, Job, Pushes
 from super_node.operations.people import site_needs_ca
+from super_node.raft.settings import Member, TlsSettings
 from super_node.runtime.rules import NEWEST
-from super_node.settings import ClusterSettings, Member, SecuritySettings, Settings, TlsSettings, WebSettings
+from super_node.settings import ClusterSettings, SecuritySettings, Settings, WebSettings
 from super_node.web import url_probe
 from super_node.web.former_url_watch import FormerUrlWatch
 from super_node.web.ingress_watch import IDLE_PAUSES, IngressWatch, SiteTest, certificate_problems

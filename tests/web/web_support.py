@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 from super_node.commands import Arguments, Reply
 from super_node.raft.request import Request
+from super_node.raft.settings import Member
 from super_node.runtime.rules import NEWEST
-from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.web.app import Application
 from super_node.web.pages import HttpRequest, Page

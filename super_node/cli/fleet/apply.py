@@ -25,10 +25,11 @@ from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_fact
 from super_node.operations.fleet.sheet_review import summary
 from super_node.operations.payouts.periods import find_period
 from super_node.raft.formatting import counted
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import BatchAsker
-from super_node.settings import ConfigError, Settings
+from super_node.settings import Settings
 from super_node.tables.reader import TableError, read_file
 
 _WAITING = "Waiting for another `fleet apply` to finish…"

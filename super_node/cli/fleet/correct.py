@@ -12,9 +12,9 @@ from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations import corrections
 from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.operations.payouts.periods import find_period
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
-from super_node.settings import ConfigError
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -15,11 +15,11 @@ from super_node.operations.corrections import preview_excuse
 from super_node.operations.fleet.maintenance import excuse_downtime, lasting_outages
 from super_node.operations.fleet.roster import RETRY_S, Roster, read_roster
 from super_node.raft.formatting import counted, short_duration
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.formatting import printable, utc_minute
-from super_node.settings import ConfigError
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -10,9 +10,9 @@ from zoneinfo import ZoneInfo
 from super_node.commands import RefusedError
 from super_node.ledger import times
 from super_node.ledger.state import Context
+from super_node.raft.settings import ConfigError
 from super_node.runtime.rules import NEWEST
 from super_node.runtime.zones import zone_named
-from super_node.settings import ConfigError
 
 EXAMPLES = "'2027-01-31 02:00' with --timezone, 2027-01-31T02:00Z, now"
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")

@@ -15,9 +15,9 @@ from super_node.operations import pushes
 from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.operations.fleet.trial import TrialVerdict
 from super_node.operations.settings import in_force
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
-from super_node.settings import ConfigError
 from super_node.settings.shared import keys_in
 
 

@@ -10,10 +10,10 @@ from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table, step_bar
 from super_node.operations import withdrawals
 from super_node.operations.fleet.roster import RETRY_S, read_roster
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.wording import abridged
-from super_node.settings import ConfigError
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

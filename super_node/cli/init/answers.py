@@ -7,17 +7,15 @@ import re
 from collections.abc import Callable, Sequence
 
 from super_node.database.client import check_uri
+from super_node.raft.settings import ConfigError, Member, TlsSettings
+from super_node.raft.settings.conflicts import is_loopback
 from super_node.settings import (
     DEMO_CLUSTER,
     ClusterSettings,
-    ConfigError,
     DatabaseSettings,
     LoginSettings,
-    Member,
     SecuritySettings,
     Settings,
-    TlsSettings,
-    is_loopback,
     settings_from,
 )
 

@@ -25,10 +25,11 @@ from super_node.cli.certs import certify_client, certify_node, operator_user
 from super_node.cli.deployment import UNIT, machine_folder
 from super_node.cli.init.answers import ADMIN
 from super_node.raft.security.authority import is_for_host, make_ca
+from super_node.raft.settings import Member
 from super_node.remote.connection import client_files
 from super_node.runtime.program import ROOT
 from super_node.security.rights import hash_of
-from super_node.settings import Member, Settings, load_settings, redact_uri, shipped_file
+from super_node.settings import Settings, load_settings, redact_uri, shipped_file
 
 CONFIG, FLEET, LOGIN = "config.yaml", "fleet.csv", "dashboard-login.txt"
 VIEWER = "viewer"

@@ -40,16 +40,11 @@ from super_node.cli.init.files import (
 )
 from super_node.cli.options import Between, add_json, config_file
 from super_node.cli.output import ended_by_sigterm, failed, is_interactive, print_json
+from super_node.raft.settings import ConfigError, Member
+from super_node.raft.settings.conflicts import is_loopback
+from super_node.raft.settings.values import meant_path
 from super_node.runtime.program import INSTALLED, PROGRAM, START
-from super_node.settings import (
-    ConfigError,
-    Member,
-    Settings,
-    is_loopback,
-    load_settings,
-    meant_path,
-    redact_uri,
-)
+from super_node.settings import Settings, load_settings, redact_uri
 
 _URI_VARIABLE = "SUPER_NODE_DATABASE__URI"
 _DEFAULTS = Settings()

@@ -17,7 +17,7 @@ from super_node.operations.payouts.runs import Run
 from super_node.operations.settings import Shared
 from super_node.remote.cluster import ClusterError, UnavailableError
 from super_node.runtime.formatting import printable
-from super_node.settings import Settings, read_yaml
+from super_node.settings import Settings, read_config
 
 RETRY_S = 30.0  # for each command
 _MAX_PRINTED = 20  # concerns with one code
@@ -74,7 +74,7 @@ def confirm(question: str, *, is_answered: bool) -> None:
 
 def warn_if_empty(config: Path, settings: Settings) -> None:
     """Explain in advance why a command may wait for nodes that do not exist."""
-    if settings == Settings() and config.is_file() and not read_yaml(config):
+    if settings == Settings() and config.is_file() and not read_config(config):
         fix = "give your cluster's file with --config"
         warn(f"{config} is empty, so the default addresses are used: {fix}")
 

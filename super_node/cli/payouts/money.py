@@ -37,12 +37,12 @@ from super_node.pay.bank_replies import MAX_BYTES, TOO_LARGE
 from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.currency_units import display
 from super_node.raft.formatting import counted
+from super_node.raft.settings.files import read_limited
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import capitalized, printable
 from super_node.settings import Settings
-from super_node.settings.files import read_limited
 from super_node.settings.shared import keys_in, with_values
 
 _Handler = Callable[[Asker, Settings, argparse.Namespace], None]

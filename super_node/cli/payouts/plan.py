@@ -16,11 +16,12 @@ from super_node.operations.plans import PlanUpdate, differing_files, find_plan, 
 from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import display
 from super_node.pay.plan import in_words
+from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import printable, utc_minute
 from super_node.runtime.wording import abridged
-from super_node.settings import ConfigError, read_yaml
+from super_node.settings import read_config
 
 _APPROVAL = "A second user must approve each payout."
 
@@ -58,7 +59,7 @@ def run(options: argparse.Namespace) -> int:
             if options.subcommand == "show":
                 _show(find_plan(cluster, options.period), as_json=options.json)
                 return 0
-            tree, source = read_yaml(options.file), str(options.file)
+            tree, source = read_config(options.file), str(options.file)
             with step_bar() as progress:
                 update = set_plan(
                     cluster,

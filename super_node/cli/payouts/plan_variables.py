@@ -7,7 +7,8 @@ from pathlib import Path
 
 from super_node.ledger.money.plans import PlanKey
 from super_node.pay.variables import NO_VARIABLES, UNIT_KEYS, VARIABLE_PREFIX, PlanVariables
-from super_node.settings import ConfigError, PayoutSettings, load_settings
+from super_node.raft.settings import ConfigError
+from super_node.settings import PayoutSettings, load_settings
 
 
 def read_variables(config: Path, settings: PayoutSettings) -> PlanVariables:

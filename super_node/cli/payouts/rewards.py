@@ -26,11 +26,12 @@ from super_node.database.report import (
     notes,
     total,
 )
+from super_node.raft.quantities import parse_whole
+from super_node.raft.settings import ConfigError
 from super_node.remote.link import client_settings
 from super_node.remote.reports import ask_nearest
-from super_node.runtime.numbers import parse_whole
 from super_node.runtime.threads import DaemonThreads
-from super_node.settings import DEMO_CLUSTER, ConfigError, Settings
+from super_node.settings import DEMO_CLUSTER, Settings
 
 
 def since(text: str) -> datetime:

@@ -17,7 +17,8 @@ from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.machine_checks import check_mail
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.account_syntax import parse_email
-from super_node.settings import ConfigError, Member, settings_from
+from super_node.raft.settings import ConfigError, Member
+from super_node.settings import settings_from
 from super_node.settings.keys import PUBLIC
 from super_node.settings.shared import valid_value
 

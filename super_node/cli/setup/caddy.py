@@ -29,6 +29,7 @@ from urllib.request import urlopen
 import msgspec
 
 from super_node.cli.setup.errors import SetupError
+from super_node.raft.settings.files import MAX_CONFIG_BYTES, read_limited
 from super_node.runtime.program import PROGRAM, ROOT
 from super_node.server.caddy_site import (
     DIRECTORY,
@@ -38,7 +39,6 @@ from super_node.server.caddy_site import (
     CaddySite,
     served_name,
 )
-from super_node.settings.files import MAX_CONFIG_BYTES, read_limited
 
 CADDYFILE = Path("/etc/caddy/Caddyfile")
 INSTALLED_SITE = Path("/etc/caddy/super-node/Caddyfile")

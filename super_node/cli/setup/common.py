@@ -21,9 +21,10 @@ from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation
 from super_node.commands import RefusedError
 from super_node.ledger.sites import parse_site
+from super_node.raft.settings import ConfigError, Member
+from super_node.raft.settings.values import meant_path
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.runtime.asking import ClusterError
-from super_node.settings import ConfigError, Member, meant_path
 
 PATIENCE_S = 60.0  # for the node to start and for an election
 Finish = Callable[[], None]

@@ -29,11 +29,12 @@ from super_node.operations.joining import Grant, JoinApplication, Token, parse_t
 from super_node.operations.settings import in_force
 from super_node.operations.sites import read_sites
 from super_node.raft.core.reconfiguration import is_promotion_due
+from super_node.raft.settings import ConfigError, Member
 from super_node.remote.cluster import connect
 from super_node.remote.reports import NodeReport, ask_node
 from super_node.runtime.private_files import write_private
 from super_node.security.rights import hash_of
-from super_node.settings import ConfigError, Member, Settings, settings_from
+from super_node.settings import Settings, settings_from
 from super_node.settings.managed import COPIED_FILES, MEMBERS_FILE
 
 _POLL_S = 0.2

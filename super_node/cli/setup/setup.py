@@ -28,9 +28,10 @@ from super_node.cli.setup.from_backup import name_unknown_keys, read_backup, res
 from super_node.cli.setup.installation import Installation, SetupProgress
 from super_node.operations.fleet.undialable import address_problems
 from super_node.raft.security.authority import make_ca
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.environment import variable_of
 from super_node.restore.inspection import LostCluster
-from super_node.settings import ConfigError, DatabaseSettings, Settings, load_settings
-from super_node.settings.loading import variable_of
+from super_node.settings import DatabaseSettings, Settings, load_settings
 from super_node.settings.managed import USERS_KEY
 from super_node.settings.scopes import CA, CLUSTER_KEYS, value_of
 

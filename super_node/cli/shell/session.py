@@ -10,9 +10,10 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from typing import Any
 
+from super_node.raft.settings import Member
 from super_node.remote.connection import RespConnection, shown_at, tls_context
 from super_node.remote.link import REPLY_TIMEOUT_S, Link, LinkLost, client_address, login_options, reason_of
-from super_node.settings import Member, SecuritySettings
+from super_node.settings import SecuritySettings
 
 ANSWER_S = 30.0
 QUIET_S = 10.0  # without a message, until a PING; as long for its answer

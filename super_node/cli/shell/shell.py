@@ -23,12 +23,13 @@ from super_node.cli.shell.text import escape_unprintable, in_one_line, split_lin
 from super_node.commands import READ, WRITE, Command, lookup
 from super_node.raft.failures import PAUSED
 from super_node.raft.formatting import numbered
+from super_node.raft.settings import ConfigError, Member
 from super_node.remote.cluster import UnavailableError
 from super_node.remote.link import Address, LinkLost, client_address, client_settings
 from super_node.remote.nearest import nearest
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.threads import DaemonThreads
-from super_node.settings import ConfigError, Member, SecuritySettings
+from super_node.settings import SecuritySettings
 
 _OWN_OPTIONS = ("--json", "--node", "--config")
 HEAD_START_S = 0.05  # of the first node; no other node can be noticeably nearer

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 import yaml
 
 from super_node.operations.fleet.sheet_cells import COLUMNS, EXPLICIT_NAMES, SPLIT_COLUMNS
+from super_node.raft.settings.files import NOT_UTF_8, decode_text, is_misread, yaml_problem
 from super_node.runtime.threads import free_in_steps
-from super_node.settings import NOT_UTF_8, decode_text, is_misread, yaml_problem
 from super_node.tables.cells import MAX_COLUMNS, too_large
 from super_node.tables.reader import LIMITS, UNREADABLE, Row, Table, TableError
 

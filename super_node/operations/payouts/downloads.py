@@ -42,9 +42,10 @@ from super_node.operations.payouts.token_accounts import contracts_among
 from super_node.pay.period_text import period_span
 from super_node.pay.statement import ANONYMOUS_FILE
 from super_node.pay.transfers import PayerError, Transfer
+from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress
-from super_node.settings import ConfigError, PayoutSettings, settings_from
+from super_node.settings import PayoutSettings, settings_from
 
 _MAX_SEARCHED = 24  # payouts, for the payer's details
 

@@ -45,10 +45,11 @@ from super_node.pay.period_text import local_time
 from super_node.pay.plan import Plan, in_words
 from super_node.pay.record import PeriodInfo
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
+from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
-from super_node.settings import ConfigError, PayoutSettings, ambiguities
+from super_node.settings import PayoutSettings, ambiguities
 
 
 class PeriodPayout(NamedTuple):

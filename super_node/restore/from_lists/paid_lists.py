@@ -31,9 +31,11 @@ from super_node.ledger.money.payments import UNOWNED, HoldReason, Money, Payment
 from super_node.operations.payouts import money_list
 from super_node.pay.currency_units import to_money
 from super_node.pay.plan import Plan, plan_of
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.files import decode_text
 from super_node.restore.from_lists.listed_payouts import MoneyPayoutList
 from super_node.runtime.formatting import printable
-from super_node.settings import ConfigError, PayoutSettings, decode_text
+from super_node.settings import PayoutSettings
 from super_node.tables.numbers import number_reader
 from super_node.tables.reader import (
     WHOLE_LEDGER,

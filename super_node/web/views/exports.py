@@ -19,9 +19,9 @@ from super_node.operations.payouts.lookups import recorded_details
 from super_node.operations.payouts.payment_files import FORMATS
 from super_node.operations.payouts.review import version_of
 from super_node.operations.payouts.statements import StatementError, assemble_statements
+from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import ClusterError
 from super_node.security.rights import hash_of
-from super_node.settings import ConfigError
 from super_node.web import sessions
 from super_node.web.acknowledgements import acknowledge, unacknowledged
 from super_node.web.file_form import file_form

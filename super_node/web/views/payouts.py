@@ -26,10 +26,10 @@ from super_node.operations.payouts.payout_overview import open_steps, read_overv
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.people import read_proposals
 from super_node.pay.compute import PlanError
+from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.titles import payout_phrase
 from super_node.runtime.wording import owner_label
-from super_node.settings import ConfigError
 from super_node.web import work
 from super_node.web.acknowledgements import acknowledge
 from super_node.web.forms import Paged, done, refusals, sentence, show

@@ -10,8 +10,8 @@ import pytest
 
 from super_node.cli.setup.caddy import CADDYFILE, IMPORT_LINE, INSTALLED_SITE, SERVICE, WANTED_SITE
 from super_node.raft.security.authority import make_ca
+from super_node.raft.settings import Member
 from super_node.server.caddy_site import UPDATE_FAILED, CaddySite
-from super_node.settings import Member
 from tests.proof.deploy.machine import Machine
 from tests.support.waiting import eventually
 

@@ -21,9 +21,10 @@ from typing import Any
 
 import pytest
 
+from super_node.raft.settings import TlsSettings
 from super_node.remote.cluster import ClusterClient
 from super_node.runtime.rules import NEWEST, OLDEST_RELEASE, OLDEST_RUNNING
-from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
+from super_node.settings import LoginSettings, SecuritySettings
 from tests.proof.deploy import steps
 from tests.proof.deploy.internet import GATEWAY, Internet
 from tests.proof.deploy.steps import DOMAIN, OPERATOR, as_anna

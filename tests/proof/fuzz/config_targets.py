@@ -8,9 +8,11 @@ from pathlib import Path
 import msgspec
 import yaml
 
+from super_node.raft.settings import ConfigError
+from super_node.raft.settings.files import parse_yaml
 from super_node.security.permissions import permitted
 from super_node.security.users import read_users
-from super_node.settings import ConfigError, Settings, load_settings, parse_yaml, settings_from
+from super_node.settings import Settings, load_settings, settings_from
 from tests.proof.fuzz.target import Target, check
 
 ROOT = Path(__file__).resolve().parents[3]

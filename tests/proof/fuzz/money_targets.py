@@ -22,8 +22,9 @@ from super_node.pay import bank_archives, bank_encodings, bank_replies, record
 from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import file_of, in_words, plan_of
+from super_node.raft.settings import ConfigError
 from super_node.runtime.rules import NEWEST
-from super_node.settings import ConfigError, settings_from
+from super_node.settings import settings_from
 from tests.ledger.findings_support import judge
 from tests.ledger.ledger_driver import START_MS, Driver
 from tests.ledger.periods_support import finish, plan

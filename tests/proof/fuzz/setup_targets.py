@@ -20,9 +20,10 @@ from super_node.commands import Error, RefusedError
 from super_node.operations import joining
 from super_node.operations import settings as shared
 from super_node.operations.joining import Grant, Greeting, JoinApplication, Offer, Token
+from super_node.raft.settings import ConfigError, Member
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
-from super_node.settings import ConfigError, DatabaseSettings, Member, Settings, settings_from
+from super_node.settings import DatabaseSettings, Settings, settings_from
 from super_node.settings.shared import DEFAULTS, SHARED_KEYS, to_json, typed_value, valid_value
 from super_node.web.reader import client_for
 from super_node.web.views import join

@@ -21,6 +21,7 @@ from super_node.cli.status import to_table, to_tree
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.effects import HardState
+from super_node.raft.settings import Member
 from super_node.raft.storage import snapshot_format
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.hard_state import encode_hard_state
@@ -30,7 +31,7 @@ from super_node.restore.errors import RestoreError
 from super_node.restore.saved_state import load_state
 from super_node.restore.verification import DirectoryReport, verify, verify_backup
 from super_node.runtime.asking import parse_info
-from super_node.settings import Member, redact_uri
+from super_node.settings import redact_uri
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import STREAM
 from tests.proof.fuzz.storage_targets import FILES, _identity_seeds, seal_log, seal_snapshot, snapshot_bytes

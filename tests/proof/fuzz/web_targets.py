@@ -18,9 +18,9 @@ from super_node.raft.core.configuration import Server, decode_configuration, enc
 from super_node.raft.peers.frames import MessageError
 from super_node.raft.peers.messages import ForwardReply
 from super_node.raft.request import Request
+from super_node.raft.settings import Member
 from super_node.security.users import Users
 from super_node.server import raft_commands
-from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter
 from super_node.web.pages import JSON, HttpRequest, Page, answer, refusal

@@ -45,11 +45,12 @@ from super_node.raft.peers.handshake import (
 from super_node.raft.peers.members import Peers
 from super_node.raft.peers.messages import Forward, PeerMessage
 from super_node.raft.request import Request
+from super_node.raft.settings import Member
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.worker.forwarded import OnceRequest, SendReply, may_accept, request_in
 from super_node.runtime.rules import NEWEST
 from super_node.server.application import MESSAGE_TYPES
-from super_node.settings import ClusterSettings, Member, Settings
+from super_node.settings import ClusterSettings, Settings
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.target import Feed, Target, check, piece
 from tests.raft.core.situations import PreparedNode, entries

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from super_node.raft.security.tls import node_name
+from super_node.raft.settings import Member
 from super_node.server.caddy_site import write_site
-from super_node.settings import Member
 from tests.proof.chaos.network import run
 from tests.proof.https.internet import NAME, OTHER_NAME, Internet
 from tests.support.certificates import Authority

@@ -190,14 +190,14 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "settings/paths.py",
+        "raft/settings/paths.py",
         "    if not configured.is_absolute() and not is_beside_config:\n",
         "    if False:\n",
         "second history: a node begins empty in another working directory",
     ),
     Mutant(
         0,
-        "settings/paths.py",
+        "raft/settings/paths.py",
         "value and str(base / value)",
         "value",
         "second history: chdir moves a running node's files",

@@ -41,7 +41,7 @@ STAGES = {
     "clients": ("tests/clients", "tests/server"),
     "raft/peers": ("tests/raft/peers",),
     "raft/opening.py": ("tests/raft/adapter/test_one_history.py",),
-    "settings/paths.py": ("tests/raft/adapter/test_one_history.py",),
+    "raft/settings/paths.py": ("tests/raft/adapter/test_one_history.py",),
     "raft/node.py": (
         "tests/raft/worker/test_loop.py",
         "tests/cluster/test_node.py",

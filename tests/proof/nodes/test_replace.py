@@ -16,8 +16,9 @@ import pytest
 import yaml
 
 from super_node.cli.replace import ReplaceError, replace
+from super_node.raft.settings import ConfigError
 from super_node.raft.storage.record import decode_header, scan_segment
-from super_node.settings import ConfigError, load_settings
+from super_node.settings import load_settings
 from tests.support.cluster import ROOT, Cluster, running
 from tests.support.load import Load
 from tests.support.waiting import eventually

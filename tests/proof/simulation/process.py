@@ -32,22 +32,14 @@ from super_node.raft.core.messages import Entry, EntryKind, InstallSnapshot, Ins
 from super_node.raft.core.state import Role
 from super_node.raft.node import RaftNode
 from super_node.raft.peers.messages import ApplicationMessage, Forward, NodeMessage, PeerMessage
+from super_node.raft.settings import Member, RaftSettings, StorageSettings
 from super_node.raft.storage.errors import DiskFullError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.applier import Applier
 from super_node.raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
-from super_node.settings import (
-    ClusterSettings,
-    LimitSettings,
-    Member,
-    PayoutSettings,
-    RaftSettings,
-    RewardSettings,
-    Settings,
-    StorageSettings,
-)
+from super_node.settings import ClusterSettings, LimitSettings, PayoutSettings, RewardSettings, Settings
 from tests.proof.simulation.stored import CLUSTER, StoredDisk
 from tests.raft.core.disk import Snapshot
 from tests.raft.core.node import Observer

@@ -12,8 +12,9 @@ from typing import Any
 
 from pymongo.database import Database
 
+from super_node.raft.settings import StorageSettings
 from super_node.raft.worker.snapshots import COOLDOWN_FACTOR, REPLAY_MS
-from super_node.settings import DatabaseSettings, StorageSettings
+from super_node.settings import DatabaseSettings
 from tests.proof.year.node import Node
 from tests.support.ports import free_port
 from tests.support.usage import usage_of

@@ -11,7 +11,7 @@ import pytest
 import redis
 
 from super_node.pay import compute
-from super_node.settings import StorageSettings
+from super_node.raft.settings import StorageSettings
 from tests.proof.year import figures, model, node
 from tests.proof.year.figures import WARM_UP, growth
 from tests.proof.year.node import Node

@@ -31,19 +31,13 @@ from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.handshake import PeerAddress
 from super_node.raft.peers.messages import Forward, PeerMessage, Ping, Pong
 from super_node.raft.request import OnDone, Request
+from super_node.raft.settings import Member, RaftSettings, StorageSettings
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.worker.child import take_snapshot
 from super_node.raft.worker.snapshots import Fork
 from super_node.raft.worker.startup import servers_of
 from super_node.runtime.rules import FIRST
-from super_node.settings import (
-    ClusterSettings,
-    LimitSettings,
-    Member,
-    RaftSettings,
-    Settings,
-    StorageSettings,
-)
+from super_node.settings import ClusterSettings, LimitSettings, Settings
 from tests.raft.tiny import TinyApplication, TinyNode, TinyRequest
 from tests.support.clock import START_MS
 

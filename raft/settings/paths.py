@@ -10,32 +10,32 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from super_node.settings.keys import ConfigError, Settings
-from super_node.settings.values import PATH_KEYS, meant_path
+from .keys import ConfigError, Settings
+from .values import meant_path
 
 _ATTRIBUTE = "_origin"
 
 
 class _Origin(NamedTuple):
-    """Where settings were loaded. Like the omitted keys in written.py, this is no field of Settings."""
+    """Where settings were loaded. This is no field of Settings, so it is neither compared nor encoded."""
 
-    config: Path  # as it was given
+    config: Path | None  # as it was given; None for a mapping
     working_directory: Path
 
 
-def record_origin(settings: Settings, config: Path) -> Settings:
+def record_origin[S: Settings](settings: S, config: Path | None) -> S:
     """Record in newly loaded settings their file and the current working directory, and return them."""
     vars(settings)[_ATTRIBUTE] = _Origin(config, Path.cwd())
     return settings
 
 
-def with_absolute_paths(settings: Settings) -> Settings:
+def with_absolute_paths[S: Settings](settings: S) -> S:
     """Return a copy of the settings whose paths do not depend on the working directory."""
     origin = vars(settings).get(_ATTRIBUTE)
     base = Path.cwd() if origin is None else origin.working_directory
 
     anchored = replace(settings)
-    for key in PATH_KEYS:
+    for key in settings.path_keys:
         anchored = _anchor(anchored, key, base)
     vars(anchored).update(vars(settings))
     return anchored
@@ -54,9 +54,10 @@ def check_data_dir(settings: Settings, node_id: int) -> None:
     """Raise ConfigError if the node would start empty, although it may have data in another directory.
 
     With a relative `storage.data_dir`, a node starts empty only in the folder of its configuration file. In
-    any other folder, a first start cannot be distinguished from a start in the wrong place."""
+    any other folder, a first start cannot be distinguished from a start in the wrong place. Settings that
+    come from no file have no such folder, and are not checked."""
     origin: _Origin | None = vars(settings).get(_ATTRIBUTE)
-    if origin is None:
+    if origin is None or origin.config is None:
         return
     configured = settings.storage.node_dir(node_id)
     directory = origin.working_directory / configured

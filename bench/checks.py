@@ -20,7 +20,7 @@ from bench.figures import rounded
 from bench.loads import fill
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
-from super_node.raft.security.tls import Files
+from super_node.raft.security.certificates import Files
 from super_node.remote.link import Link, fields
 from super_node.runtime.asking import parse_info
 from tests.support.services import WELL

@@ -19,7 +19,7 @@ from bench.figures import rounded
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
 from bench.sites import network_with_pings, why_unavailable
-from super_node.raft.security.tls import Files, node_name
+from super_node.raft.security.certificates import Files, node_name
 from super_node.remote.link import Link
 from tests.support.certificates import Authority
 from tests.support.ports import free_port

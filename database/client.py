@@ -43,8 +43,8 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, unquote_plus
 
 from super_node.database import driver
+from super_node.raft.security.certificates import stamp
 from super_node.raft.security.tls import reason as tls_reason
-from super_node.raft.security.tls import stamp
 from super_node.settings import is_loopback_uri, redact_uri
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from .peers.messages import ApplicationMessage, Pong
 from .peers.network import PeerNetwork
 from .replies import Reply
 from .request import NEVER, Request
-from .security.tls import Certificates
+from .security.certificates import Certificates
 from .sessions import SessionTable
 from .status import NodeStatus
 from .system.compiling import mypyc_attr

@@ -47,3 +47,8 @@ def duration_units(seconds: int, space: str) -> list[tuple[int, str]]:
         (minutes, f"{minutes}{space}min"),
         (seconds, f"{seconds}{space}s"),
     ]
+
+
+def capitalized(text: str) -> str:
+    """Return the text with its first letter in upper case, and the others as they are."""
+    return text[:1].upper() + text[1:]

@@ -13,7 +13,7 @@ from .modes import Mode, mode_of
 from .peers.handshake import Hello
 from .peers.messages import ApplicationMessage
 from .peers.network import PeerNetwork
-from .security.tls import Certificates
+from .security.certificates import Certificates
 from .storage.disk import Disk
 from .storage.diverged import mark_diverged, refuse_if_diverged
 from .storage.errors import DivergedError

@@ -18,7 +18,7 @@ from ..application import Services
 from ..peers.network import PeerNetwork
 from ..peers.reachability import why_unreachable
 from ..request import NEVER
-from ..security.tls import Certificates, certificates_of
+from ..security.certificates import Certificates, certificates_of
 from ..state_machine import StateMachine
 from ..system.quiet_log import QuietLog
 from ..threads import NodeThreads
@@ -60,8 +60,7 @@ class AdapterServices(Services):
                 "applied to it twice: each start() requires a new RaftNode with a new machine"
             )
 
-        settings = self._settings
-        self._certificates = certificates_of(settings.security.tls, self._node_id, settings.cluster.name)
+        self._certificates = certificates_of(self._settings, self._node_id)
         return self._certificates
 
     def open(self, network: PeerNetwork, opened: ExitStack) -> None:

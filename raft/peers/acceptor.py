@@ -14,7 +14,7 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
-from ..security.tls import Certificates
+from ..security.certificates import Certificates
 from ..system import ports
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, NamedTuple
 
-from ..security.tls import Certificates
+from ..security.certificates import Certificates
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream, new_socket
 from ..version import FIRST_RULES

@@ -27,7 +27,8 @@ from typing import NamedTuple
 import msgspec
 
 from ..modes import configured_name
-from ..security.tls import FIRST_BYTE, Certificates, TlsSocket, node_name, reason
+from ..security.certificates import Certificates, node_name
+from ..security.tls import FIRST_BYTE, TlsSocket, reason
 from ..system.sockets import Stream
 from ..version import FIRST_RULES
 from .frames import (

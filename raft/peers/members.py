@@ -33,7 +33,7 @@ from super_node.runtime.program import PROGRAM
 
 from ..core.state import CoreState, Role
 from ..modes import PRODUCT, Mode, describe_mode_mismatch, how_to_replace, mode_of
-from ..security.tls import Certificates
+from ..security.certificates import Certificates
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream
 from ..version import FIRST_RULES

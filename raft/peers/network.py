@@ -23,7 +23,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from ..security.tls import Certificates
+from ..security.certificates import Certificates
 from ..system.forks import no_fork
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Buffer, Poller, listen

@@ -18,10 +18,12 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from .certificates import node_name
 from .pem import UnfitFileError, read_certificates, read_fields, read_key
 
 CA_DAYS = 3650
 DAYS = 825  # of the certificates that a CA signs
+HERE = ("localhost", "127.0.0.1")  # for commands on the node's own machine
 _LONGEST_NAME = 64  # of a subject, in X.509; a certificate's URI says whom it is for
 _EARLIER = timedelta(hours=1)  # clocks differ
 
@@ -46,7 +48,7 @@ def make_certificate(
     *,
     password: str = "",
 ) -> Path:
-    """A certificate for the node or client that uri names (raft/security/tls.py), signed by the CA in the
+    """A certificate for the node or client that uri names (certificates.py), signed by the CA in the
     directory: directory/FILE.pem and FILE.key. hosts: names and addresses at which clients may find it.
     password: of FILE.p12, which has both for a browser; "": there is none. Raises OSError, and ValueError
     for a CA that cannot be used."""
@@ -67,6 +69,12 @@ def make_certificate(
     ):
         builder = builder.add_extension(extension, critical)
     return _write(directory, file, key, builder.sign(ca_key, hashes.SHA256()), password)
+
+
+def certify_node(directory: Path, cluster: str, node_id: int, host: str) -> Path:
+    """Makes node-N.pem and its key with the CA in the directory. Raises OSError, ValueError."""
+    hosts = dict.fromkeys((host, *HERE))
+    return make_certificate(directory, f"node-{node_id}", node_name(cluster, node_id), hosts)
 
 
 def is_for_host(path: Path, host: str) -> bool:

@@ -9,13 +9,14 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any
 
-from super_node.cli.options import Between, add_config, add_json
+from super_node.cli.options import Between, add_json
 from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.ledger.enrollment.audit import MAX_AUDIT_ENTRIES
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, ListedAuditEntry
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
+from super_node.raft.cli.options import add_config
 from super_node.raft.formatting import counted
 from super_node.remote.cluster import ClusterClient, ClusterError, UnavailableError, connect
 from super_node.remote.link import client_settings

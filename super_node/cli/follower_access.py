@@ -23,13 +23,14 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
 from super_node.cli.certs import follower_user
-from super_node.cli.options import add_config, add_json, command_line
+from super_node.cli.options import add_json, command_line
 from super_node.cli.output import failed, print_json
 from super_node.commands import RefusedError
 from super_node.follower.access_file import Access, file_name, to_text
 from super_node.ledger.arguments import outside_id
 from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.settings import in_force
+from super_node.raft.cli.options import add_config
 from super_node.raft.formatting import counted
 from super_node.raft.security.pem import for_openssl, read_certificates
 from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError

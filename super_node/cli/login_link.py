@@ -6,13 +6,14 @@ import argparse
 import os
 import sys
 
-from super_node.cli.options import Between, add_config, add_json, command_line
+from super_node.cli.options import Between, add_json, command_line
 from super_node.cli.output import failed, print_json
 from super_node.ledger.enrollment.login_replies import LoginState
 from super_node.ledger.enrollment.logins import LINK_S, MAX_LINK_S, LoginRole
 from super_node.operations import people
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.settings import in_force
+from super_node.raft.cli.options import add_config
 from super_node.raft.formatting import short_duration
 from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import connect

@@ -15,9 +15,10 @@ from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from pathlib import Path
 
-from super_node.cli.options import PROGRESS_FILE, add_config, config_file, whole_number
+from super_node.cli.options import PROGRESS_FILE, whole_number
 from super_node.cli.parser import SuggestingParser
 from super_node.cli.streams import escape_unencodable, isolating_terminals
+from super_node.raft.cli.options import add_config, config_file
 from super_node.raft.version import VERSION
 from super_node.runtime.program import INSTALLED, PROGRAM, how_it_runs
 from super_node.runtime.threads import run_program

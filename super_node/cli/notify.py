@@ -10,7 +10,7 @@ import time
 from contextlib import closing, suppress
 from pathlib import Path
 
-from super_node.cli.options import Between, add_config, add_encoding
+from super_node.cli.options import Between, add_encoding
 from super_node.cli.output import failed
 from super_node.ledger_client import LedgerClient
 from super_node.notify import webhook_fields
@@ -23,6 +23,7 @@ from super_node.notify.marks import LEASE_S, LeaseLost, Marks
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED
 from super_node.operations.settings import read_shared
+from super_node.raft.cli.options import add_config
 from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings

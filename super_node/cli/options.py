@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import argparse
-import os
 import shlex
 from pathlib import Path
 
+from super_node.raft.cli.options import config_arguments
 from super_node.raft.quantities import UNITS, parse_whole
 from super_node.runtime.program import PROGRAM
 from super_node.tables.encodings import parse_encoding
@@ -16,22 +16,11 @@ OptionGroup = argparse._ActionsContainer  # a parser, or a group of its options
 PROGRESS_FILE = "setup.json"  # beside the config.yaml that `setup` or `join` has written
 
 
-def config_file() -> Path:
-    """The settings' file where --config names none."""
-    return Path(os.environ.get("SUPER_NODE_CONFIG") or "config.yaml")
-
-
 def command_line(config: Path, *words: str) -> str:
     """What a person types for this command, with --config where it is needed."""
-    named = () if config == config_file() else ("--config", str(config))
+    named = config_arguments(config)
     at = 1 if words[0] == "cli" else len(words)  # what follows its options goes to the node
     return f"{PROGRAM} {shlex.join((*words[:at], *named, *words[at:]))}"
-
-
-def add_config(parser: argparse.ArgumentParser) -> None:
-    """Adds --config FILE. It has no default here: so the one given before the command's name counts too."""
-    text = "configuration file (default: $SUPER_NODE_CONFIG if set, otherwise config.yaml)"
-    parser.add_argument("--config", type=Path, default=argparse.SUPPRESS, metavar="FILE", help=text)
 
 
 def add_json(parser: OptionGroup) -> None:

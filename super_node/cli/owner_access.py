@@ -9,11 +9,11 @@ from functools import partial
 from msgspec.structs import replace
 
 from super_node.cli.follower_access import RequestedLogin, add_output_options, give_access
-from super_node.cli.options import add_config
 from super_node.follower.access_file import Access
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.people import owner_rules
+from super_node.raft.cli.options import add_config
 from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import ClusterClient
 

@@ -24,8 +24,9 @@ import msgspec
 
 from super_node.cli.deployment import give_to_node, require_known_members, service_of, start_line
 from super_node.cli.node import check_address
-from super_node.cli.options import add_config, add_json, whole_number
+from super_node.cli.options import add_json, whole_number
 from super_node.cli.output import ended_by_sigterm, failed, print_json, tell_step
+from super_node.raft.cli.options import add_config
 from super_node.raft.core.configuration import Server
 from super_node.raft.formatting import numbered
 from super_node.raft.peers.members import OUTDATED_DISK

@@ -7,7 +7,7 @@ import getpass
 import sys
 from typing import Any
 
-from super_node.cli.options import add_config, add_json
+from super_node.cli.options import add_json
 from super_node.cli.output import ask_yes_or_no, failed, is_interactive, print_json, print_table
 from super_node.cli.payouts.common import RETRY_S, warn
 from super_node.database.documents import to_date
@@ -15,6 +15,7 @@ from super_node.ledger.money.plans import CONFIG_USER
 from super_node.ledger.settings import FROM_SET, is_hidden
 from super_node.ledger.settings_replies import SettingRow
 from super_node.operations import settings as shared
+from super_node.raft.cli.options import add_config
 from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings

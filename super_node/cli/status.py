@@ -15,7 +15,7 @@ from super_node.cli.deployment import (
     service_of,
     start_line,
 )
-from super_node.cli.options import Between, add_config, add_json, command_line
+from super_node.cli.options import Between, add_json, command_line
 from super_node.cli.output import (
     StyledLines,
     console,
@@ -31,11 +31,12 @@ from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger_client.follower import list_command
 from super_node.operations.unmeasured import parse_unmeasured
-from super_node.raft.formatting import short_duration
+from super_node.raft.cli.options import add_config
+from super_node.raft.formatting import capitalized, short_duration
 from super_node.raft.settings.conflicts import is_loopback
 from super_node.remote.link import Failure, client_settings, whole_number
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
-from super_node.runtime.formatting import capitalized, printable, utc_minute
+from super_node.runtime.formatting import printable, utc_minute
 from super_node.runtime.node_names import Sites, node_label
 from super_node.settings import DatabaseSettings, Settings
 from super_node.settings.managed import managed_machine

@@ -12,13 +12,12 @@ from super_node.ledger.notification.overview_replies import FleetHealth, Waiting
 from super_node.ledger_client.overview import OverviewCommands
 from super_node.operations.wide_outages import WideOutage, priced, wide_outages
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted, short_duration
+from super_node.raft.formatting import capitalized, counted, short_duration
 from super_node.raft.settings import Member
 from super_node.remote.cluster import ClusterClient
 from super_node.remote.link import client_address
 from super_node.remote.reports import ClusterReport
 from super_node.runtime.asking import ClusterError
-from super_node.runtime.formatting import capitalized
 from super_node.runtime.titles import period_title
 from super_node.settings import Settings
 from super_node.status.problems import Code

@@ -37,6 +37,7 @@ from super_node.raft.security.tls import TlsSocket
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import Poller, Stream, send, send_waiting
 from super_node.runtime.formatting import shown_address
+from super_node.security.certificate_login import certified_user
 from super_node.security.permissions import User
 from super_node.security.users import Users
 from super_node.settings import Settings
@@ -108,7 +109,7 @@ class Connection:
 
     def reset_session(self) -> None:
         """Reset the session state to that of a new connection. The caller must end subscriptions first."""
-        name = "" if self.tls is None else self.tls.user(self.server.settings.cluster.name)
+        name = "" if self.tls is None else certified_user(self.tls, self.server.settings.cluster.name)
         users = self.server.users
         # The name in the client's certificate, if it may be the name of a replicated user. It is set only
         # until the node has caught up and looked the user up.

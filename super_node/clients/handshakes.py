@@ -15,7 +15,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from super_node.clients.connection import close_gently
-from super_node.raft.security.tls import FIRST_BYTE, Certificates, TlsSocket, reason
+from super_node.raft.security.certificates import Certificates
+from super_node.raft.security.tls import FIRST_BYTE, TlsSocket, reason
 from super_node.raft.system import ports
 from super_node.raft.system.sockets import Stream
 from super_node.runtime.formatting import shown_address

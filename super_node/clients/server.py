@@ -23,7 +23,7 @@ from super_node.clients.connection import Backend, Connection, ServerState, clos
 from super_node.clients.handler import Handler
 from super_node.clients.handshakes import Handshakes
 from super_node.clients.port import ClientPort
-from super_node.raft.security.tls import Certificates
+from super_node.raft.security.certificates import Certificates
 from super_node.raft.system import ports
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import Poller, Stream, listen

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from super_node.cli.certs import certify_client, certify_node, follower_user, operator_user
-from super_node.raft.security.authority import make_ca
+from super_node.cli.certs import certify_client, follower_user, operator_user
+from super_node.raft.security.authority import certify_node, make_ca
 from super_node.raft.settings import TlsSettings
 from super_node.security.rights import hash_of
 from super_node.settings import LoginSettings, SecuritySettings

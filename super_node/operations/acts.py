@@ -18,9 +18,8 @@ from super_node.operations.corrections import unpaid_periods
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.service_changes import can_be_corrected, change_in_words
 from super_node.operations.service_history import histories_of, term_change
-from super_node.raft.formatting import counted, listed
+from super_node.raft.formatting import capitalized, counted, listed
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import capitalized
 from super_node.runtime.wording import abridged, owner_label, service_label
 
 # The changes that hold from then on, and that no correction covers.

@@ -7,9 +7,10 @@ from pathlib import Path
 
 from super_node.raft.security.authority import has_signed
 from super_node.raft.security.certificate_fields import parse_certificate
+from super_node.raft.security.certificates import Holder, holders, out_of_date
 from super_node.raft.security.pem import read_certificates, read_fields, read_key
-from super_node.raft.security.tls import Holder, holders, out_of_date
 from super_node.remote.connection import ClosedError, client_files, shown_at
+from super_node.runtime.program import PROGRAM
 from super_node.settings import SecuritySettings
 
 _OTHER_HOST = (62, 64)  # OpenSSL's codes for a certificate that lacks the name, or the address
@@ -21,7 +22,7 @@ def tls_problem(
     """What keeps TLS with this node from working; None if it is something else."""
     if isinstance(cause, ssl.SSLCertVerificationError):
         if cause.verify_code in _OTHER_HOST and (node := _node(address, timeout_s)):
-            return f"its certificate is not valid for the host {address[0]}: {node.fix}"
+            return f"its certificate is not valid for the host {address[0]}: {node.fix(PROGRAM)}"
         return f"its certificate cannot be verified with security.tls.ca: {cause.verify_message}"
     if not isinstance(cause, ssl.SSLError | ConnectionResetError | BrokenPipeError | ClosedError):
         return None
@@ -54,7 +55,7 @@ def wrong_certificate(
         problem = f"is for {named[0] if named else 'another program'}, not for {wanted}"
     elif not trusted and not any(has_signed(each, chain[-1]) for each in cas):
         problem = f"is signed by a CA that is not in {ca}"
-    return problem and f"{file} {problem}: {wanted.fix}"
+    return problem and f"{file} {problem}: {wanted.fix(PROGRAM)}"
 
 
 def _node(address: tuple[str, int], timeout_s: float) -> Holder | None:

@@ -16,11 +16,6 @@ def printable(text: str) -> str:
     return _CONTROLS.sub(lambda found: ascii(found[0])[1:-1], text)
 
 
-def capitalized(text: str) -> str:
-    """Return the text with its first letter in upper case, and the others as they are."""
-    return text[:1].upper() + text[1:]
-
-
 def figure(number: float, *, signed: bool = False) -> str:
     """Format -1200 as "−1,200". signed: put a plus before a positive number."""
     return (f"{number:+,}" if signed and number else f"{number:,}").replace("-", "−")

@@ -7,8 +7,9 @@ from datetime import datetime
 from functools import lru_cache
 from pathlib import Path
 
+from super_node.raft.security.certificates import Holder, stamp
 from super_node.raft.security.pem import read_fields
-from super_node.raft.security.tls import Holder, stamp
+from super_node.runtime.program import PROGRAM
 
 
 def expiring_files(ca: Path, now_s: float, days: int) -> Iterator[tuple[Path, datetime, str]]:
@@ -22,7 +23,7 @@ def expiring_files(ca: Path, now_s: float, days: int) -> Iterator[tuple[Path, da
             continue
         end = max(ends) if file == ca else min(ends)  # during a rotation, the file also has the old CA
         if abs(end.timestamp() - now_s) < days * 86_400:
-            renew = Holder("", "client", file.stem.removeprefix("client-")).fix
+            renew = Holder("", "client", file.stem.removeprefix("client-")).fix(PROGRAM)
             fix = "rotate the CA, as docs/operating/tls.md describes" if file == ca else renew
             yield file, end, fix
 

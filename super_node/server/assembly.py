@@ -49,7 +49,7 @@ from super_node.raft.application import Services
 from super_node.raft.node import RaftNode, application_of
 from super_node.raft.peers.network import PeerNetwork
 from super_node.raft.peers.reachability import why_unreachable
-from super_node.raft.security.tls import Certificates
+from super_node.raft.security.certificates import Certificates
 from super_node.raft.storage.disk import Disk
 from super_node.raft.system.sockets import Stream
 from super_node.raft.threads import NodeThreads

@@ -10,7 +10,7 @@ import time
 
 from super_node.operations.diagnosis import expiring_certificates
 from super_node.raft.node import RaftNode
-from super_node.raft.security.tls import OutOfDateError, certificates_of, files_of
+from super_node.raft.security.certificates import OutOfDateError, certificates_of, files_of
 from super_node.runtime.node_names import Sites, node_label
 from super_node.runtime.program import PROGRAM
 from super_node.security.renewal import ADMIN_FILE, RenewalError, renew
@@ -36,7 +36,7 @@ class CertificateWatch:
         self._next_alert_ms = 0.0
         self._failure = self._renew()
         try:
-            self.certificates = certificates_of(settings.security.tls, node.node_id, settings.cluster.name)
+            self.certificates = certificates_of(settings, node.node_id)
         except OutOfDateError as error:
             raise self._failure or error from None  # a failed renewal is the real cause of an expiry
 

@@ -22,10 +22,10 @@ from super_node.commands import RefusedError
 from super_node.operations import effects
 from super_node.pay.currency_units import display
 from super_node.raft.failures import BUSY
-from super_node.raft.formatting import counted, short_duration
+from super_node.raft.formatting import capitalized, counted, short_duration
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.bidi import isolated_html
-from super_node.runtime.formatting import capitalized, figure
+from super_node.runtime.formatting import figure
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.titles import payout_title, period_title
 from super_node.web import day_bars, for_people, gate, sessions

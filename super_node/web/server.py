@@ -25,10 +25,12 @@ from http import HTTPStatus
 import h11
 
 from super_node.clients.connection import MAX_WRONG_PASSWORDS
-from super_node.raft.security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
+from super_node.raft.security.certificates import Certificates
+from super_node.raft.security.tls import FIRST_BYTE, RECORD_BYTES, TlsSocket
 from super_node.raft.system import ports
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import Buffer, Poller, Stream, listen, receive_bytes
+from super_node.security.certificate_login import certified_user
 from super_node.web.pages import (
     INTERNAL_ERROR,
     MAX_BODY_BYTES,
@@ -363,7 +365,7 @@ class HttpServer:
     def _respond(self, fd: int, request: HttpRequest) -> Page | Later:
         client = self._clients[fd]
         if isinstance(client.sock, TlsSocket):
-            named = client.sock.user(self.site.status().cluster_name)
+            named = certified_user(client.sock, self.site.status().cluster_name)
             request = request._replace(certificate_user=named, secure=True)
         if self._begin is None:
             try:

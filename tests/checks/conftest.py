@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from super_node.raft.security.authority import make_ca
-from super_node.raft.security.tls import Files
+from super_node.raft.security.certificates import Files
 from tests.support.certificates import Authority
 
 

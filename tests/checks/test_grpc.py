@@ -11,7 +11,7 @@ import pytest
 
 from super_node.checks.probe import Prober
 from super_node.ledger.measurement.findings import Fault, FindingCode
-from super_node.raft.security.tls import Files
+from super_node.raft.security.certificates import Files
 from tests.checks.support import parsed, results, seen, setup
 from tests.support import servers
 from tests.support.services import service

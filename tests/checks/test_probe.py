@@ -23,7 +23,7 @@ from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Fault, FindingCode, split_status
 from super_node.raft.security.authority import DAYS
-from super_node.raft.security.tls import Files, node_name
+from super_node.raft.security.certificates import Files, node_name
 from tests.checks.support import CHUNKED, endless, results, seen, setup
 from tests.support.certificates import Authority
 from tests.support.ports import free_port

@@ -19,7 +19,7 @@ from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger.measurement.findings import PASSED, Fault, FindingCode
-from super_node.raft.security.tls import Files
+from super_node.raft.security.certificates import Files
 from tests.checks.support import certificate, key_of, parsed, results, saw, seen, setup
 from tests.conftest import require_tool
 from tests.support import servers

@@ -15,7 +15,7 @@ from websockets.sync.server import ServerConnection
 from super_node.checks import websocket
 from super_node.checks.content import Conditions
 from super_node.ledger.measurement.findings import Fault, FindingCode
-from super_node.raft.security.tls import Files
+from super_node.raft.security.certificates import Files
 from tests.checks.support import parsed, results, saw, seen
 from tests.support import servers
 from tests.support.services import service

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 import super_node
 from super_node.demo.protection import MONITOR
 from super_node.raft.security.authority import make_ca, make_certificate
-from super_node.raft.security.tls import client_name, node_name
+from super_node.raft.security.certificates import client_name, node_name
 from super_node.raft.settings import ConfigError
 from super_node.remote.link import OPEN, login_options
 from super_node.remote.reports import ask_node

@@ -16,7 +16,7 @@ from super_node.commands import LEADER, NODE, Arguments, Command, Error, lookup
 from super_node.machine.machine import Machine
 from super_node.raft.failures import BUSY
 from super_node.raft.request import Request
-from super_node.raft.security.tls import Certificates
+from super_node.raft.security.certificates import Certificates
 from super_node.raft.settings import Member
 from super_node.raft.system.sockets import Poller, Stream
 from super_node.runtime.rules import NEWEST

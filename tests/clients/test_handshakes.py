@@ -17,7 +17,9 @@ from types import SimpleNamespace
 import pytest
 
 from super_node.clients import handshakes
-from super_node.raft.security.tls import Certificates, Files, TlsSocket, client_name
+from super_node.raft.security.certificates import Certificates, Files, client_name
+from super_node.raft.security.tls import TlsSocket
+from super_node.security.certificate_login import certified_user
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, resp
 from tests.support.certificates import Authority
 from tests.support.waiting import eventually
@@ -85,7 +87,7 @@ def test_the_name_in_a_clients_certificate_reaches_the_connection(
         newest = max(harness.server._state.connections)
         tls = harness.server._state.connections[newest].tls
         assert tls is not None
-        assert tls.user("super-node") == user
+        assert certified_user(tls, "super-node") == user
 
 
 def test_a_foreign_certificate_is_refused(harness: Harness, tmp_path: Path, authority: Authority) -> None:

@@ -16,7 +16,7 @@ import pytest
 from cryptography import x509
 
 from super_node.raft import RaftNode
-from super_node.raft.security.tls import node_name
+from super_node.raft.security.certificates import node_name
 from super_node.raft.settings import TlsSettings
 from super_node.server.assembly import assembly_of
 from super_node.settings import Settings, load_settings

@@ -228,7 +228,8 @@ def options() -> Tree:
 
 def environment() -> Tree:
     """Return the variables that the command line reads, apart from the settings."""
-    sources = "\n".join(file.read_text() for file in ROOT.glob("super_node/cli/*.py"))
+    files = [*ROOT.glob("super_node/cli/*.py"), *ROOT.glob("raft/cli/*.py")]
+    sources = "\n".join(file.read_text() for file in files)
     names = re.findall(r'"(SUPER_NODE_[A-Z]+)"', sources)
     with mock.patch.object(os.environ, "get", wraps=os.environ.get) as get:
         run("setup", "--help")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from super_node.raft.security.authority import make_ca, make_certificate
-from super_node.raft.security.tls import load
+from super_node.raft.security.certificates import load
 from super_node.raft.settings import TlsSettings
 from super_node.remote.link import login_options
 from super_node.settings import LoginSettings, SecuritySettings

@@ -19,20 +19,26 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from super_node.raft.security.pem import UnfitFileError
-from super_node.raft.security.tls import (
-    RECORD_BYTES,
+from super_node.raft.security.certificates import (
     Contexts,
-    TlsSocket,
+    Files,
     certificates_of,
     client_name,
     load,
     node_name,
 )
-from super_node.raft.settings import TlsSettings
+from super_node.raft.security.pem import UnfitFileError
+from super_node.raft.security.tls import RECORD_BYTES, TlsSocket
+from super_node.raft.settings import Settings, load_settings
 from tests.support.certificates import Authority
 
 Pair = tuple[socket.socket, socket.socket]
+
+
+def settings_with(files: Files) -> Settings:
+    tls = {name: str(path) for name, path in files._asdict().items()}
+    cluster = {"name": "test", "nodes": [{"id": 1, "host": "127.0.0.1", "raft_port": 7101}]}
+    return load_settings({"cluster": cluster, "security": {"tls": tls}}, {})
 
 
 @pytest.fixture(scope="module")
@@ -220,8 +226,8 @@ def test_somebody_elses_certificate_is_refused_at_start_and_at_renewal(
 ) -> None:
     authority = Authority(tmp_path)
     files = authority.files("node-1", node_name("test", 1))
-    settings = TlsSettings(cert=str(files.cert), key=str(files.key), ca=str(files.ca))
-    certificates = certificates_of(settings, 1, "test")
+    settings = settings_with(files)
+    certificates = certificates_of(settings, 1)
     assert certificates is not None
     before = certificates.current
     wrong = (Authority(tmp_path / "other") if "signed" in says else authority).files("wrong", name)
@@ -230,12 +236,12 @@ def test_somebody_elses_certificate_is_refused_at_start_and_at_renewal(
     certificates.refresh()
     assert certificates.current is before and says in caplog.text
     with pytest.raises(UnfitFileError, match=rf"node-1\.pem {says}.*certs node 1"):
-        certificates_of(settings, 1, "test")
+        certificates_of(settings, 1)
 
 
 def test_a_certificate_from_elsewhere_serves_a_node_without_peers(tmp_path: Path) -> None:
-    cert, key, ca = map(str, Authority(tmp_path).files("bought", "https://example.org"))
-    assert certificates_of(TlsSettings(cert=cert, key=key, ca=ca), 1, "test")
+    files = Authority(tmp_path).files("bought", "https://example.org")
+    assert certificates_of(settings_with(files), 1)
 
 
 def test_an_encrypted_key_is_refused_and_nobody_is_asked(tmp_path: Path) -> None:

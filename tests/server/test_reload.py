@@ -12,7 +12,7 @@ import time_machine
 from super_node.operations.diagnosis import expiring_certificates
 from super_node.raft import RaftNode
 from super_node.raft.security.authority import CA_DAYS, DAYS, make_certificate
-from super_node.raft.security.tls import client_name, node_name
+from super_node.raft.security.certificates import client_name, node_name
 from super_node.raft.worker.clock import SystemClock
 from super_node.server.assembly import assembly_of
 from super_node.settings import load_settings

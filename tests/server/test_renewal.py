@@ -16,8 +16,8 @@ import time_machine
 
 from super_node.raft import RaftNode
 from super_node.raft.security.authority import DAYS, is_for_host, make_ca, make_certificate
+from super_node.raft.security.certificates import client_name, node_name
 from super_node.raft.security.pem import read_certificates
-from super_node.raft.security.tls import client_name, node_name
 from super_node.raft.settings import ConfigError
 from super_node.remote.link import client_settings
 from super_node.runtime.program import ROOT

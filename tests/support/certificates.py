@@ -7,7 +7,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from super_node.raft.security.authority import make_ca, make_certificate
-from super_node.raft.security.tls import Certificates, Files, client_name, node_name
+from super_node.raft.security.certificates import Certificates, Files, client_name, node_name
 
 CLUSTER = "test"
 

@@ -20,10 +20,9 @@ import msgspec
 import redis
 import yaml
 
-from super_node.cli.certs import HERE
 from super_node.demo.protection import protect
-from super_node.raft.security.authority import make_certificate
-from super_node.raft.security.tls import node_name
+from super_node.raft.security.authority import HERE, make_certificate
+from super_node.raft.security.certificates import node_name
 from super_node.remote.link import login_options
 from super_node.settings import SecuritySettings
 from tests.support.ports import absent_mongodb, free_ports

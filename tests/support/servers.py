@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from super_node.raft.security.tls import Files
+from super_node.raft.security.certificates import Files
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 

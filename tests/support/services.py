@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
-from super_node.raft.security.tls import Files
+from super_node.raft.security.certificates import Files
 
 Answer = bytes | Callable[[socket.socket], object]
 

@@ -17,7 +17,7 @@ import pytest
 
 import super_node
 from super_node.raft.security.authority import make_ca, make_certificate
-from super_node.raft.security.tls import node_name
+from super_node.raft.security.certificates import node_name
 from tests.support.certificates import Authority
 from tests.support.cluster import ROOT
 from tests.support.nodes import Nodes

@@ -20,9 +20,10 @@ from typing import Any
 import msgspec
 from rich.markup import escape
 
-from super_node.cli.options import PROGRESS_FILE, Between, add_config, add_json
+from super_node.cli.options import PROGRESS_FILE, Between, add_json
 from super_node.cli.output import console, ended_by_sigterm, failed, print_json, progress_bar
 from super_node.ledger.lineage import REFUSAL
+from super_node.raft.cli.options import add_config
 from super_node.raft.formatting import counted
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk, ensure_directory
 from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError

@@ -9,12 +9,12 @@ from pathlib import Path
 from super_node.cli.options import command_line
 from super_node.ledger.money import doubts
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted, short_duration
+from super_node.raft.formatting import capitalized, counted, short_duration
 from super_node.restore.left_out import Deduction
 from super_node.restore.restored import Restored
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RecoveredPayout
 from super_node.restore.survivor import ReplayedLog
-from super_node.runtime.formatting import capitalized, printable
+from super_node.runtime.formatting import printable
 from super_node.settings.scopes import RETENTION
 from super_node.settings.shared import to_json
 

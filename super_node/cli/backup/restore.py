@@ -9,8 +9,9 @@ from pathlib import Path
 
 from super_node.cli.backup import report
 from super_node.cli.deployment import give_to_node, service_of, start_line
-from super_node.cli.options import add_config, add_encoding, add_json
+from super_node.cli.options import add_encoding, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
+from super_node.raft.cli.options import add_config
 from super_node.raft.formatting import listed
 from super_node.raft.settings.conflicts import is_loopback
 from super_node.raft.settings.paths import check_data_dir

@@ -9,8 +9,8 @@ from __future__ import annotations
 import argparse
 from importlib import import_module
 
-from super_node.cli.options import add_config
 from super_node.cli.output import failed
+from super_node.raft.cli.options import add_config
 from super_node.remote.cluster import ClusterError
 
 SUBCOMMANDS = {

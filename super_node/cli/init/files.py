@@ -21,10 +21,10 @@ from pathlib import Path
 import msgspec
 import yaml
 
-from super_node.cli.certs import certify_client, certify_node, operator_user
+from super_node.cli.certs import certify_client, operator_user
 from super_node.cli.deployment import UNIT, machine_folder
 from super_node.cli.init.answers import ADMIN
-from super_node.raft.security.authority import is_for_host, make_ca
+from super_node.raft.security.authority import certify_node, is_for_host, make_ca
 from super_node.raft.settings import Member
 from super_node.remote.connection import client_files
 from super_node.runtime.program import ROOT

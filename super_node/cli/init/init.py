@@ -38,8 +38,9 @@ from super_node.cli.init.files import (
     write_cluster,
     write_machine,
 )
-from super_node.cli.options import Between, add_json, config_file
+from super_node.cli.options import Between, add_json
 from super_node.cli.output import ended_by_sigterm, failed, is_interactive, print_json
+from super_node.raft.cli.options import config_file
 from super_node.raft.settings import ConfigError, Member
 from super_node.raft.settings.conflicts import is_loopback
 from super_node.raft.settings.values import meant_path

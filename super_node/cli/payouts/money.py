@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from super_node.cli.options import Between, add_config, add_csv, add_json, add_xlsx, command_line
+from super_node.cli.options import Between, add_csv, add_json, add_xlsx, command_line
 from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts import money_reports
 from super_node.cli.payouts.common import (
@@ -36,12 +36,13 @@ from super_node.operations.undo_entries import entry_with_id, undo_entry
 from super_node.pay.bank_replies import MAX_BYTES, TOO_LARGE
 from super_node.pay.bank_reports import BankReplyError
 from super_node.pay.currency_units import display
-from super_node.raft.formatting import counted
+from super_node.raft.cli.options import add_config
+from super_node.raft.formatting import capitalized, counted
 from super_node.raft.settings.files import read_limited
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import capitalized, printable
+from super_node.runtime.formatting import printable
 from super_node.settings import Settings
 from super_node.settings.shared import keys_in, with_values
 

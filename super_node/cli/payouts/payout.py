@@ -11,7 +11,6 @@ from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import (
     Between,
     OptionGroup,
-    add_config,
     add_csv,
     add_json,
     add_no_members,
@@ -47,6 +46,7 @@ from super_node.operations.payouts.runs import Run, RunState, mark_paid, similar
 from super_node.operations.payouts.statements import StatementError
 from super_node.operations.settings import read_if_possible
 from super_node.pay.compute import PlanError
+from super_node.raft.cli.options import add_config
 from super_node.raft.formatting import counted
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings

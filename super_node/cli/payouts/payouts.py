@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from super_node.cli.options import add_config, add_json, command_line
+from super_node.cli.options import add_json, command_line
 from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts.common import (
     RETRY_S,
@@ -30,6 +30,7 @@ from super_node.operations.payouts.review import PayoutStep
 from super_node.operations.settings import read_if_possible
 from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
+from super_node.raft.cli.options import add_config
 from super_node.raft.formatting import counted
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings

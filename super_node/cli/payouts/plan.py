@@ -6,7 +6,7 @@ import argparse
 from pathlib import Path
 
 from super_node.cli.fleet.effects import print_previews
-from super_node.cli.options import add_config, add_json
+from super_node.cli.options import add_json
 from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts.common import RETRY_S, warn, warn_if_empty, with_advice
 from super_node.database.documents import to_date
@@ -16,6 +16,7 @@ from super_node.operations.plans import PlanUpdate, differing_files, find_plan, 
 from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import display
 from super_node.pay.plan import in_words
+from super_node.raft.cli.options import add_config
 from super_node.raft.settings import ConfigError
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings

@@ -8,7 +8,7 @@ import re
 import sys
 from datetime import UTC, datetime, timedelta
 
-from super_node.cli.options import add_config, add_csv, add_json, add_no_members, add_xlsx
+from super_node.cli.options import add_csv, add_json, add_no_members, add_xlsx
 from super_node.cli.output import ended_by_sigterm, failed, print_json, print_table, progress_bar
 from super_node.cli.payouts import period_report
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
@@ -26,6 +26,7 @@ from super_node.database.report import (
     notes,
     total,
 )
+from super_node.raft.cli.options import add_config
 from super_node.raft.quantities import parse_whole
 from super_node.raft.settings import ConfigError
 from super_node.remote.link import client_settings

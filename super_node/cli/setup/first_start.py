@@ -25,8 +25,8 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.operations.settings import change, read_shared
 from super_node.operations.sites import read_sites
+from super_node.raft.security.certificates import files_of
 from super_node.raft.security.pem import first_in_der
-from super_node.raft.security.tls import files_of
 from super_node.remote.cluster import connect
 from super_node.runtime.asking import Asker
 from super_node.runtime.threads import DaemonThreads

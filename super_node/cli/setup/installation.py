@@ -22,11 +22,12 @@ from pathlib import Path
 import msgspec
 import yaml
 
-from super_node.cli.certs import certify_client, certify_node
+from super_node.cli.certs import certify_client
 from super_node.cli.deployment import UNIT
 from super_node.cli.init.answers import ADMIN
 from super_node.cli.options import PROGRESS_FILE
 from super_node.cli.setup.errors import SetupError
+from super_node.raft.security.authority import certify_node
 from super_node.raft.storage import identity
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.runtime.private_files import write_private

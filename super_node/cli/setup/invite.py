@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from super_node.cli.deployment import require_known_members, service_of
-from super_node.cli.options import Between, add_config, add_json
+from super_node.cli.options import Between, add_json
 from super_node.cli.output import failed, print_json
 from super_node.cli.replace import read_members
 from super_node.cli.setup import caddy
@@ -16,6 +16,7 @@ from super_node.ledger.node_invitations import MAX_VALID_S
 from super_node.operations import joining
 from super_node.operations.settings import in_force
 from super_node.operations.sites import read_sites
+from super_node.raft.cli.options import add_config
 from super_node.raft.formatting import short_duration
 from super_node.raft.security.pem import first_in_der
 from super_node.remote.cluster import UnavailableError, connect

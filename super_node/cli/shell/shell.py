@@ -16,11 +16,12 @@ from contextlib import closing, suppress
 from importlib import import_module
 from typing import Any
 
-from super_node.cli.options import add_config, add_json, command_line, whole_number
+from super_node.cli.options import add_json, command_line, whole_number
 from super_node.cli.output import failed
 from super_node.cli.shell.session import ShellSession
 from super_node.cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
 from super_node.commands import READ, WRITE, Command, lookup
+from super_node.raft.cli.options import add_config
 from super_node.raft.failures import PAUSED
 from super_node.raft.formatting import numbered
 from super_node.raft.settings import ConfigError, Member

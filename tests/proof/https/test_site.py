@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from super_node.raft.security.tls import node_name
+from super_node.raft.security.certificates import node_name
 from super_node.raft.settings import Member
 from super_node.server.caddy_site import write_site
 from tests.proof.chaos.network import run

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from super_node.raft.security.authority import make_certificate
-from super_node.raft.security.tls import node_name
+from super_node.raft.security.certificates import node_name
 from super_node.raft.storage.confirmed import ConfirmedFile
 from tests.proof.chaos.clients import REFUSED, Link, LostError, code_of
 from tests.proof.chaos.disks import FullDisk

@@ -19,7 +19,7 @@ from typing import Any
 import yaml
 
 from super_node.raft.security.authority import make_ca, make_certificate
-from super_node.raft.security.tls import node_name
+from super_node.raft.security.certificates import node_name
 from tests.proof.chaos.network import Namespaces, Network, namespaces_work, run
 from tests.proof.chaos.nodes import ChaosCluster
 from tests.support.cluster import ADDRESS, NAME, ROOT

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from super_node.raft.security.tls import node_name
+from super_node.raft.security.certificates import node_name
 from super_node.remote.link import fields
 from tests.support import servers
 from tests.support.certificates import Authority

@@ -25,7 +25,7 @@ import yaml
 
 from super_node.notify.marks import LEASE_S
 from super_node.raft.security.authority import DAYS, make_certificate
-from super_node.raft.security.tls import node_name
+from super_node.raft.security.certificates import node_name
 from super_node.server import heartbeat_url
 from tests.proof.nodes.test_disk import FULL, small_disk
 from tests.support.cluster import NAME, PROGRAM, ROOT, Cluster, running

@@ -24,7 +24,7 @@ from playwright.sync_api import expect, sync_playwright
 import super_node
 from super_node.follower import access_file
 from super_node.raft.security.authority import make_certificate
-from super_node.raft.security.tls import client_name
+from super_node.raft.security.certificates import client_name
 from super_node.runtime.rules import NEWEST
 from tests.conftest import require_tool
 from tests.proof.nodes.test_disk import FULL, fill, follow, small_disk

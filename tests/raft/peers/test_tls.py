@@ -25,7 +25,8 @@ from super_node.raft.peers.handshake import (
     receive,
 )
 from super_node.raft.peers.messages import Ping
-from super_node.raft.security.tls import Certificates, Files, TlsSocket, load, node_name
+from super_node.raft.security.certificates import Certificates, Files, load, node_name
+from super_node.raft.security.tls import TlsSocket
 from tests.raft.peers.transport_helpers import CLUSTER, dial_raw, drive, poll, taken
 from tests.support.certificates import Authority
 from tests.support.ports import free_port

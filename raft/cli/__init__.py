@@ -1,0 +1,1 @@
+"""The program `super-raft`. main.py is its entry point."""

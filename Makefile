@@ -90,8 +90,8 @@ test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the
 test-released: setup  ## test that the data, interfaces and cron jobs of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
 
-smoke: setup dist  ## install the wheel, and test the path from a sheet to a payment file, and the guide's job queue, while the leader is killed
-	$(BIN)/python -m pytest tests/proof/release/test_main_job.py tests/proof/release/test_guide.py -k wheel
+smoke: setup dist dist-raft  ## install both wheels, and test the path from a sheet to a payment file, and the guide's job queue, while the leader is killed
+	$(BIN)/python -m pytest $(addprefix tests/proof/release/,test_main_job.py test_guide.py test_library.py) -k wheel
 
 test-python:  ## test the setup, the demo and version-sensitive code on another Python: PYTHON=python3.15
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \
@@ -134,20 +134,27 @@ check: setup  ## run the linter, the format check and the type check
 reference: setup  ## regenerate docs/reference/ from the code
 	$(BIN)/python -m docs.generate
 
-# Builds the source package, and then the wheel from it, as pip does for a user: in an environment without our libraries.
-# The wheel is compiled if there is a C compiler.
+# $(call build,FOLDER) builds the source package, and then the wheel from it, as pip does for a user: in an environment
+# without our libraries. The wheel is compiled if there is a C compiler.
+define build
+directory=$$(mktemp -d) && trap 'rm -rf "$$directory" $(1)/*.egg-info' EXIT && export PIP_COMPILE=0 && \
+$(BIN)/python -m build --quiet --sdist --outdir "$$directory/dist" $(1) && \
+$(BIN)/python -m venv --without-pip "$$directory/empty" && \
+$(BIN)/pip --python "$$directory/empty" wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \
+rm -rf $@ && mv "$$directory/dist" $@
+endef
+
 dist: $(BUILD_STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' \) ! -path 'tests/*' ! -path 'bench/*') \
       pyproject.toml requirements.txt config.yaml super_node/web/openapi.json $(wildcard super_node/web/static/* deploy/*) \
       $(shell find super_node/templates -type f)
-	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && export PIP_COMPILE=0 && \
-	$(BIN)/python -m build --quiet --sdist --outdir "$$directory/dist" && \
-	$(BIN)/python -m venv --without-pip "$$directory/empty" && \
-	$(BIN)/pip --python "$$directory/empty" wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \
-	rm -rf dist *.egg-info && mv "$$directory/dist" dist
+	$(call build,.)
 
-release: setup dist  ## build the source package and the wheel in dist/, and test each installation method
+dist-raft: $(BUILD_STAMP) $(shell find raft -type f ! -name '*.pyc')
+	$(call build,raft)
+
+release: setup dist dist-raft  ## build super node in dist/ and the library in dist-raft/, and test each installation method
 	$(BIN)/python -m pytest tests/proof/release
-	@ls dist/*
+	@ls dist/* dist-raft/*
 
 INSTALLED := .venv-installed/bin/super-node
 installed: $(INSTALLED)  ## install the wheel into .venv-installed

@@ -1,24 +1,64 @@
-"""A Raft library for any state machine. Start reading at node.py, which has RaftNode and its loop."""
+"""A Raft library that replicates a class of your own. Start reading at node.py, which has RaftNode.
+
+Programs import the names in __all__ from here. README.md has an example.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+import sys
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+# A program that embeds this package may use its portable parts on any system.
+if "." not in __name__ and sys.platform != "linux":
+    raise ImportError(f"{__name__} requires Linux, but this system is {sys.platform}", name=__name__)
+
+__all__ = [
+    "CommandError",
+    "ConfigError",
+    "IndeterminateError",
+    "NodeStatus",
+    "NotAppliedError",
+    "RaftNode",
+    "ResultLostError",
+    "Settings",
+    "StateMachine",
+    "StorageError",
+    "load_settings",
+    "raft_node_worker",
+]
+
+_MODULES = {
+    "CommandError": ".state_machine",
+    "ConfigError": ".settings",
+    "IndeterminateError": ".state_machine",
+    "NodeStatus": ".status",
+    "NotAppliedError": ".state_machine",
+    "RaftNode": ".node",
+    "ResultLostError": ".state_machine",
+    "Settings": ".settings",
+    "StateMachine": ".state_machine",
+    "StorageError": ".storage.errors",
+    "load_settings": ".settings",
+    "raft_node_worker": ".node",
+}
 
 if TYPE_CHECKING:
     from .node import RaftNode, raft_node_worker
+    from .settings import ConfigError, Settings, load_settings
+    from .state_machine import (
+        CommandError,
+        IndeterminateError,
+        NotAppliedError,
+        ResultLostError,
+        StateMachine,
+    )
+    from .status import NodeStatus
+    from .storage.errors import StorageError
+else:  # a type checker that saw __getattr__ would accept any misspelled name
 
-__all__ = ["RaftNode", "raft_node_worker"]
-
-# In a checkout, `from raft import RaftNode` works too. The empty path keeps Python from loading a second copy
-# of a module, with classes of its own, under a name such as `raft.state_machine`.
-if __name__ == "raft":
-    __path__ = []
-
-
-def __getattr__(name: str) -> Any:
-    """Import node.py on first use, so that importing only raft.core does not load the whole node."""
-    if name in __all__:
-        from . import node
-
-        return getattr(node, name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    def __getattr__(name: str) -> object:
+        """Import a name on its first use, so that importing one part does not load the whole node."""
+        if name not in _MODULES:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(_MODULES[name], __name__), name)

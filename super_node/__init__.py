@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     )
     from super_node.raft.status import NodeStatus
     from super_node.raft.storage.errors import StorageError
+    from super_node.raft.version import VERSION as VERSION
     from super_node.settings import Settings, load_settings
 
 __all__ = [
@@ -56,14 +57,15 @@ _MODULES = {
     "raft_node_worker": "raft.node",
 }
 
+if not TYPE_CHECKING:  # a type checker that saw __getattr__ would accept any misspelled name
 
-def __getattr__(name: str) -> object:
-    """Import a name on its first use, because most commands need no node."""
-    if name not in _MODULES:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    def __getattr__(name: str) -> object:
+        """Import a name on its first use, because most commands need no node."""
+        if name not in _MODULES:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
-    try:
-        module = import_module(f"super_node.{_MODULES[name]}")
-    except AttributeError as error:  # such as for select.EPOLLIN; `from … import` would hide this error
-        raise ImportError(f"cannot import {name}, which requires Linux: {error}") from error
-    return getattr(module, name)
+        try:
+            module = import_module(f"super_node.{_MODULES[name]}")
+        except AttributeError as error:  # such as for select.EPOLLIN; `from … import` would hide this error
+            raise ImportError(f"cannot import {name}, which requires Linux: {error}") from error
+        return getattr(module, name)

@@ -7,18 +7,18 @@ import sys
 
 import pytest
 
+import super_node
+from super_node import raft
 from tests.conftest import ROOT
 
 CHECKOUT_IMPORTS = (
-    "import raft; from raft import RaftNode; assert RaftNode is raft.RaftNode is super_node.RaftNode",
-    "from raft import *; assert raft_node_worker is super_node.raft_node_worker",
     "from database.client import new_client; assert new_client is super_node.database.client.new_client",
     "import database.client; assert database.client is super_node.database.client",
     "from database import client; assert client is super_node.database.client",
 )
-# Only the __init__.py of the two folders runs under both names. Neither defines a class or has state.
+# Only the __init__.py of database/ runs under both names. It defines no class and has no state.
 LOADED_ONCE = """
-copies = [each.__name__ for each in sys.modules.values() if each.__name__.startswith(("raft.", "database."))]
+copies = [each.__name__ for each in sys.modules.values() if each.__name__.startswith("database.")]
 assert not copies, copies
 """
 
@@ -35,6 +35,30 @@ def test_an_import_needs_no_hook_and_loads_nothing_twice(program: str) -> None:
     assert result.returncode == 0, result.stderr
 
 
-@pytest.mark.parametrize("module", ["raft.state_machine", "raft.core.core", "database.writer"])
-def test_another_module_is_missing_instead_of_loaded_twice(module: str) -> None:
-    assert "ModuleNotFoundError" in run(f"import {module}").stderr
+def test_another_module_of_the_database_is_missing_instead_of_loaded_twice() -> None:
+    assert "ModuleNotFoundError" in run("import database.writer").stderr
+
+
+def test_raft_is_the_library_under_a_third_name() -> None:
+    result = run(
+        "from raft import *\n"
+        "assert (RaftNode.__module__, Settings.program) == ('raft.node', 'super-raft')\n"
+        "assert not [name for name in sys.modules if name.startswith('super_node.')]"
+    )
+    assert result.returncode == 0, result.stderr
+
+
+def test_the_product_exports_every_name_of_the_library() -> None:
+    assert set(super_node.__all__) == {*raft.__all__, "main"}
+    for name in raft.__all__:
+        assert getattr(super_node, name).__name__ == getattr(raft, name).__name__ == name
+
+
+def test_importing_the_library_loads_none_of_its_modules() -> None:
+    assert run("import raft; print([name for name in sys.modules if 'raft.' in name])").stdout == "[]\n"
+
+
+def test_on_another_system_only_the_library_refuses_the_import() -> None:
+    result = run("sys.platform = 'darwin'; import super_node.raft.version; print('imported'); import raft")
+    assert result.stdout == "imported\n"
+    assert "ImportError: raft requires Linux" in result.stderr

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 import tomllib
 from importlib.metadata import requires
 
@@ -13,6 +14,7 @@ from setup import COMPILED
 from tests.test_tidy import PACKAGE, ROOT, SOURCES
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
+LIBRARY = tomllib.loads((ROOT / "raft/pyproject.toml").read_text())
 
 
 def test_what_is_compiled_is_there_and_defines_no_struct() -> None:
@@ -34,6 +36,19 @@ def test_every_folder_with_modules_is_a_package() -> None:
 def test_the_build_uses_the_locked_versions() -> None:
     locked = (ROOT / "requirements.lock").read_text().splitlines()
     assert set(PROJECT["build-system"]["requires"]) <= set(locked)
+
+
+def test_the_library_has_the_products_build_tools_and_version_ranges() -> None:
+    assert LIBRARY["build-system"] == PROJECT["build-system"]
+    assert LIBRARY["project"]["requires-python"] == PROJECT["project"]["requires-python"]
+
+    lines = (ROOT / "requirements.txt").read_text().splitlines()
+    assert set(LIBRARY["project"]["dependencies"]) <= {line.partition("#")[0].strip() for line in lines}
+
+
+def test_no_name_in_the_library_hides_a_standard_module() -> None:
+    """raft/ is on sys.path for a tool that is started there, as in `python -m build`."""
+    assert {path.stem for path in (ROOT / "raft").iterdir()} & sys.stdlib_module_names == set()
 
 
 def applicable(lines: list[str]) -> set[str]:

@@ -1,4 +1,4 @@
-"""The programs of docs/guides/state-machine.md, and the steps that a reader takes with them."""
+"""The programs of docs/guides/state-machine.md and raft/README.md, and the steps that a reader takes."""
 
 from __future__ import annotations
 
@@ -18,15 +18,26 @@ PROGRAM, _, TEST, _, RESCUE = re.findall(r"(?s)```python\n(.*?)```", GUIDE)
 JOBS = 5
 
 
-def save_files(folder: Path) -> None:
-    """Save both files as they are printed, except for the ports."""
+def library_example() -> str:
+    """Return the program of raft/README.md as it is printed, except for the ports."""
+    (example,) = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "raft/README.md").read_text(encoding="utf-8"))
+    return with_free_ports(example)
+
+
+def with_free_ports(program: str) -> str:
+    assert "7100 + n" in program
+    return program.replace("7100 + n", f"{[free_port() for _ in range(3)]}[n - 1]")
+
+
+def save_files(folder: Path, package: str = "super_raft") -> None:
+    """Save both files as they are printed, except for the ports and the imported package."""
     (folder / "config.yaml").write_text(re.sub(r"710\d", lambda _: str(free_port()), CONFIG))
-    (folder / "jobs.py").write_text(PROGRAM)
+    (folder / "jobs.py").write_text(PROGRAM.replace("super_raft", package))
 
 
-def follow_the_steps(folder: Path, python: str, variables: Mapping[str, str]) -> None:
+def follow_the_steps(folder: Path, python: str, variables: Mapping[str, str], package: str) -> None:
     """Start three terminals, type jobs, kill the leader, and start it again."""
-    save_files(folder)
+    save_files(folder, package)
     with ExitStack() as running:
 
         def start(node_id: int) -> subprocess.Popen[str]:

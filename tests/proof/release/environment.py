@@ -1,4 +1,4 @@
-"""An empty virtual environment, as a user makes one, and the files of `make dist` to install in it."""
+"""An empty virtual environment, as a user makes one, and the built files to install in it."""
 
 from __future__ import annotations
 
@@ -14,11 +14,16 @@ from pathlib import Path
 from tests.support.cluster import ROOT
 
 
-def built(pattern: str) -> str:
-    """The one file of `make dist` with such a name."""
-    found = list((ROOT / "dist").glob(pattern))
-    assert len(found) == 1, f"dist/ has {len(found)} files {pattern}: run `make release`"
+def built(pattern: str, target: str = "dist") -> str:
+    """Return the one file with such a name that this target of the Makefile has built."""
+    found = list((ROOT / target).glob(pattern))
+    assert len(found) == 1, f"{target}/ has {len(found)} files {pattern}: run `make release`"
     return str(found[0])
+
+
+def built_library(pattern: str) -> str:
+    """Return the wheel or the source package of super_raft."""
+    return built(pattern, "dist-raft")
 
 
 class Environment:
@@ -69,3 +74,6 @@ class Environment:
 
     def python(self, program: str) -> str:
         return self.says("python", "-c", program)
+
+    def is_compiled(self, module: str) -> bool:
+        return self.python(f"import {module} as module; print(module.__file__)").endswith(".so\n")

@@ -183,3 +183,4 @@ def test_an_editable_install_is_the_checkout(empty: Environment) -> None:
     assert "a checkout runs from its sources" in empty.says("super-node", "--version")
     empty.python(OURS + A_NODE_LEADS)
     empty.python("\n".join(("import sys, super_node", *CHECKOUT_IMPORTS, LOADED_ONCE)))
+    empty.python("from raft import RaftNode")

@@ -15,6 +15,7 @@ from super_node.raft.settings import ConfigError
 from super_node.raft.settings.conflicts import is_loopback
 from super_node.remote.link import client_settings
 from super_node.settings import Settings, load_settings, redact_uri
+from super_node.settings.keys import in_file_order
 from tests.saved_files import SAVED
 
 SHIPPED = Path(__file__).resolve().parents[1] / "config.yaml"
@@ -42,6 +43,13 @@ def test_the_shipped_file_has_every_key() -> None:
     assert yaml.safe_load(SHIPPED.read_text(encoding="utf-8")) == json.loads(msgspec.json.encode(Settings()))
 
 
+def test_written_files_have_the_order_of_the_shipped_file() -> None:
+    shipped = yaml.safe_load(SHIPPED.read_text(encoding="utf-8"))
+    written = in_file_order(msgspec.to_builtins(Settings()))
+    assert list(written) == list(shipped)
+    assert list(written["limits"]) == list(shipped["limits"])
+
+
 def test_every_key_of_the_shipped_file_has_a_comment() -> None:
     lines = SHIPPED.read_text(encoding="utf-8").splitlines()
     keys = [number for number, line in enumerate(lines) if re.match(r"\s*[a-z_]+:", line)]
@@ -60,6 +68,13 @@ def test_settings_are_frozen() -> None:
 
 def test_an_empty_file_is_the_defaults(tmp_path: Path) -> None:
     assert load(tmp_path, "# nothing\n") == Settings()
+
+
+def test_a_mapping_is_read_like_a_file_and_is_not_changed(tmp_path: Path) -> None:
+    tree = {"storage": {"data_dir": tmp_path, "repair": True}, "checks": {"networks": ("10.0.0.0/8",)}}
+    text = f"storage: {{data_dir: {tmp_path}, fsync: false}}\nchecks: {{networks: [10.0.0.0/8]}}"
+    assert load_settings(tree, {"SUPER_NODE_STORAGE__FSYNC": "no"}) == load(tmp_path, text)
+    assert tree["storage"] == {"data_dir": tmp_path, "repair": True}
 
 
 def test_member_finds_itself_and_the_wrong_id_names_the_ids() -> None:

@@ -105,7 +105,7 @@ def _variables_for_the_raft(environ: Mapping[str, str]) -> dict[str, str]:
 
 def _is_for_the_raft(name: str) -> bool:
     """Return whether a top-level name is one of the Raft's sections or keys, or a misspelled section."""
-    word = re.split("[:= ]", name.strip().lower(), maxsplit=1)[0]
+    word = re.split("[.:= ]", name.strip().lower(), maxsplit=1)[0]
     if any(_is_within_one_typo(word, section) for section in Settings.__struct_fields__):
         return True
     return meant_key(Settings, word, "", cutoff=1) is not None

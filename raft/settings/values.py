@@ -52,7 +52,8 @@ class Reading[S: Settings]:
 
     def warn(self, key: str, problem: str) -> None:
         """Tells of what works, but may be meant otherwise."""
-        logging.getLogger(type(self).__module__).warning("%s", self._told(key, problem))
+        logger = logging.getLogger(type(self).__module__)  # a subclass logs under its own program's name
+        logger.warning("%s", self._told(key, problem))
 
     def finish(self, conflicts: Iterable[ConfigError]) -> None:
         """Note the conflicts between keys. Raise ConfigError with all mistakes, if there are any."""

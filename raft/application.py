@@ -1,100 +1,29 @@
-"""The interface between the Raft library and the *application*, the program whose state it replicates.
+"""Application: what the Raft calls in the program whose state it replicates.
 
-A subclass must implement the methods that raise NotImplementedError. The other methods are optional. In the
-other direction, an application calls RaftNode.submit and the parts in raft/worker/parts.py. The *worker* is
-the one thread that runs the Raft loop (raft/node.py), and an *iteration* is one pass of that loop. The
-*machine* is the replicated state machine. A *digest* is a hash of its state, which the members compare.
+An application supplies the *machine* (raft/replicated.py) and serves the clients. In the other direction, it
+calls the Raft through the interface in raft/access.py. raft/adapter/ is the application for a user's
+StateMachine. A subclass must implement the methods that raise NotImplementedError, and the rest is optional.
 
-Times are in milliseconds. `now` is monotonic. `at_ms` is *log time*: the wall clock that the leader stamps
-into each entry, so that all nodes apply the entry with the same time.
+The *worker* is the one thread that runs the Raft loop, and an *iteration* is one pass of that loop. Times are
+in milliseconds. `now` is monotonic. `at_ms` is *log time*: the wall clock that the leader stamps into each
+entry.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack
-
-from super_node.runtime.rules import NEWEST
+from typing import Protocol
 
 from .meter import RaftMeter
-from .modes import PRODUCT
-from .peers.messages import ApplicationMessage, Pong
-from .peers.network import PeerNetwork
-from .replies import Reply
+from .modes import LIBRARY
+from .peers.messages import ApplicationMessage, MessageTypes, Pong
+from .replicated import ReplicatedMachine
 from .request import NEVER, Request
 from .security.certificates import Certificates
-from .sessions import SessionTable
-from .status import NodeStatus
 from .system.compiling import mypyc_attr
-from .system.sockets import Stream
+from .system.sockets import Poller, Stream
 from .threads import NodeThreads
-from .version import FIRST_RULES
-
-
-@mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, but not every subclass
-class ReplicatedMachine:
-    """The state machine of the paper: the same entries give the same state and replies on every node."""
-
-    def __init__(self) -> None:
-        self.applied_index = 0
-        self.applied_term = 0
-        # The *rules version* is the version of the machine's behavior that all members apply.
-        self.rules = FIRST_RULES  # the version in force: see raft/worker/versions.py
-        self.newest_rules = NEWEST  # the newest version that this node supports
-        self.oldest_rules = FIRST_RULES  # the oldest version under which this node serves clients
-        # The stored replies by which a resent command is recognized and not executed again
-        # (raft/sessions.py). They are a part of the replicated state, so dump() must include them.
-        self.sessions = SessionTable()
-        self.digest_due = False  # the last entry asked for a digest: see apply_commands
-
-    @property
-    def at_ms(self) -> int:
-        """The latest log time that has been applied."""
-        raise NotImplementedError
-
-    @property
-    def rows(self) -> int:
-        """The number of items in the state. The more items, the less often the node takes a snapshot."""
-        return 0
-
-    def apply_commands(
-        self, index: int, term: int, at_ms: int, commands: list[list[bytes]], want_replies: bool = True
-    ) -> list[Reply]:
-        """Apply the next entry, set applied_index and applied_term, and return a reply for each command.
-
-        The Raft library appends two internal commands to the log, which this method must handle. ~ONCE wraps
-        forwarded writes so that a resent copy does not run again: pass it to sessions.apply_once. ~DIGEST
-        asks the nodes to compare their states: set digest_due. If `want_replies` is false, the caller
-        discards the replies."""
-        raise NotImplementedError
-
-    def freeze(self) -> ReplicatedMachine | None:
-        """Return a copy on which a background thread calls dump() or digest().
-
-        If the result is None, the node forks instead, and the child process calls dump() or digest() on its
-        own copy of the machine (raft/worker/child.py). Raise NoSnapshotError if the state cannot be
-        copied."""
-        return None
-
-    def dump(self) -> Iterator[bytes]:
-        """Yield the whole state in chunks."""
-        raise NotImplementedError
-
-    def become(self, other: ReplicatedMachine) -> None:
-        """Replace this machine's state with the state of `other`, which was loaded from a snapshot."""
-        raise NotImplementedError
-
-    def digest(self) -> str:
-        """Return the state's SHA-256 in hex. Raise InvariantError if the state is inconsistent."""
-        raise NotImplementedError
-
-    def is_small(self) -> bool:
-        """Return whether digest() is so quick that the worker may call it without a thread or a fork."""
-        return False
-
-    def summary(self) -> str:
-        """Describe the state's size for a log message."""
-        return f"{self.rows} rows"
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -104,13 +33,17 @@ class Application:
     def __init__(self, meter: RaftMeter | None = None) -> None:
         self.meter = meter or RaftMeter()
         self.services = Services()
-        self.mode = PRODUCT  # the super node program, or a user's program: see raft/modes.py
+        self.mode = LIBRARY  # tells this application's clusters from those of others: see raft/modes.py
+        # If True, the application adds the members itself, so config.yaml need not list them. A learner then
+        # becomes a voter only when that makes the number of voters odd.
+        self.is_managed = False
         self.log_cache_bytes = 64 << 20  # the cache of recent entries; older entries are read from disk
         # Followers always wrap their clients' writes in ~ONCE, which makes them safe to resend after a
         # failover. If True, the leader does the same. If False, the uncommitted writes of the leader's own
         # clients fail with INDETERMINATE when its leadership ends.
         self.uses_sessions_on_leader = False
-        self.message_types: tuple[type[ApplicationMessage], ...] = ()  # the application's own peer messages
+        # The application's own peer messages. A subclass of Pong among them adds to the Figures in a Pong.
+        self.message_types: MessageTypes = ()
         # An idle leader without peers needs no heartbeats, but still wakes at least this often. While it
         # sleeps, it cannot detect that its process was suspended. See stalled().
         self.stall_tolerance_ms = NEVER
@@ -127,6 +60,9 @@ class Application:
         Raise SnapshotFormatError if the chunks are invalid. `source` names the snapshot in messages."""
         raise NotImplementedError
 
+    def built(self) -> None:
+        """React to the loaded machine. The Raft interface is usable from now on, before the loop runs."""
+
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
         """Return a request for the commands that another node has forwarded, or None if they are invalid.
 
@@ -137,7 +73,7 @@ class Application:
     def read(self, request: Request, at_ms: int) -> None:
         """Reply to a read-only request, now that the machine has applied its read index (thesis 6.4).
 
-        To wait for another read index instead, pass the request to Reads.repeat (raft/worker/reads.py)."""
+        To wait for another read index instead, pass the request to Raft.repeat_read."""
         raise NotImplementedError
 
     def execute(self, request: Request, now: float) -> None:
@@ -151,7 +87,7 @@ class Application:
     def disconnect_clients(self) -> None:
         """Close the clients' sockets, because the worker is stopping."""
 
-    def after_apply(self) -> int:
+    def after_apply(self, took_ms: float) -> int:
         """React to an applied entry or snapshot. Return its extra cost, counted in ordinary commands.
 
         For example, return 1000 if the entry took as long as 1000 more commands would have. The worker stops
@@ -186,7 +122,7 @@ class Application:
         """React to a leader's long wait for its disk. stepped_down() follows once that wait has ended.
 
         The worker is in the middle of an iteration, and another thread may call this in its place. So do not
-        use the node's parts."""
+        use the Raft interface."""
 
     def members_changed(self) -> None:
         """React to a new configuration that this node has committed as the leader."""
@@ -200,13 +136,15 @@ class Application:
     def disconnected(self, peer: int) -> None:
         """React to a broken connection. Messages to or from this peer may have been lost."""
 
-    def status_fields(self) -> dict[str, object]:
-        """Return the application's fields of the NodeStatus that is being published."""
-        return {}
 
-    def current_status(self, published: NodeStatus) -> NodeStatus:
-        """Return `published`, or a copy with fresher values for the application's fields. Any thread."""
-        return published
+class PeerPort(Protocol):
+    """The node's port for its peers, and the poller on which the worker waits for all sockets."""
+
+    address: tuple[str, int]  # the address that the port listens on
+    poller: Poller
+
+    def traffic(self) -> dict[int, tuple[int, int]]:
+        """Return the bytes received and the bytes sent, by the peer's id. Any thread."""
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -219,8 +157,8 @@ class Services:
         Return the certificates for TLS between the nodes, or None if TLS is not used."""
         return None
 
-    def open(self, network: PeerNetwork, opened: ExitStack) -> None:
-        """Set up the services once the node's parts exist. `opened` is closed after the worker has ended."""
+    def open(self, port: PeerPort, opened: ExitStack) -> None:
+        """Set up the services once the machine is loaded. `opened` is closed after the worker has ended."""
 
     def listen(self) -> None:
         """Open the application's ports. The port for peers is open, but the worker does not run yet."""

@@ -1,17 +1,14 @@
-"""A node runs in one of two *modes*: as the super node program, or as a library with a user's StateMachine.
+"""A *mode* tells one application's clusters from another's, and has its advice for operators.
 
-Nodes of different modes must never share data or connect to each other. The library therefore puts the prefix
-"machine:" before the cluster's name in identity.json, in snapshots and in handshakes. The program uses the
-plain name. A configured `cluster.name` cannot contain a colon, so the names of the two modes never match.
-Every release compares the cluster's name, so even a release that knows no modes rejects a library node.
+Nodes of different modes must never share data or connect to each other. A node with a user's StateMachine
+therefore puts the prefix "machine:" before the cluster's name in identity.json, in snapshots and in
+handshakes. The super node program uses the plain name. A configured `cluster.name` cannot contain a colon, so
+the two names never match. Every release compares the cluster's name, so every release rejects the other mode.
 """
 
 from __future__ import annotations
 
 from typing import NamedTuple
-
-from super_node.runtime.program import PROGRAM
-from super_node.runtime.rules import NEWEST
 
 from .version import FIRST_RULES
 
@@ -19,13 +16,15 @@ from .version import FIRST_RULES
 class Mode(NamedTuple):
     """The values that differ between the modes, including the advice in messages for an operator."""
 
-    prefix: str  # precedes the cluster's name in files and handshakes; empty for the program
-    title: str  # the mode's name in messages
+    prefix: str  # precedes the cluster's name in files and handshakes
     newest_rules: int  # the newest version of the state machine's behavior that this release supports
     add: str  # how to add a member
+    add_node: str  # how to add node {id}
     remove: str  # how to remove a member
     members: str  # how to list the members
     replace: str  # how to give node {id} a fresh copy of all data
+    rejoin: str  # what to do with a managed node that was removed while it was unreachable
+    copy_hint: str  # appended to the advice to stop a copy of a running node
     lost_majority: str  # what to do if most nodes have lost their data directories
     other_cluster: str  # what to do about a peer from another cluster of the same name
     # The members compare hashes of their replicated state (raft/worker/digests.py).
@@ -43,29 +42,16 @@ _FIND_CAUSE = (
     "that query() changes nothing, and that restore() restores the whole state"
 )
 
-PRODUCT = Mode(
-    prefix="",
-    title="the super node program",
-    newest_rules=NEWEST,
-    add="RAFT ADD",
-    remove="RAFT REMOVE",
-    members="RAFT MEMBERS",
-    replace=f"type `{PROGRAM} replace --id {{id}}` on its machine",
-    lost_majority=f"`{PROGRAM} restore` the data directory of a node that has kept it, or else a backup",
-    other_cluster="Correct the addresses; a node changes clusters with an empty data directory and RAFT ADD",
-    diverged=f"`{PROGRAM} replace --id {{id}}` keeps it for analysis, and has the others give this node "
-    "everything again",
-    no_verdict="Stop all nodes, and move their data directories away. Type "
-    f"`{PROGRAM} restore DIRECTORY` with the moved directory of the chosen node, and follow its steps",
-)
 LIBRARY = Mode(
     prefix="machine:",
-    title="a program with its own StateMachine",
     newest_rules=FIRST_RULES,
     add="add_member()",
+    add_node="add_member()",
     remove="remove_member()",
     members="status().members",
     replace=f"{_REPLACE_MEMBER}. If the others have no majority, keep their data: {_HOW_TO_READ_OLD_DATA}",
+    rejoin="stop it",
+    copy_hint="",
     lost_majority=f"restore the state of a node that has kept its data: {_HOW_TO_READ_OLD_DATA}",
     other_cluster="Correct the addresses, or stop the wrong cluster and keep its data",
     diverged=f"{_FIND_CAUSE}. Then {_REPLACE_MEMBER}",
@@ -75,9 +61,9 @@ LIBRARY = Mode(
 )
 
 
-def mode_of(stored_name: str) -> Mode:
-    """Return the mode of the cluster that has this name in a file or a handshake."""
-    return LIBRARY if stored_name.startswith(LIBRARY.prefix) else PRODUCT
+def is_library_cluster(stored_name: str) -> bool:
+    """Return whether the cluster with this name in a file or a handshake replicates a user's StateMachine."""
+    return stored_name.startswith(LIBRARY.prefix)
 
 
 def configured_name(stored_name: str) -> str:
@@ -90,11 +76,16 @@ def describe_mode_mismatch(stored_name: str, own_name: str) -> str | None:
 
     The ending is "<the stored name's mode>, not to <this node's mode>". The caller puts it after a text that
     ends with "belongs to"."""
-    mode = mode_of(stored_name)
-    own_mode = mode_of(own_name)
-    if mode is own_mode:
+    if is_library_cluster(stored_name) == is_library_cluster(own_name):
         return None
-    return f"{mode.title}, not to {own_mode.title}"
+    return f"{title_of(stored_name)}, not to {title_of(own_name)}"
+
+
+def title_of(stored_name: str) -> str:
+    """Return the name of the cluster's mode in messages."""
+    return (
+        "a program with its own StateMachine" if is_library_cluster(stored_name) else "the super node program"
+    )
 
 
 def how_to_replace(mode: Mode, node_id: int) -> str:

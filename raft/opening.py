@@ -1,37 +1,84 @@
-"""Opens a node's data directory, and creates its network, as the settings describe them."""
+"""Checks RaftNode's arguments, and opens its data directory and its network as the settings describe them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
 from threading import current_thread
 
-from super_node.settings import Settings
-
 from .core.state import CoreState
-from .modes import Mode, mode_of
+from .modes import Mode
+from .peers.confirmations import Confirmations
 from .peers.handshake import Hello
-from .peers.messages import ApplicationMessage
+from .peers.members import peer_addresses
 from .peers.network import PeerNetwork
 from .security.certificates import Certificates
+from .settings import Settings
+from .storage.confirmed import ConfirmedFile
 from .storage.disk import Disk
 from .storage.diverged import mark_diverged, refuse_if_diverged
 from .storage.errors import DivergedError
 from .storage.identity import Identity
 from .storage.node_storage import NodeStorage
-from .worker.parts import OwningNode
-from .worker.startup import servers_of
+from .worker.loop import Loop
+from .worker.startup import founding_configuration, servers_of
+
+OnFatal = Callable[[str, BaseException], None]
 
 
-def check_arguments(node_id: object, settings: object) -> None:
-    """Raise TypeError if an argument of RaftNode has the wrong type."""
+def check_arguments(
+    node_id: object, settings: object, machine: object, on_leadership: object, application: object
+) -> None:
+    """Raise TypeError if an argument of RaftNode has the wrong type, is missing or excludes another."""
     if not isinstance(node_id, int):
         raise TypeError(f"node_id must be an int, got {node_id!r}")
     if settings is not None and not isinstance(settings, Settings):
-        raise TypeError(f"settings must be the result of load_settings(), got {settings!r}")
+        raise TypeError(f"settings must be the result of {__package__}.load_settings(), got {settings!r}")
+    if on_leadership is not None and machine is None:
+        raise TypeError("on_leadership requires a machine: RaftNode(…, machine=…)")
+    if machine is not None and application is not None:
+        raise TypeError("pass either a machine or an application, not both")
+    if machine is None and application is None:
+        raise TypeError(
+            f"node {node_id} has nothing to replicate: pass your StateMachine as RaftNode({node_id}, "
+            f"machine=…), or an application, as super_node.RaftNode({node_id}) does to run the super node "
+            "program"
+        )
 
 
-def open_storage(settings: Settings, node_id: int, disk: Disk, mode: Mode) -> NodeStorage:
+def open_node(
+    loop: Loop, disk: Disk, on_fatal: OnFatal, opened: ExitStack
+) -> tuple[PeerNetwork, ConfirmedFile]:
+    """Open the data directory, create the network, and build the loop on both. `opened` closes them."""
+    application = loop.application
+    certificates = application.services.prepare()
+    storage = _open_storage(loop.settings, loop.node_id, disk, application.mode)
+    opened.callback(storage.close)
+    confirmed = storage.confirmed
+    loop.confirmations = Confirmations(
+        storage.identity.identity, confirmed.marks, syncs=loop.settings.storage.fsync
+    )
+    network = _new_network(loop, storage.identity, certificates, on_fatal)
+    opened.callback(network.close)
+
+    loop.build(storage, network, founding_configuration(storage.identity))
+    opened.callback(loop.parts.close)
+    if confirmed.is_disputed:
+        loop.parts.digests.resume_dispute()
+        loop.node.publish_status()
+
+    state = loop.core.state
+    # After a restart, the core may not know yet that the entry with the cluster's id is committed.
+    # confirmed.json only ever gets a committed id, so a matching id can be used in handshakes now.
+    if confirmed.cluster_id == state.configuration.cluster_id:
+        network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
+
+    application.services.open(network, opened)
+    return network, confirmed
+
+
+def _open_storage(settings: Settings, node_id: int, disk: Disk, mode: Mode) -> NodeStorage:
     """Open the node's data directory, or create it.
 
     Raise StorageError if it is unusable, and IdentityError if it belongs to another node or cluster."""
@@ -43,6 +90,7 @@ def open_storage(settings: Settings, node_id: int, disk: Disk, mode: Mode) -> No
         fsync=settings.storage.fsync,
         segment_bytes=settings.storage.segment_bytes,
         disk=disk,
+        mode=mode,
     )
 
 
@@ -67,41 +115,39 @@ def check_may_take_part(settings: Settings, state: CoreState, network: PeerNetwo
         raise error
 
 
-def new_network(
-    node: OwningNode,
-    identity: Identity,
-    certificates: Certificates | None,
-    message_types: tuple[type[ApplicationMessage], ...],
-    on_fatal: Callable[[str, BaseException], None],
+def _new_network(
+    loop: Loop, identity: Identity, certificates: Certificates | None, on_fatal: OnFatal
 ) -> PeerNetwork:
     """Return the node's network. It neither listens nor connects until its start() is called."""
-    cluster = node.settings.cluster
-    member = node.settings.member(node.node_id)
+    mode = loop.application.mode
+    cluster = loop.settings.cluster
+    member = loop.settings.member(loop.node_id)
     # A restored node is a second cluster on purpose, so the old cluster's nodes must not stop it.
     is_lone_founder = [founder.id for founder in identity.founding] == [member.id] and not identity.cluster_id
     return PeerNetwork(
-        node.node_id,
+        loop.node_id,
         identity.cluster,
         {},  # the members' addresses, which are set once the log has been read
         member.host,
         member.raft_port,
         on_fatal,
-        run_id=node.run_id,
+        run_id=loop.run_id,
         identity=identity.identity,  # the random id of this node's data directory
         # identity.json has a cluster id only if the directory was restored from a backup.
         restored=bool(identity.cluster_id),
-        on_second_cluster=partial(_stop_second_cluster, on_fatal) if is_lone_founder else None,
+        on_second_cluster=partial(_stop_second_cluster, mode, on_fatal) if is_lone_founder else None,
         listen_on=cluster.listen or member.host,
         certificates=certificates,
         listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},
-        confirmations=node.confirmations,
-        message_types=message_types,
+        confirmations=loop.confirmations,
+        message_types=loop.application.message_types,
+        mode=mode,
     )
 
 
-def _stop_second_cluster(on_fatal: Callable[[str, BaseException], None], hello: Hello) -> None:
+def _stop_second_cluster(mode: Mode, on_fatal: OnFatal, hello: Hello) -> None:
     """Stop a node that has founded a cluster instead of joining one, because it lists only itself."""
-    fix = mode_of(hello.cluster).replace.replace("{id}", str(hello.to_id))
+    fix = mode.replace.replace("{id}", str(hello.to_id))
     error = DivergedError(
         f"node {hello.to_id} has founded a cluster alone, but it belongs to the cluster of node "
         f"{hello.from_id} at {hello.host}:{hello.raft_port}, which lacks every write that this node has "

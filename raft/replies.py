@@ -27,4 +27,4 @@ class RefusedError(Exception):
 
     def __init__(self, error: str) -> None:
         super().__init__(error)
-        self.error = Error(error)
+        self.error = error if isinstance(error, Error) else Error(error)

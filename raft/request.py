@@ -62,6 +62,7 @@ class Request:
         # The bookkeeping of the thread that runs the Raft loop. Times are monotonic ms.
         self.count = len(commands)  # counts towards limits.max_pending_requests
         self.done = False
+        self.failure: Error | None = None  # the error with which fail() has ended the request
         self.may_have_run = False  # its writes are in the log or were sent to a leader: see give_up()
         self.held_until = 0.0  # until when the request may wait for a leader
         self.deadline = NEVER  # when the request fails for lack of a reply
@@ -111,6 +112,8 @@ class Request:
 
     def fail(self, error: Error) -> None:
         """End the request with this error as the reply to every command."""
+        if not self.done:
+            self.failure = error
         self.reply([error] * len(self.commands))
 
     def give_up(self, refusal: Error) -> None:

@@ -26,7 +26,7 @@ from setuptools.command.build_py import build_py
 # All of the Python modules are compiled, or none. A module that defines a msgspec.Struct cannot be among
 # them: mypyc drops the options of such a class.
 COMPILED = (
-    "application.py", "housekeeping.py", "inbox.py", "meter.py", "node.py", "request.py",
+    "access.py", "application.py", "meter.py", "node.py", "replicated.py", "request.py",
     "adapter/application.py", "adapter/calls.py", "adapter/machine.py", "adapter/plain.py",
     "adapter/replies.py",
     "core/core.py", "core/effects.py", "core/election.py", "core/log.py", "core/reads.py",
@@ -35,7 +35,8 @@ COMPILED = (
     "storage/log_store.py", "storage/record.py", "storage/segments.py",
     "system/_speedups.c", "system/alarm.py",
     "worker/applier.py", "worker/clock.py", "worker/digests.py", "worker/disk_trouble.py",
-    "worker/disk_writer.py", "worker/forwarded.py", "worker/forwarding.py", "worker/parts.py",
+    "worker/disk_writer.py", "worker/forwarded.py", "worker/forwarding.py", "worker/housekeeping.py",
+    "worker/inbox.py", "worker/loop.py", "worker/parts.py",
     "worker/pings.py", "worker/reads.py", "worker/requests.py", "worker/router.py", "worker/snapshots.py",
     "worker/status_board.py", "worker/versions.py", "worker/writes.py",
 )  # fmt: skip

@@ -1,8 +1,7 @@
 """NodeStatus: an immutable view of a node's state, which any thread may read.
 
 The worker, the thread that runs the Raft loop, regularly builds a new NodeStatus and replaces the reference
-to it, so every reader sees consistent values. The application, which is the program whose state is
-replicated, supplies the fields marked "application". The code in raft/ does not interpret those fields.
+to it, so every reader sees consistent values.
 """
 
 from __future__ import annotations
@@ -12,12 +11,9 @@ from enum import StrEnum
 
 import msgspec
 
-from super_node.runtime.figures import Figures
-from super_node.runtime.node_names import node_label
-from super_node.settings import Settings
-
 from .formatting import numbered
-from .settings import Member
+from .peers.messages import Figures
+from .settings import Member, Settings
 from .version import FIRST_RULES, VERSION
 
 # In a local network, a node with more than this many unapplied entries is catching up, and not merely busy.
@@ -35,13 +31,13 @@ class NodeState(StrEnum):
     FAILED = "failed"
 
 
-class Heard(msgspec.Struct, frozen=True):
+class Heard[Metrics: Figures = Figures](msgspec.Struct, frozen=True):
     """The metrics from a peer's latest pong, which is its reply to a ping."""
 
     peer: int
     round_trip_ms: float
     heard_monotonic_s: float  # time.monotonic() of this node when the pong arrived
-    figures: Figures  # the peer's metrics
+    figures: Metrics  # the peer's metrics
 
 
 class Timing(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,25 +87,15 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     members: tuple[Member, ...]  # all members with their addresses, including this node
     voters: tuple[int, ...]  # ids, ascending
     learners: tuple[int, ...] = ()
-    # With `cluster.managed`, the learner whose promotion would make the number of voters even, if there is
-    # one. It becomes a voter together with the next node that joins.
+    # With Application.is_managed, the learner whose promotion would make the number of voters even, if there
+    # is one. It becomes a voter together with the next node that joins.
     waiting: tuple[int, ...] = ()
     # Until a new cluster is founded, the founding nodes to which this node has no connection.
     missing_founders: tuple[int, ...] = ()
     outdated: tuple[int, ...] = ()  # the members that this node rejects, because their release is too old
-    sites: dict[int, str] = {}  # application: the site names by node id, including former members
     silent: tuple[int, ...] = ()  # the peers that do not reply to this node's pings
     match: tuple[tuple[int, int], ...] = ()  # (peer id, matchIndex) on the leader; empty on other nodes
-
-    database_lag: int = 0  # application: the rows that are not yet known to be in MongoDB
-    database_state: str = "ok"  # application: the state of this node's writes to MongoDB
-    unmeasured: str = ""  # application: why the services that the cluster scores cannot be measured
-    # application: the consecutive scoring intervals in which too many of the scored services did not respond
-    excused_intervals: int = 0
     pending_requests: int = 0  # the accepted commands that have no reply yet
-    keys: int = 0  # application
-    keys_with_expiry: int = 0  # application
-    expired_keys: int = 0  # application
 
     log_time_ms: int = 0  # *log time*: the leader's timestamp in the last applied entry
     # True if log time runs on from the last entry, because no majority of the clocks agrees with this node's.
@@ -133,10 +119,6 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     def member(self, node_id: int | None) -> Member | None:
         """Return the member with this id, or None if there is no such member."""
         return next((member for member in self.members if member.id == node_id), None)
-
-    def label(self, node_id: int | None, noun: str = "node") -> str:
-        """Return a node's name for messages to an operator: see node_label."""
-        return node_label(self.sites, node_id, noun)
 
 
 def status_before_start(settings: Settings, node_id: int, run_id: str) -> NodeStatus:

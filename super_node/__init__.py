@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from super_node.cli.main import main
-    from super_node.raft.node import RaftNode, raft_node_worker
+    from super_node.node import RaftNode
+    from super_node.raft.node import raft_node_worker
     from super_node.raft.settings import ConfigError
     from super_node.raft.state_machine import (
         CommandError,
@@ -19,10 +20,10 @@ if TYPE_CHECKING:
         ResultLostError,
         StateMachine,
     )
-    from super_node.raft.status import NodeStatus
     from super_node.raft.storage.errors import StorageError
     from super_node.raft.version import VERSION as VERSION
     from super_node.settings import Settings, load_settings
+    from super_node.status.node_status import NodeStatus
 
 __all__ = [
     "CommandError",
@@ -44,9 +45,9 @@ _MODULES = {
     "CommandError": "raft.state_machine",
     "ConfigError": "raft.settings",
     "IndeterminateError": "raft.state_machine",
-    "NodeStatus": "raft.status",
+    "NodeStatus": "status.node_status",
     "NotAppliedError": "raft.state_machine",
-    "RaftNode": "raft.node",
+    "RaftNode": "node",
     "ResultLostError": "raft.state_machine",
     "Settings": "settings",
     "StateMachine": "raft.state_machine",

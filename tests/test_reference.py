@@ -30,6 +30,7 @@ from docs.generate.commands import INTERNAL_PAGE, OWN, USERS_PAGE, is_own
 from docs.generate.fields import DATA, Fields, of_entry
 from docs.generate.markdown import anchor
 from docs.generate.pages import FOLDER, PAGES, text_of
+from super_node import RaftNode
 from super_node.commands import COMMANDS, Error
 from super_node.database import documents
 from super_node.database.client import new_client
@@ -50,7 +51,6 @@ from super_node.pay.calendar import period_at
 from super_node.pay.compute import Payee, PayoutResult, compute
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
-from super_node.raft import RaftNode
 from super_node.raft import sessions as session_table
 from super_node.raft.settings.values import all_keys
 from super_node.runtime.program import ROOT

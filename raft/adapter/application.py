@@ -16,18 +16,14 @@ from typing import Final
 
 import msgspec
 
-from super_node.settings import Settings
-
-from ..application import Application, ReplicatedMachine
-from ..core.state import Role
-from ..modes import LIBRARY
+from ..access import Raft
+from ..application import Application
+from ..replicated import ReplicatedMachine
 from ..replies import OK, Error
 from ..request import Request
 from ..settings.keys import RaftMember
 from ..state_machine import StateMachine
-from ..worker.applier import BYTES_PER_READ, COMMANDS_PER_ITERATION, apply_stored
-from ..worker.clock import Clock
-from ..worker.parts import Parts
+from ..worker.applier import COMMANDS_PER_ITERATION
 from ..worker.startup import servers_of
 from ..worker.writes import MAX_ENTRY_COMMANDS
 from . import plain
@@ -46,52 +42,35 @@ class Adapter(Application):
     """Connects a user's StateMachine to the node. raft/application.py documents the overridden methods."""
 
     def __init__(
-        self,
-        node_id: int,
-        settings: Settings,
-        clock: Clock,
-        machine: StateMachine,
-        on_leadership: Callable[[bool], object] | None,
+        self, raft: Raft, machine: StateMachine, on_leadership: Callable[[bool], object] | None
     ) -> None:
         _check_arguments(machine, on_leadership)
         super().__init__()
-        self.mode = LIBRARY
         self.log_cache_bytes = LOG_CACHE_BYTES
         self.uses_sessions_on_leader = True  # the leader's own commands are resent after a failover too
-        self.calls = Calls(node_id, settings.limits, clock)
+        self.calls = Calls(raft)
         # The same object as `services`, under a name whose type has the adapter's additional methods.
-        self.lifecycle = AdapterServices(node_id, settings, clock, machine, self.calls)
+        self.lifecycle = AdapterServices(raft.node_id, raft.settings, raft.clock, machine, self.calls)
         self.services = self.lifecycle
         self._user_machine = machine
-        self._compares_states = settings.raft.digest_interval_s > 0
+        self._compares_states = raft.settings.raft.digest_interval_s > 0
         self._on_leadership = on_leadership
-        self._clock = clock
+        self._raft = raft
         self._leads = False  # the last value that was passed to on_leadership
-        self._spent_ms = 0.0  # Applier.spent_ms after the previous entry
 
-    def attach(self, parts: Parts) -> None:
+    def built(self) -> None:
         """Restore the user's machine, and accept calls.
 
         Raise StorageError if restore() fails. If the node has no snapshot yet, the user's snapshot() is
         called once as a test, and its exception propagates."""
-        machine = parts.machine
+        machine = self._raft.machine
         assert isinstance(machine, AdaptedMachine)
-        self._parts = parts
         self._machine = machine
 
         if machine.applied_index == 0:
             machine.encode_state()  # detects a faulty snapshot() now, and not at the first snapshot
         machine.restore_loaded()
-        self.calls.open(parts.router.requests)
-
-    def replay_log(self) -> None:
-        """Apply all entries, committed or not, for RaftNode.replay."""
-        self.lifecycle.claim_machine()
-        log_store = self._parts.storage.log
-        while self._machine.applied_index < log_store.last_index:
-            first = self._machine.applied_index + 1
-            for entry in log_store.entries(first, log_store.last_index + 1, BYTES_PER_READ):
-                apply_stored(self._machine, entry)
+        self.calls.open()
 
     def new_machine(self) -> AdaptedMachine:
         return AdaptedMachine(self._user_machine, checks_restore=self._compares_states)
@@ -123,32 +102,30 @@ class Adapter(Application):
         assert isinstance(request, MachineRequest)
         request.end([self._machine.query(request.commands[0][1])])  # the only command is `QUERY question`
         # If this pass of the loop has run for more than STEP_MS, the remaining queries wait for the next.
-        request.ends_iteration = self._clock.monotonic_ms() - self._parts.router.requests.now > STEP_MS
+        request.ends_iteration = self._raft.clock.monotonic_ms() - self._raft.now > STEP_MS
 
     def execute(self, request: Request, now: float) -> None:
-        router = self._parts.router
+        raft = self._raft
         name, data = request.commands[0]
         try:
             argument = plain.decode(data)
             if name == ADD:
                 server = servers_of([msgspec.convert(argument, RaftMember)])[0]
-                router.membership.add(server, request, now, promote=True)
+                raft.add_member(server, request, now, promote=True)
             elif name == REMOVE:
-                router.membership.remove(msgspec.convert(argument, int), request, now)
-            elif argument == self._parts.core.state.node_id:  # the remaining command is TRANSFER
+                raft.remove_member(msgspec.convert(argument, int), request, now)
+            elif argument == raft.node_id:  # the remaining command is TRANSFER
                 request.reply([OK])  # that node leads already
             else:
-                router.transfers.begin(msgspec.convert(argument, int | None), request, now)
+                raft.transfer_leadership(msgspec.convert(argument, int | None), request, now)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, TypeError) as error:
             request.fail(Error(f"ERR {error}"))
 
-    def after_apply(self) -> int:
+    def after_apply(self, took_ms: float) -> int:
         """Measure the last entry, so that later entries have fewer commands if commands are slow or large.
 
         Return the entry's cost. An entry that takes STEP_MS uses up the budget of one pass of the loop."""
         machine = self._machine
-        took_ms = self._parts.applier.spent_ms - self._spent_ms
-        self._spent_ms = self._parts.applier.spent_ms
         if machine.entry_commands:
             # `entries` is the number of entries over which these commands should have been spread. If 100
             # commands took 40 ms, that is 2. Each command then weighs 21 of an entry's 1024, so 48 fit into
@@ -160,7 +137,7 @@ class Adapter(Application):
     # --- the leadership hook --------------------------------------------------------------------------
 
     def leader_elected(self, now: float, at_ms: int) -> None:  # noqa: ARG002
-        self._notify(leads=self._parts.core.state.role is Role.LEADER)
+        self._notify(leads=self._raft.leads)
 
     def stepped_down(self) -> None:
         self._notify(leads=False)
@@ -173,7 +150,7 @@ class Adapter(Application):
 
     def _notify(self, *, leads: bool) -> None:
         if leads != self._leads:
-            self._parts.board.publish()  # the hook may read status()
+            self._raft.node.publish_status()  # the hook may read status()
             self._call_hook(leads=leads)
 
     def _call_hook(self, *, leads: bool) -> None:

@@ -12,13 +12,11 @@ from typing import Any, Final
 
 import msgspec
 
+from ..access import Raft
 from ..replies import Reply
 from ..request import NEVER, Request, Target
-from ..settings import LimitSettings
 from ..settings.keys import RaftMember
 from ..state_machine import IndeterminateError, NotAppliedError
-from ..worker.clock import Clock
-from ..worker.requests import Requests
 from ..worker.writes import MAX_ENTRY_COMMANDS
 from . import plain
 from .future import CallFuture
@@ -67,23 +65,22 @@ class Calls:
 
     The thread that removes a call from `_pending` completes the call's future."""
 
-    def __init__(self, node_id: int, limits: LimitSettings, clock: Clock) -> None:
+    def __init__(self, raft: Raft) -> None:
         # An entry has room for MAX_ENTRY_COMMANDS / command_weight commands. That is one command at first.
         # Adapter.after_apply adjusts the weight once it has measured the commands' duration and results.
         self.command_weight = MAX_ENTRY_COMMANDS
-        self._node_id = node_id
-        self._max_bytes = limits.max_request_bytes
-        self._max_pending = limits.max_pending_requests
-        self._clock = clock
+        self._raft = raft
+        self._node_id = raft.node_id
+        self._max_bytes = raft.settings.limits.max_request_bytes
+        self._max_pending = raft.settings.limits.max_pending_requests
+        self._clock = raft.clock
         self._pending: dict[Call, CallFuture] = {}
-        self._requests: Requests | None = None
-        self._pid = 0  # the id of the process that runs the worker
+        self._pid = 0  # the id of the process that runs the worker; 0 until open()
         self._closed_because = ""
 
-    def open(self, requests: Requests) -> None:
+    def open(self) -> None:
         """Accept calls from now on."""
         self._pid = getpid()
-        self._requests = requests
         self._closed_because = ""
 
     def close(self, reason: str) -> None:
@@ -96,7 +93,7 @@ class Calls:
 
     def iteration_ms(self) -> float:
         """Return when the worker began its latest iteration."""
-        return 0.0 if self._requests is None else self._requests.now
+        return self._raft.now
 
     # --- beginning ------------------------------------------------------------------------------------
 
@@ -132,8 +129,7 @@ class Calls:
             raise ValueError(f"the {error}: split it, or raise limits.max_request_bytes") from None
 
     def _submit(self, call: Call, timeout_s: float) -> Future[Any]:
-        requests = self._requests
-        if requests is None:
+        if not self._pid:
             raise RuntimeError(f"node {self._node_id} is not running: call start() first")
         if getpid() != self._pid:
             raise RuntimeError(f"node {self._node_id} runs in the parent process: start it after the fork")
@@ -148,7 +144,7 @@ class Calls:
         future = CallFuture()
         call.own_deadline = self._clock.monotonic_ms() + timeout_s * 1000
         self._pending[call] = future
-        if self._closed_because or not requests.submit(call):
+        if self._closed_because or not self._raft.submit(call):
             reason = self._closed_because or "is stopping or blocked"
             self._fail(call, NotAppliedError(f"node {self._node_id} {reason}"))
         return future

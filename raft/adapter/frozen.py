@@ -24,7 +24,7 @@ from typing import Any
 
 import msgspec
 
-from ..application import ReplicatedMachine
+from ..replicated import ReplicatedMachine
 from ..sessions import SavedSessions
 from ..storage.errors import SnapshotFormatError
 from ..storage.snapshot_format import MAX_CHUNK

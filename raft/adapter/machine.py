@@ -1,9 +1,8 @@
-"""Wraps a user's StateMachine, and adds the applied index, the sessions and encoded replies.
+"""Wraps a user's StateMachine in a ReplicatedMachine, and encodes its commands, results and state.
 
 A user's command enters the log as `APPLY data`, where raft/adapter/plain.py encodes the data. The internal
 command ~ONCE wraps it, and names a *session* (raft/sessions.py). The session stores the results, so that a
-command which is sent again is not executed twice. The internal command ~DIGEST requests a *digest*, a hash of
-the state that the members compare.
+command which is sent again is not executed twice.
 """
 
 from __future__ import annotations
@@ -13,10 +12,9 @@ from collections.abc import Iterable
 from threading import current_thread, get_ident, main_thread
 from typing import Final
 
-from ..application import ReplicatedMachine
 from ..batch import BatchFormatError
-from ..modes import LIBRARY
-from ..replies import OK, RefusedError, Reply
+from ..replicated import ReplicatedMachine
+from ..replies import Reply
 from ..sessions import Limits, SessionTable
 from ..state_machine import StateMachine
 from ..storage.errors import NoSnapshotError, StorageError
@@ -46,7 +44,6 @@ class AdaptedMachine(ReplicatedMachine):
 
     def __init__(self, user_machine: StateMachine, *, checks_restore: bool = True) -> None:
         super().__init__()
-        self.newest_rules = LIBRARY.newest_rules
         self.sessions = SessionTable(SESSION_LIMITS)
         self.entry_commands = 0  # how many commands the last entry has applied
         self.entry_result_bytes = 0  # the total size of those commands' results
@@ -68,50 +65,32 @@ class AdaptedMachine(ReplicatedMachine):
     def summary(self) -> str:
         return f"a state of {self._state_bytes} bytes"
 
-    def apply_commands(
-        self,
-        index: int,
-        term: int,
-        at_ms: int,
-        commands: list[list[bytes]],
-        want_replies: bool = True,  # noqa: ARG002 - every node keeps the replies in its sessions
-    ) -> list[Reply]:
-        self.applied_index = index
-        self.applied_term = term
+    def begin_entry(self, index: int, at_ms: int, commands: list[list[bytes]]) -> None:  # noqa: ARG002
         self._at_ms = max(self._at_ms, at_ms)
         self.entry_commands = 0
         self.entry_result_bytes = 0
+
+    def apply_command(self, command: list[bytes], wants_reply: bool) -> Reply:  # noqa: ARG002
+        raise self._unknown_command_error(command)  # a user's command is always inside ~ONCE
+
+    def apply_forwarded(self, commands: list[list[bytes]]) -> list[Reply]:
+        replies: list[Reply] = []
         thread = get_ident()
         _threads_in_machine.add(thread)
         try:
-            return [self._apply_logged(command) for command in commands]
+            for command in commands:
+                if not is_user_command(command):
+                    raise self._unknown_command_error(command)
+                reply = self._apply_one(command[1])
+                self.entry_result_bytes += len(reply)
+                replies.append(reply)
         except MemoryError as error:
             raise MemoryError(
-                f"MemoryError in entry {index}. Start the node again with more memory, or with an apply() "
-                "that needs less: it then applies that entry again"
+                f"MemoryError in entry {self.applied_index}. Start the node again with more memory, or with "
+                "an apply() that needs less: it then applies that entry again"
             ) from error
         finally:
             _threads_in_machine.discard(thread)
-
-    def _apply_logged(self, command: list[bytes]) -> Reply:
-        if command[0] == b"~ONCE" and len(command) == 4:  # ~ONCE session number commands
-            try:
-                return self.sessions.apply_once(command, self._at_ms, self._apply_all)
-            except RefusedError as refused:
-                return refused.error
-        if command == [b"~DIGEST"]:
-            self.digest_due = True
-            return OK
-        raise self._unknown_command_error(command)
-
-    def _apply_all(self, commands: list[list[bytes]]) -> list[Reply]:
-        replies: list[Reply] = []
-        for command in commands:
-            if not is_user_command(command):
-                raise self._unknown_command_error(command)
-            reply = self._apply_one(command[1])
-            self.entry_result_bytes += len(reply)
-            replies.append(reply)
         self.entry_commands += len(commands)
         return replies
 
@@ -195,9 +174,7 @@ class AdaptedMachine(ReplicatedMachine):
 
     def become(self, other: ReplicatedMachine) -> None:
         assert isinstance(other, AdaptedMachine)
-        self.applied_index = other.applied_index
-        self.applied_term = other.applied_term
-        self.sessions = other.sessions
+        super().become(other)
         self._at_ms = other._at_ms
         self._state_bytes = other._state_bytes
         self._loaded = other._loaded

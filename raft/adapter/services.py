@@ -12,13 +12,11 @@ from contextlib import ExitStack
 from functools import partial
 from weakref import WeakValueDictionary
 
-from super_node.settings import Settings
-
-from ..application import Services
-from ..peers.network import PeerNetwork
+from ..application import PeerPort, Services
 from ..peers.reachability import why_unreachable
 from ..request import NEVER
 from ..security.certificates import Certificates, certificates_of
+from ..settings import Settings
 from ..state_machine import StateMachine
 from ..system.quiet_log import QuietLog
 from ..threads import NodeThreads
@@ -63,8 +61,8 @@ class AdapterServices(Services):
         self._certificates = certificates_of(self._settings, self._node_id)
         return self._certificates
 
-    def open(self, network: PeerNetwork, opened: ExitStack) -> None:
-        self._network = network
+    def open(self, port: PeerPort, opened: ExitStack) -> None:
+        self._port = port
         # These callbacks fail the calls even if the port cannot be opened and the worker never runs.
         opened.callback(self._calls.abandon, NEVER)
         opened.callback(self._calls.close, "has stopped")
@@ -80,7 +78,7 @@ class AdapterServices(Services):
         threads.start("timeouts", partial(self._watch_worker, threads.stopping))
 
         member = self._settings.member(self._node_id)
-        reason = why_unreachable(self._settings.cluster, member, self._network.address[0])
+        reason = why_unreachable(self._settings.cluster, member, self._port.address[0])
         if reason is not None:
             log.warning("%s", reason)
 

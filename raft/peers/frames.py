@@ -27,12 +27,12 @@ import struct
 from enum import IntEnum
 from functools import reduce
 from operator import or_
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 import google_crc32c
 import msgspec
 
-from .messages import ApplicationMessage, PeerMessage, RaftMessage
+from .messages import MessageTypes, PeerMessage, RaftMessage
 
 MAGIC: Final = b"SNRF"
 WIRE_VERSION: Final = 1
@@ -197,9 +197,11 @@ class MessageCodec:
     The codec caches the last frame, because the leader sends equal messages to all up-to-date peers.
     """
 
-    def __init__(self, message_types: tuple[type[ApplicationMessage], ...] = ()) -> None:
-        # The union of RaftMessage and the application's own message types.
-        union: Any = reduce(or_, message_types, RaftMessage)
+    def __init__(self, message_types: MessageTypes = ()) -> None:
+        """`message_types` are the application's own. A subclass of Pong among them replaces Pong."""
+        replaced = {base for kind in message_types for base in kind.__mro__}
+        raft_types = [kind for kind in get_args(RaftMessage) if kind not in replaced]
+        union: Any = reduce(or_, [*raft_types, *message_types])
         self._encode = msgspec.msgpack.Encoder().encode
         self._decode = msgspec.msgpack.Decoder(union).decode
         self._last: PeerMessage | None = None

@@ -29,10 +29,8 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from super_node.runtime.program import PROGRAM
-
 from ..core.state import CoreState, Role
-from ..modes import PRODUCT, Mode, describe_mode_mismatch, how_to_replace, mode_of
+from ..modes import LIBRARY, Mode, describe_mode_mismatch, how_to_replace
 from ..security.certificates import Certificates
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream
@@ -88,6 +86,7 @@ class Peers:
         restored: bool = False,
         on_second_cluster: Callable[[Hello], None] | None = None,
         dialed_in: Container[int] = (),
+        mode: Mode = LIBRARY,
     ) -> None:
         """Record the members. Dialing begins only with start().
 
@@ -99,9 +98,8 @@ class Peers:
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
-        # The mode is PRODUCT in the super node program. The other mode is Raft as a library (raft/modes.py).
-        self._mode = mode_of(own.cluster)
-        self._own = replace(own, newest_rules=self._mode.newest_rules)
+        self._mode = mode
+        self._own = replace(own, newest_rules=mode.newest_rules)
         self._handover = handover
         self._quiet_log = quiet_log
         self._on_fatal = on_fatal
@@ -234,7 +232,7 @@ class Peers:
                 self.cluster_exists = True
 
             try:
-                check_hello(hello, own)
+                check_hello(hello, own, self._mode)
             except HandshakeError as refusal:
                 # The dialer expects another data directory here. If this node has a live leader, the cluster
                 # is using this directory, so the dialer's record is taken to be outdated.
@@ -293,7 +291,7 @@ class Peers:
         if welcome.cluster_id:
             self.cluster_exists = True
 
-        check_cluster_id(peer_id, welcome.cluster_id, own)
+        check_cluster_id(peer_id, welcome.cluster_id, own, self._mode)
         self._check_identity(peer_id, expected, welcome.identity)
         with self._lock:
             self._check_rules(peer_id, welcome.newest_rules)
@@ -346,7 +344,7 @@ class Peers:
         would win an election with its longer log."""
         member = self._members.get(hello.from_id)
         if member is None:
-            raise non_member_error(hello.from_id, self._own)
+            raise non_member_error(hello.from_id, self._own, self._mode)
         self._check_identity(hello.from_id, member.identity, hello.identity)
 
     def _check_own_data(self, peer_id: int, confirmed: Mark) -> None:
@@ -381,11 +379,10 @@ class Peers:
             and self._presented_identities.get(peer_id) == hello.identity
         ):
             old_host, old_port = old_address
-            hint = f": `{PROGRAM} restore` creates a second cluster" if self._mode is PRODUCT else ""
             raise HandshakeError(
                 "copy",
                 f"node {peer_id} is still connected from {old_host}:{old_port}. Unless it has just moved, "
-                f"stop the copy of it{hint}",
+                f"stop the copy of it{self._mode.copy_hint}",
                 peer_id,
             )
 
@@ -404,9 +401,9 @@ class Peers:
         now = self._clock()
         is_guest = peer_id in self._guests
         if not is_guest and not self._accepts_guests:
-            raise non_member_error(peer_id, self._own)
+            raise non_member_error(peer_id, self._own, self._mode)
         if not is_guest and len(self._guests) >= MAX_GUESTS:
-            raise non_member_error(peer_id, self._own, len(self._guests))
+            raise non_member_error(peer_id, self._own, self._mode, len(self._guests))
 
         address = reply_address(hello, source)
         self._guests[peer_id] = _Guest(address, now)
@@ -569,7 +566,7 @@ _ANY_HOST = frozenset({"", "0.0.0.0", "::"})  # the wildcard addresses, which an
 OUTDATED_DISK = "has less than it once confirmed, as after a return to an older image or copy of its disk"
 
 
-def check_hello(hello: Hello, own: Hello) -> None:
+def check_hello(hello: Hello, own: Hello, mode: Mode) -> None:
     """Raise HandshakeError unless the dialer belongs to this cluster, and has reached the node it intended.
 
     The error's cause is "cluster", "target", "copy", "sender" or "identity". "identity" means that the dialer
@@ -585,7 +582,7 @@ def check_hello(hello: Hello, own: Hello) -> None:
             f"{own.cluster[:100]!r}: correct cluster.name or the addresses in config.yaml",
             hello.from_id,
         )
-    check_cluster_id(hello.from_id, hello.cluster_id, own)
+    check_cluster_id(hello.from_id, hello.cluster_id, own, mode)
 
     if hello.to_id != own.from_id:
         text = f"the dialer expects node {hello.to_id}, but this is node {own.from_id}"
@@ -597,9 +594,7 @@ def check_hello(hello: Hello, own: Hello) -> None:
         text = f"two nodes claim to be node {own.from_id}: each needs a unique id"
         raise HandshakeError("sender", text, hello.from_id)
     if hello.to_identity and hello.to_identity != own.identity:
-        raise HandshakeError(
-            "identity", _lost_directory_text(mode_of(own.cluster), own.from_id), hello.from_id
-        )
+        raise HandshakeError("identity", _lost_directory_text(mode, own.from_id), hello.from_id)
 
 
 def _cluster_ids_agree(cluster_id: str, other: str) -> bool:
@@ -607,24 +602,23 @@ def _cluster_ids_agree(cluster_id: str, other: str) -> bool:
     return not cluster_id or other in ("", cluster_id)
 
 
-def check_cluster_id(peer_id: int, cluster_id: str, own: Hello) -> None:
+def check_cluster_id(peer_id: int, cluster_id: str, own: Hello, mode: Mode) -> None:
     """Raise HandshakeError if the peer belongs to another cluster that has the same name."""
     if not _cluster_ids_agree(cluster_id, own.cluster_id):
         raise HandshakeError(
             "cluster",
             f"node {peer_id} and node {own.from_id} belong to different clusters: another cluster of the "
-            f"same name, perhaps one restored from a backup. {mode_of(own.cluster).other_cluster}",
+            f"same name, perhaps one restored from a backup. {mode.other_cluster}",
             peer_id,
         )
 
 
-def non_member_error(peer_id: int, own: Hello, guests: int | None = None) -> HandshakeError:
+def non_member_error(peer_id: int, own: Hello, mode: Mode, guests: int | None = None) -> HandshakeError:
     """Return the error that refuses a non-member.
 
     If the reason is that this node has too many guests, `guests` is their number."""
     guests_note = "" if guests is None else f" (which has {guests} guests already)"
-    mode = mode_of(own.cluster)
-    add_command = f"{mode.add} {peer_id} ..." if mode is PRODUCT else mode.add
+    add_command = mode.add_node.replace("{id}", str(peer_id))
     return HandshakeError(
         "sender" if guests is None else "guests",
         f"node {peer_id} is not a member in the configuration of node {own.from_id}{guests_note}: it tries "

@@ -23,6 +23,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
+from ..modes import LIBRARY, Mode
 from ..security.certificates import Certificates
 from ..system.forks import no_fork
 from ..system.quiet_log import QuietLog
@@ -34,7 +35,7 @@ from .frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
 from .handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
 from .links import IncomingLink, OutgoingLink
 from .members import Peers
-from .messages import ApplicationMessage, PeerMessage
+from .messages import MessageTypes, PeerMessage
 
 OUTBOX_BYTES = 64 * 1024 * 1024  # the default limit for the bytes that wait to be sent to one peer
 READ_BYTES = 256 * 1024  # the limit per socket and call of receive(), so that no peer starves the others
@@ -72,7 +73,8 @@ class PeerNetwork:
         certificates: Certificates | None = None,
         listed: Mapping[int, Address] | None = None,
         confirmations: Confirmations | None = None,
-        message_types: tuple[type[ApplicationMessage], ...] = (),
+        message_types: MessageTypes = (),
+        mode: Mode = LIBRARY,
     ) -> None:
         """Create the network of node `node_id` in the cluster `cluster_name`. start() opens the sockets.
 
@@ -92,6 +94,7 @@ class PeerNetwork:
         confirmations   The term and the index that each peer has confirmed. The handshakes use them to detect
                         a disk that was restored to an older state (raft/peers/confirmations.py).
         message_types   The types of the application's own messages.
+        mode            The application's newest rules version, and its advice in refusals.
 
         Raise ValueError if the cluster's name is too long for a Hello.
         """
@@ -153,6 +156,7 @@ class PeerNetwork:
             confirmations=confirmations,
             restored=restored,
             on_second_cluster=on_second_cluster,
+            mode=mode,
             dialed_in=self._incoming,
         )
         self._acceptor: Acceptor | None = None
@@ -180,6 +184,10 @@ class PeerNetwork:
         return peer_id in self._outgoing
 
     # ---- worker only ---------------------------------------------------------------------------------------
+
+    def traffic(self) -> dict[int, tuple[int, int]]:
+        """Return the bytes received and the bytes sent, by the peer's id. Any thread may call this."""
+        return {peer: (counts.bytes_in, counts.bytes_out) for peer, counts in self.peers.statistics().items()}
 
     def newest_rules(self, peer_id: int) -> int:
         """Return the newest rules version that the peer supports, or 0 if the peer has not dialed this node.

@@ -16,7 +16,7 @@ from typing import Annotated
 import msgspec
 
 from ..core.configuration import Server
-from ..modes import describe_mode_mismatch, mode_of
+from ..modes import Mode, describe_mode_mismatch
 from . import hard_state, segments, snapshot_format
 from .disk import Disk, replace_file, sync_and_read_file
 from .errors import DamageError, DirectoryLockedError, FormatVersionError, IdentityError, StorageError
@@ -170,7 +170,7 @@ def new_identity(
 
 
 def correct_addresses(
-    directory: Path, identity: Identity, founding: Sequence[Server], disk: Disk | None = None
+    directory: Path, identity: Identity, founding: Sequence[Server], mode: Mode, disk: Disk | None = None
 ) -> Identity:
     """Replace the founding members' stored addresses with those in `founding`, which come from config.yaml.
 
@@ -189,7 +189,7 @@ def correct_addresses(
         raise IdentityError(
             f"{path}: the founding nodes are {_format_ids(stored_ids)}, cluster.nodes in config.yaml has "
             f"{_format_ids(configured_ids)}: correct config.yaml; other nodes join with "
-            f"{mode_of(identity.cluster).add}. If the cluster has never had a leader you can stop all its "
+            f"{mode.add}. If the cluster has never had a leader you can stop all its "
             "nodes and remove their data directories instead"
         )
 

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from ..core.configuration import ConfigurationFormatError, Server, decode_configuration
 from ..core.effects import HardState
+from ..modes import LIBRARY, Mode
 from .confirmed import ConfirmedFile
 from .disk import Disk, ensure_directory
 from .errors import DamageError
@@ -48,12 +49,13 @@ class NodeStorage:
         segment_bytes: int = SEGMENT_BYTES,
         disk: Disk | None = None,
         prepare_ahead: bool = True,
+        mode: Mode = LIBRARY,
     ) -> NodeStorage:
         """Open the data directory of node `node_id`, and create the directory if it does not exist.
 
         `founding` has the cluster's initial members, which a new directory records. In an existing directory
-        only their addresses are updated, and only while there is neither a log entry nor a snapshot. LogStore
-        describes the later arguments.
+        only their addresses are updated, and only while there is neither a log entry nor a snapshot. `mode`
+        has the advice for errors. LogStore describes the other arguments.
 
         On failure, raise DirectoryLockedError, IdentityError, FormatVersionError, DamageError or
         StorageError. Raise DiskFullError if there is no space to write the identity file. After an error, no
@@ -87,7 +89,7 @@ class NodeStorage:
             _check_terms(hard_state, log)
             _check_configurations(directory, log)
             if snapshot is None and log.last_index == 0:
-                identity = correct_addresses(directory, identity, founding, disk)
+                identity = correct_addresses(directory, identity, founding, mode, disk)
         except BaseException:
             if log is not None:
                 log.close()

@@ -8,10 +8,11 @@ slow work. An iteration's *budget* is a cost of COMMANDS_PER_ITERATION.
 
 from __future__ import annotations
 
-from ..application import Application, ReplicatedMachine
+from ..application import Application
 from ..batch import decode_batch
 from ..core.core import RaftCore
 from ..core.messages import Entry, EntryKind
+from ..replicated import ReplicatedMachine
 from .clock import Clock
 from .digests import DigestComparison
 from .writes import InFlight, Proposals
@@ -104,11 +105,19 @@ class Applier:
                 self._proposals.note_replies(entry.requests)
         return machine.applied_index < self._state.commit_index
 
+    def apply_whole_log(self) -> None:
+        """Apply all entries, committed or not. Only for RaftNode.replay, because the node cannot run on."""
+        machine = self._machine
+        log = self._state.log
+        while machine.applied_index < log.last_index:
+            for entry in log.entries(machine.applied_index + 1, log.last_index + 1, BYTES_PER_READ):
+                apply_stored(machine, entry)
+
     def install(self, machine: ReplicatedMachine, configuration: bytes) -> None:
         """Replace the machine's state with a snapshot from the leader."""
         self._machine.become(machine)
         self.configuration = configuration
-        self._application.after_apply()
+        self._application.after_apply(0.0)
 
     def _apply_and_reply(self, entry: InFlight) -> int:
         """Apply an entry that this leader has proposed, which needs no decoding. Return its cost."""
@@ -143,9 +152,10 @@ class Applier:
 
     def _finish_entry(self, began_ms: float, size: int) -> int:
         """Do the bookkeeping after an entry. Return the extra cost that the application reports."""
-        self.spent_ms += self._clock.monotonic_ms() - began_ms
+        took_ms = self._clock.monotonic_ms() - began_ms
+        self.spent_ms += took_ms
         self.applied_bytes += size
-        extra_cost = self._application.after_apply()  # may read digest_due, so it precedes the reset below
+        extra_cost = self._application.after_apply(took_ms)  # may read digest_due, which is reset below
         self._extra_cost += extra_cost
 
         machine = self._machine

@@ -29,7 +29,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
 
-from ..application import ReplicatedMachine
+from ..replicated import ReplicatedMachine
 from ..storage.errors import DiskFullError
 from ..storage.snapshots import SnapshotStore
 from ..system.sockets import end_with_parent, give_way

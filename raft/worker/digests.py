@@ -28,11 +28,11 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from ..application import ReplicatedMachine
 from ..core.core import RaftCore
 from ..core.invariants import InvariantError
-from ..modes import PRODUCT, Mode
+from ..modes import LIBRARY, Mode
 from ..peers.messages import DigestReport
+from ..replicated import ReplicatedMachine
 from ..storage.errors import DivergedError, NoSnapshotError
 from .child import ChildResult, Job, fork_result
 from .interfaces import Network
@@ -69,7 +69,7 @@ class DigestComparison:
         *,
         interval_s: float,
         digester: Digester | None = None,
-        mode: Mode = PRODUCT,
+        mode: Mode = LIBRARY,
     ) -> None:
         self._mode = mode
         self._state = core.state

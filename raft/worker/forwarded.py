@@ -12,8 +12,9 @@ from functools import partial
 
 from ..application import Application
 from ..batch import encode_commands
-from ..failures import REPLY_TOO_LARGE
+from ..failures import REPLY_TOO_LARGE, SessionRefused
 from ..peers.messages import Forward, ForwardReply
+from ..replicated import ONCE
 from ..replies import Error, Reply
 from ..request import Request, Target
 from ..sessions import is_node_session
@@ -61,7 +62,7 @@ class OnceRequest(Request):
     """Wraps a forwarded request in the internal command ~ONCE, so that a resent copy is not executed."""
 
     def __init__(self, message: Forward, inner: Request, send_reply: SendReply) -> None:
-        once = [b"~ONCE", message.session, b"%d" % message.number, encode_commands(inner.commands)]
+        once = [ONCE, message.session, b"%d" % message.number, encode_commands(inner.commands)]
         super().__init__([once], True, inner.protocol, inner.on_done)
         self.count = inner.count
         self._inner = inner
@@ -78,7 +79,7 @@ class OnceRequest(Request):
         if isinstance(reply, list):
             self.end(self._inner.encode(reply))
         else:
-            self.fail(Error(f"SESSION {reply!s}"))
+            self.fail(SessionRefused(f"SESSION {reply!s}"))
 
     def fail(self, error: Error) -> None:
         """Fail the Forward as a whole, so that its sender can decide whether to send it again."""

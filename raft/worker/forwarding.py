@@ -26,7 +26,16 @@ from functools import partial
 
 from ..application import Application
 from ..core.state import CoreState
-from ..failures import NO_SPACE, NOT_TAKEN, UNKNOWN_COMMAND
+from ..failures import (
+    NO_SPACE,
+    NOT_TAKEN,
+    UNKNOWN_COMMAND,
+    Busy,
+    Indeterminate,
+    SessionRefused,
+    Unavailable,
+    decode_error,
+)
 from ..peers.messages import Forward, ForwardReply
 from ..replies import OK, Error
 from ..request import NEVER, Request, Target
@@ -234,7 +243,7 @@ class Forwarding:
         elif session.copies[reply.request_id] != sender:  # the copy was sent to another node
             return
         elif reply.error is not None:
-            self._on_refusal(session, reply.request_id, reply.error)
+            self._on_refusal(session, reply.request_id, decode_error(reply.error))
         elif len(reply.replies) != len(session.commands):  # a malformed reply, so the result is unknown
             self._give_up(session)
         else:
@@ -253,11 +262,11 @@ class Forwarding:
             request.end(reply.replies)
         elif reply.error is None:
             request.give_up(NOT_TAKEN)
-        elif reply.error.startswith("CLUSTERDOWN"):
+        elif isinstance(error := decode_error(reply.error), Unavailable):
             request.may_have_run = False
             self._requests.hold(request)  # a new leader may still come in time
         else:
-            request.fail(Error(reply.error))
+            request.fail(error)
 
     def finish_leadership_transfers(self) -> None:
         """Reply OK to each forwarded leadership transfer whose leader has been replaced.
@@ -268,16 +277,16 @@ class Forwarding:
                 del self._controls[request_id]
                 request.reply([OK])
 
-    def _on_refusal(self, session: _Session, request_id: int, error: str) -> None:
+    def _on_refusal(self, session: _Session, request_id: int, error: Error) -> None:
         """Handle an error reply to a copy. Once no copy is open, the commands have certainly not run."""
         if request_id == session.newest_id:
             session.awaits_reply = False
-        if error.startswith("INDETERMINATE"):
+        if isinstance(error, Indeterminate):
             return
 
         del session.copies[request_id]
         del self._copies[request_id]
-        has_expired = error.startswith("SESSION")  # the replicated table has refused this session
+        has_expired = isinstance(error, SessionRefused)  # the replicated table has refused this session
         if session.copies:
             # Another copy is still open. If the session has expired, its stored replies are gone, so no retry
             # can reveal whether that copy has run.
@@ -292,10 +301,10 @@ class Forwarding:
         if has_expired:
             self._rename(session)
             self.queue.extendleft(reversed(requests))
-        elif error.startswith("CLUSTERDOWN") and error != NO_SPACE:
-            # Wait for a new leader. NO_SPACE has the same code, but a full disk is reported at once.
+        elif isinstance(error, Unavailable) and error != NO_SPACE:
+            # Wait for a new leader. NO_SPACE has the same class, but a full disk is reported at once.
             self._hold_all(requests)
-        elif len(requests) > 1 and not error.startswith("BUSY"):
+        elif len(requests) > 1 and not isinstance(error, Busy):
             # Any one of the requests may have caused the refusal, so each is retried alone. BUSY is the
             # exception, because it applies to all of them alike.
             self.alone.extend(requests)
@@ -304,7 +313,7 @@ class Forwarding:
             self._requests.hold_for_rules(requests[0])
         else:
             for request in requests:
-                request.fail(Error(error))
+                request.fail(error)
 
     # --- failures -------------------------------------------------------------------------------------
 

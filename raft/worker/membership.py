@@ -19,8 +19,8 @@ from ..core.configuration import Configuration, Server
 from ..core.core import RaftCore
 from ..core.reconfiguration import caught_up, check_removal, is_promotion_due, may_vote
 from ..core.state import CoreState, Role
-from ..failures import NO_SPACE, NOT_LEADER
-from ..modes import PRODUCT, Mode
+from ..failures import NO_SPACE, NOT_LEADER, Busy
+from ..modes import LIBRARY, Mode
 from ..replies import OK, Error, RefusedError
 from ..request import NEVER, Request
 from .interfaces import Members
@@ -66,7 +66,7 @@ class Membership:
         new_cluster_id: str,
         *,
         is_managed: bool = False,
-        mode: Mode = PRODUCT,
+        mode: Mode = LIBRARY,
     ) -> None:
         self._mode = mode
         self._core = core
@@ -174,7 +174,7 @@ class Membership:
 
         self._waiting = deque([earlier for earlier in self._waiting if not earlier.request.done])
         if len(self._waiting) >= MAX_WAITING:
-            change.request.fail(Error("BUSY too many changes of the members are waiting"))
+            change.request.fail(Busy("BUSY too many changes of the members are waiting"))
             return
         self._waiting.append(change)
         self.advance(now)

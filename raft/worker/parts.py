@@ -10,19 +10,18 @@ import threading
 from collections.abc import Callable
 from typing import Protocol
 
-from super_node.settings import Settings
-
 from ..application import Application
 from ..core.configuration import Configuration, encode_configuration
 from ..core.core import RaftCore
 from ..peers.confirmations import Confirmations
+from ..settings import Settings
 from .applier import Applier
 from .clock import Clock, LogClock
 from .clock_check import ClockCheck
 from .digests import DigestComparison
 from .disk_trouble import FullDisk
 from .disk_writer import DiskWriter
-from .interfaces import Network, Storage
+from .interfaces import Network, Node, Storage
 from .member_clocks import MemberClocks
 from .membership import Membership
 from .own_membership import OwnMembership
@@ -38,9 +37,10 @@ from .status_board import StatusBoard
 from .versions import Versions
 
 
-class OwningNode(Protocol):
-    """The attributes of RaftNode that the parts use."""
+class OwningLoop(Protocol):
+    """The attributes of the Loop that the parts use."""
 
+    node: Node
     node_id: int
     run_id: str
     settings: Settings
@@ -48,8 +48,6 @@ class OwningNode(Protocol):
     rng: random.Random
     confirmations: Confirmations
     worker_ends: threading.Event
-
-    def has_responded(self, raft_member: int) -> bool: ...
 
 
 class Parts:
@@ -62,63 +60,63 @@ class Parts:
 
     def __init__(
         self,
-        node: OwningNode,
+        loop: OwningLoop,
         application: Application,
         storage: Storage,
         network: Network,
         founding: Configuration,
         while_full: Callable[[float, float], None],
     ) -> None:
-        settings = node.settings
-        member = settings.member(node.node_id)
+        settings = loop.settings
+        member = settings.member(loop.node_id)
         meter = application.meter
         self.application = application
         self.storage = storage
         self.network = network
-        self.rng = node.rng
+        self.rng = loop.rng
 
         machine, applied_configuration, snapshot_index = restore(
             storage.snapshots, self.application, founding
         )
         self.machine = machine
         self.core = _new_core(
-            node, storage, applied_configuration, snapshot_index, application.log_cache_bytes
+            loop, storage, applied_configuration, snapshot_index, application.log_cache_bytes
         )
         state = self.core.state
         # Handshakes compare these values with what the peers remember of this node. Lower values here mean
         # that the disk was restored to an older state.
-        node.confirmations.own = state.term, state.log.last_index
-        if not settings.cluster.managed:  # the operator maintains the list of members in config.yaml
-            warn_of_differences(settings.cluster.nodes, state.configuration, node.node_id, application.mode)
+        loop.confirmations.own = state.term, state.log.last_index
+        if not application.is_managed:  # the operator maintains the list of members in config.yaml
+            warn_of_differences(settings.cluster.nodes, state.configuration, loop.node_id, application.mode)
 
         self.own_membership = OwnMembership(state, network.peers, member, application.mode)
         self.own_membership.connect_members()
         self.versions = Versions(state, machine, network)
         network.update_admission(None, False, self.versions.required())  # no leader yet; admit only members
-        self.router = self._new_router(node)
-        self.disk = DiskWriter(storage, node.clock, while_full, meter, node.worker_ends)
+        self.router = self._new_router(loop)
+        self.disk = DiskWriter(storage, loop.clock, while_full, meter, loop.worker_ends)
         self.full_disk = FullDisk(self.core, storage.log, self.router, meter)
 
         self.pings = PingBoard(meter)
         self.placement = Placement(state, self.pings, meter, member.priority)
-        self.log_clock = LogClock(node.clock, meter, MemberClocks(state, self.pings))
+        self.log_clock = LogClock(loop.clock, meter, MemberClocks(state, self.pings))
         self.clock_check = ClockCheck(state, self.pings, self.log_clock, meter)
 
-        self._build_machine_parts(node, applied_configuration)
-        self.board = self._new_board(node)
+        self._build_machine_parts(loop, applied_configuration)
+        self.board = self._new_board(loop)
 
-    def _new_router(self, node: OwningNode) -> RequestRouter:
+    def _new_router(self, loop: OwningLoop) -> RequestRouter:
         # A random start, so that no earlier run has used the ids. It is below 2**62, so the ids fit 64 bits.
-        first_request_id = node.rng.getrandbits(48) << 14
-        new_cluster_id = f"{node.rng.getrandbits(128):032x}"
-        limit = node.settings.limits.max_pending_requests
+        first_request_id = loop.rng.getrandbits(48) << 14
+        new_cluster_id = f"{loop.rng.getrandbits(128):032x}"
+        limit = loop.settings.limits.max_pending_requests
         requests = Requests(self.core.state, self.machine, self.versions, self.network.poller, limit)
         membership = Membership(
             self.core,
             self.network.peers,
             requests,
             new_cluster_id,
-            is_managed=node.settings.cluster.managed,
+            is_managed=self.application.is_managed,
             mode=self.application.mode,
         )
 
@@ -129,19 +127,19 @@ class Parts:
             requests,
             membership,
             self.network,
-            node.clock,
+            loop.clock,
             first_request_id=first_request_id,
-            origin=f"{node.node_id}.{node.run_id[:20]}",  # unique, because `run_id` is random at each start
+            origin=f"{loop.node_id}.{loop.run_id[:20]}",  # unique, because `run_id` is random at each start
         )
 
-    def _build_machine_parts(self, node: OwningNode, applied_configuration: Configuration) -> None:
+    def _build_machine_parts(self, loop: OwningLoop, applied_configuration: Configuration) -> None:
         """Build the parts that apply entries, compare hashes of the state, and take and send snapshots."""
         storage = self.storage
         self.digests = DigestComparison(
             self.core,
             self.machine,
             self.network,
-            interval_s=node.settings.raft.digest_interval_s,
+            interval_s=loop.settings.raft.digest_interval_s,
             mode=self.application.mode,
         )
         self.applier = Applier(
@@ -150,7 +148,7 @@ class Parts:
             self.application,
             self.router.proposals,
             self.digests,
-            node.clock,
+            loop.clock,
             encode_configuration(applied_configuration),
             replay_index=storage.log.last_index,
         )
@@ -163,14 +161,14 @@ class Parts:
             storage.snapshots,
             storage.log,
             self.applier,
-            every_entries=node.settings.storage.snapshot_every_entries,
+            every_entries=loop.settings.storage.snapshot_every_entries,
             sender=self.snapshot_sender,
         )
 
-    def _new_board(self, node: OwningNode) -> StatusBoard:
+    def _new_board(self, loop: OwningLoop) -> StatusBoard:
         return StatusBoard(
-            node.settings,
-            node.run_id,
+            loop.settings,
+            loop.run_id,
             self.core,
             self.machine,
             self.application,
@@ -180,8 +178,8 @@ class Parts:
             self.log_clock,
             self.router.requests,
             self.network,
-            node.confirmations,
-            has_responded=node.has_responded,
+            loop.confirmations,
+            has_responded=loop.node.has_responded,
         )
 
     def close(self) -> None:
@@ -192,20 +190,20 @@ class Parts:
 
 
 def _new_core(
-    node: OwningNode,
+    loop: OwningLoop,
     storage: Storage,
     applied_configuration: Configuration,
     snapshot_index: int,
     cache_bytes: int,
 ) -> RaftCore:
     return RaftCore(
-        node.node_id,
+        loop.node_id,
         applied_configuration,
         storage.log,
         hard_state=storage.hard_state,
-        options=core_options(node.settings.raft, cache_bytes),
-        rng=node.rng,
-        now=node.clock.monotonic_ms(),
+        options=core_options(loop.settings.raft, cache_bytes),
+        rng=loop.rng,
+        now=loop.clock.monotonic_ms(),
         identity=storage.identity.identity,
         snapshot_index=snapshot_index,
         later_configurations=storage.log.configurations(),

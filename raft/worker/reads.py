@@ -11,9 +11,10 @@ from __future__ import annotations
 import itertools
 from collections import deque
 
-from ..application import Application, ReplicatedMachine
+from ..application import Application
 from ..core.core import RaftCore
 from ..core.state import Role
+from ..replicated import ReplicatedMachine
 from ..request import Request
 from .clock import Clock
 from .requests import Requests

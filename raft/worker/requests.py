@@ -16,7 +16,6 @@ from __future__ import annotations
 import threading
 from collections import deque
 
-from ..application import ReplicatedMachine
 from ..core.state import CoreState
 from ..failures import (
     BUSY,
@@ -32,6 +31,7 @@ from ..failures import (
     STOPPING,
     UNKNOWN_COMMAND,
 )
+from ..replicated import ReplicatedMachine
 from ..replies import Error
 from ..request import NEVER, Request
 from .interfaces import Poller

@@ -23,13 +23,12 @@ from __future__ import annotations
 
 from functools import partial
 
-from super_node.runtime.rules import NEWEST
-
-from ..application import Application, ReplicatedMachine
+from ..application import Application
 from ..core.core import RaftCore
 from ..core.state import Role
 from ..failures import BUSY, DISPUTED, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
 from ..peers.messages import Forward, ForwardReply
+from ..replicated import ReplicatedMachine
 from ..replies import Error
 from ..request import NEVER, Request, Target
 from .clock import Clock
@@ -65,6 +64,7 @@ class RequestRouter:
         origin: str,
     ) -> None:
         self._state = core.state
+        self._machine = machine
         self._application = application
         self._network = network
         self.requests = requests
@@ -102,8 +102,8 @@ class RequestRouter:
 
     def _route_on_leader(self, request: Request) -> None:
         # The rules version: the version of the state machine's behavior that all members apply. A command
-        # that the version in force lacks must not enter the log. NEWEST has all commands that this release
-        # knows, so under NEWEST the check is skipped.
+        # that the version in force lacks must not enter the log. The newest version has all commands that
+        # this node knows, so under that version the check is skipped.
         rules = self.requests.versions.required()
         if not request.writes:
             self.reads.gather(request)
@@ -113,7 +113,7 @@ class RequestRouter:
             self.requests.hold(request)  # for the next leader
         elif self.refusal is not None:
             request.fail(self.refusal)
-        elif rules != NEWEST and not request.may_be_logged(rules):
+        elif rules != self._machine.newest_rules and not request.may_be_logged(rules):
             self.requests.hold_for_rules(request)
         elif self._application.uses_sessions_on_leader:
             self.requests.extend_deadline(request)

@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice
 
-from ..application import ReplicatedMachine
+from ..replicated import ReplicatedMachine
 from ..replies import OK, Error, Reply
 from ..request import NEVER, Request
 from ..storage.errors import CorruptSnapshotError, FormatVersionError, NoSnapshotError, StorageError

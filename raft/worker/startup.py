@@ -6,10 +6,11 @@ import logging
 import time
 from collections.abc import Callable, Iterable
 
-from ..application import Application, ReplicatedMachine
+from ..application import Application
 from ..core.configuration import Configuration, ConfigurationFormatError, Server, decode_configuration
 from ..core.state import CoreOptions
-from ..modes import PRODUCT, Mode
+from ..modes import LIBRARY, Mode
+from ..replicated import ReplicatedMachine
 from ..settings import Member, RaftSettings
 from ..storage.errors import IdentityError, SnapshotFormatError, StorageError
 from ..storage.identity import Identity
@@ -66,7 +67,7 @@ def founding_configuration(identity: Identity) -> Configuration:
 
 
 def warn_of_differences(
-    listed: Iterable[Member], configuration: Configuration, node_id: int, mode: Mode = PRODUCT
+    listed: Iterable[Member], configuration: Configuration, node_id: int, mode: Mode = LIBRARY
 ) -> None:
     """Log a warning if the members in config.yaml differ from the log's, or if this node is not a member."""
     description = describe_difference(servers_of(listed), configuration, mode)
@@ -77,7 +78,7 @@ def warn_of_differences(
 
 
 def describe_difference(
-    listed: Iterable[Server], configuration: Configuration, mode: Mode = PRODUCT
+    listed: Iterable[Server], configuration: Configuration, mode: Mode = LIBRARY
 ) -> str | None:
     """Describe how the members in config.yaml (`listed`) differ from the configuration in force.
 

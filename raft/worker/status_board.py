@@ -6,11 +6,7 @@ import logging
 import time
 from collections.abc import Callable
 
-from msgspec.structs import replace
-
-from super_node.settings import Settings
-
-from ..application import Application, ReplicatedMachine
+from ..application import Application
 from ..core.configuration import Configuration
 from ..core.core import RaftCore
 from ..core.reconfiguration import is_promotion_due
@@ -18,7 +14,8 @@ from ..core.state import NEVER, CoreOptions, CoreState, Role
 from ..modes import how_to_replace
 from ..peers.confirmations import Confirmations
 from ..peers.members import OUTDATED_DISK
-from ..settings import Member
+from ..replicated import ReplicatedMachine
+from ..settings import Member, Settings
 from ..status import NodeStatus, Timing, describe_wait, status_before_start
 from .clock import LogClock
 from .digests import DigestComparison
@@ -91,7 +88,6 @@ class StatusBoard:
         missing_founders = self._missing_founders()
         outdated = self._requests.versions.outdated_members()
         clocks = self._log_clock.ahead_s()
-        application_fields = self._application.status_fields()
 
         self._explain_wait(missing_founders)
 
@@ -122,7 +118,6 @@ class StatusBoard:
             missing_founders,
             outdated,
             clocks,
-            application_fields,
         )
         if inputs == self._inputs:
             return
@@ -137,7 +132,7 @@ class StatusBoard:
             self._meter.leader_changes += 1
 
         # Build the status, and publish it with a single assignment.
-        status = NodeStatus(
+        self.current = NodeStatus(
             node_id=state.node_id,
             cluster_name=self._settings.cluster.name,
             cluster_id=state.committed_configuration.cluster_id,
@@ -158,7 +153,7 @@ class StatusBoard:
             members=self._members_of(configuration),
             voters=configuration.voters,
             learners=configuration.learners,
-            waiting=_waiting_learners(configuration, silent) if self._settings.cluster.managed else (),
+            waiting=_waiting_learners(configuration, silent) if self._application.is_managed else (),
             missing_founders=missing_founders,
             outdated=outdated,
             silent=silent,
@@ -176,7 +171,6 @@ class StatusBoard:
             figures=self._meter.figures,
             heard=tuple(heard for heard in self._pings.heard if configuration.has(heard.peer)),
         )
-        self.current = replace(status, **application_fields)
 
     def _missing_founders(self) -> tuple[int, ...]:
         """Return the nodes whose absence keeps a new cluster from electing its first leader."""
@@ -224,14 +218,11 @@ class StatusBoard:
 
         # Peers report that this node is no member, although its own log still lists it.
         if (
-            self._settings.cluster.managed
+            self._application.is_managed
             and self._network.peers.not_member_according_to
             and _is_recorded(state)
         ):
-            return (
-                "it was replaced or removed while it was unreachable: stop it, or run `invite-node` on a "
-                "member to let this machine join as a new node"
-            )
+            return f"it was replaced or removed while it was unreachable: {mode.rejoin}"
 
         # The peers expect another data directory under this node's id.
         if not self._network.peers.other_identity_expected or _is_recorded(state):

@@ -152,8 +152,7 @@ def wait_for_own_name(host: str, signals: StopSignal) -> bool:
 
 def _new_node(node_id: int, settings: Settings, source: str) -> tuple[RunnableNode, Upkeep]:
     """Raises ConfigError."""
-    from super_node.raft.node import RaftNode
-    from super_node.server.assembly import assembly_of
+    from super_node.node import RaftNode, assembly_of
 
     try:
         node = RaftNode(node_id, settings=settings)

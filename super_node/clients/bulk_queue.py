@@ -14,6 +14,7 @@ from collections.abc import Callable
 from functools import partial
 
 from super_node.commands import Error
+from super_node.raft.failures import Unavailable
 from super_node.raft.request import OnDone, Request
 
 Admission = Callable[[], Error | None]  # returns the error that rejects a request, or None to admit it
@@ -37,21 +38,21 @@ class BulkQueue:
 
         request, admission = self.waiting.popleft()
         self._running = request
-        request.on_done = partial(self._on_replies, request.on_done)
+        request.on_done = partial(self._on_replies, request, request.on_done)
 
         if admission is not None and (error := admission()) is not None:
             request.fail(error)
             return []
         return [request]
 
-    def _on_replies(self, on_done: OnDone, replies: list[bytes]) -> None:
+    def _on_replies(self, ended: Request, on_done: OnDone, replies: list[bytes]) -> None:
         """Pass on the replies of the running request, and wake the worker for the next request.
 
         If the running request has failed with CLUSTERDOWN, give that error to all waiting requests at once.
         Without this, each of them would wait for a leader in turn, until its own timeout."""
         on_done(replies)
 
-        while self.waiting and replies[-1].startswith(b"-CLUSTERDOWN"):
+        while self.waiting and isinstance(ended.failure, Unavailable):
             request, _ = self.waiting.popleft()
             request.end(replies[-1:] * len(request.commands))
 

@@ -28,8 +28,8 @@ from super_node.ledger.settings import PERIOD, TIMEZONE, SettingsFile
 from super_node.ledger.settings_commands import version_of
 from super_node.machine.machine import Machine
 from super_node.operations.settings import differing_file
+from super_node.raft.access import Raft
 from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.worker.parts import Parts
 from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
@@ -40,14 +40,12 @@ COMPARE_MS = 250  # how often a node compares its file with the ledger's copy
 class ConfigFiles:
     """Keeps the ledger's copy of each member's config.yaml up to date. Only the Raft loop uses it."""
 
-    def __init__(self, settings: Settings, parts: Parts, machine: Machine) -> None:
-        self._state = parts.core.state
+    def __init__(self, settings: Settings, raft: Raft, machine: Machine) -> None:
+        self._raft = raft
         self._machine = machine
-        self._network = parts.network
-        self._name = member_name(self._state.node_id)
-        self._is_restored = bool(parts.storage.identity.cluster_id)  # only a restore sets this id
-        self._own_file = with_cluster_keys(settings_file(settings, parts.storage.identity.identity), settings)
-        self._rng = parts.rng
+        self._name = member_name(self._raft.node_id)
+        self._is_restored = bool(raft.identity.cluster_id)  # only a restore sets this id
+        self._own_file = with_cluster_keys(settings_file(settings, raft.identity.identity), settings)
 
         self._compare_at_ms = 0.0
         # By member, the keys in which its file differs from the majority of the files.
@@ -61,15 +59,15 @@ class ConfigFiles:
 
     def compare(self, now: float) -> None:
         """Send this node's file to the leader if the ledger's copy of the file is missing or outdated."""
-        leader = self._state.leader_id
+        leader = self._raft.leader_id
         if now < self._compare_at_ms or leader is None:
             return
         self._compare_at_ms = now + COMPARE_MS
 
         if self._is_stored():
             self._warn(confirmed_differences(self._machine.ledger))
-        elif leader != self._state.node_id:  # the leader adds its own file in take_commands()
-            self._network.send(leader, Configured(msgspec.json.encode(self._own_file)))
+        elif leader != self._raft.node_id:  # the leader adds its own file in take_commands()
+            self._raft.send(leader, Configured(msgspec.json.encode(self._own_file)))
 
     def _is_stored(self) -> bool:
         """Return whether the ledger has this node's file."""
@@ -110,7 +108,7 @@ class ConfigFiles:
 
         The ledger may reject a command. So the next call does not assume success, but compares again."""
         ledger = self._machine.ledger
-        state = version_of(ledger), ledger.periods.number_at(at_ms), self._state.configuration
+        state = version_of(ledger), ledger.periods.number_at(at_ms), self._raft.configuration
         if state == self._idle_state or self.awaits_calendar():
             return []
 
@@ -120,7 +118,7 @@ class ConfigFiles:
 
     def _commands(self, at_ms: int) -> list[Arguments]:
         ledger = self._machine.ledger
-        identities = {member_name(server.id): server.identity for server in self._state.configuration.servers}
+        identities = {member_name(server.id): server.identity for server in self._raft.configuration.servers}
         files = self._files | {self._name: self._own_file}
         self._files = {}
 
@@ -139,9 +137,9 @@ class ConfigFiles:
     def _new_secret(self) -> bytes:
         """Return the secret by which this cluster recognizes a restored copy of itself (ledger/lineage.py).
 
-        `_rng` alone would not be safe: some of its other outputs are public, and could let somebody predict
+        Raft.rng alone would not be safe: some of its other outputs are public, and could let somebody predict
         this one. So the data directory's random id is hashed in too."""
-        random = self._rng.randbytes(32) + self._own_file.identity.encode()
+        random = self._raft.rng.randbytes(32) + self._own_file.identity.encode()
         return hashlib.sha256(random).hexdigest().encode()
 
     def awaits_calendar(self) -> bool:
@@ -153,13 +151,11 @@ class ConfigFiles:
         if self._machine.ledger.periods.in_order:
             return False
 
-        peers = self._state.configuration.peers(self._state.node_id)
+        peers = self._raft.peers
         files = [self._own_file, *self._files.values()]
         calendars = [(file.values.get(PERIOD), file.values.get(TIMEZONE)) for file in files]
         if 2 * max(map(calendars.count, calendars)) > len(peers) + 1:
             return False
 
         # newest_rules() is 0 for a peer that has no connection to this node.
-        return any(
-            self._network.newest_rules(peer) and member_name(peer) not in self._files for peer in peers
-        )
+        return any(self._raft.newest_rules(peer) and member_name(peer) not in self._files for peer in peers)

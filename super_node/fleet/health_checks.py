@@ -13,7 +13,6 @@ counts as *abstaining*, which means that it is treated as if it had not probed t
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from super_node.checks.rounds import Round, Tester
@@ -26,10 +25,10 @@ from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FINDING, FindingCode, Findings, pack
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.machine.machine import Machine
+from super_node.raft.access import Raft
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.request import NEVER
 from super_node.raft.worker.clock import TOLERANCE_MS
-from super_node.raft.worker.parts import Parts
 
 # The most findings that the leader accepts from one node in one interval. on_findings() counts a resent
 # finding in addition to the stored one, so the limit must be at least twice the number of checks.
@@ -58,18 +57,13 @@ class _Interval:
 class HealthChecks:
     """Collects this node's findings, and on the leader also the other nodes' findings.
 
-    `tester` runs the probes, and without it nothing is probed. `ping` sends a ping to a member at once. Only
-    the thread of the Raft loop uses this class."""
+    `tester` runs the probes, and without it nothing is probed. Only the thread of the Raft loop uses this
+    class."""
 
-    def __init__(
-        self, parts: Parts, machine: Machine, tester: Tester | None, ping: Callable[[int], None]
-    ) -> None:
-        self._state = parts.core.state
+    def __init__(self, raft: Raft, machine: Machine, tester: Tester | None) -> None:
+        self._raft = raft
         self._machine = machine
-        self._network = parts.network
-        self._pings = parts.pings
         self._tester = tester
-        self._ping = ping
 
         self._own = _Interval()
         self._seen_interval = 0  # the number of the latest interval that _new_interval() has noticed
@@ -94,15 +88,15 @@ class HealthChecks:
         self._collect_probes()
         self._collect_pongs(now)
 
-        state = self._state
+        raft = self._raft
         own = self._own
-        leader = state.leader_id
-        if self._sent_to != (leader, state.term):
-            self._sent_to = (leader, state.term)
+        leader = raft.leader_id
+        if self._sent_to != (leader, raft.term):
+            self._sent_to = (leader, raft.term)
             own.unsent = dict(own.findings)
         if not own.unsent or leader is None:
             return
-        if leader == state.node_id or self._network.send(leader, FindingsReport(own.number, own.unsent)):
+        if leader == raft.node_id or self._raft.send(leader, FindingsReport(own.number, own.unsent)):
             own.unsent = {}
 
     def next_deadline(self) -> float:
@@ -126,12 +120,12 @@ class HealthChecks:
 
         if intervals.last != self._seen_interval:
             self._seen_interval = intervals.last
-            self._awaited_index = self._state.commit_index
+            self._awaited_index = self._raft.commit_index
         return intervals.open if machine.applied_index >= self._awaited_index else None
 
     def _begin(self, interval: OpenInterval, now: float, at_ms: int) -> None:
         """Start the probes and the pings of a new interval."""
-        state = self._state
+        raft = self._raft
         length_ms = interval.policy.interval_ms
 
         # Compute how much of the interval has passed. `opened_at` and the last applied entry's time both come
@@ -142,7 +136,7 @@ class HealthChecks:
         passed_ms = min(max(at_ms - interval.opened_at, 0), length_ms)
         own = _Interval(interval.number, opened_ms=now - passed_ms, pinged_ms=now)
         self._own = own
-        if state.node_id not in state.configuration.voters:
+        if raft.node_id not in raft.configuration.voters:
             return
 
         own.to_probe = to_test(self._machine.ledger, interval)
@@ -150,24 +144,24 @@ class HealthChecks:
         if len(own.services) <= MANY_CHECKS:
             self._start_probes(now)
 
-        if state.leader_id != state.node_id:  # the leader pinged all members when it opened the interval
-            peers = state.configuration.peers(state.node_id)
+        if raft.leader_id != raft.node_id:  # the leader pinged all members when it opened the interval
+            peers = raft.peers
             own.silent = [peer for peer in peers if member_name(peer) in interval.turns]
             own.ping_deadline_ms = now + length_ms * PING_TIMEOUT
             for peer in own.silent:
-                if peer != state.leader_id:
-                    self._ping(peer)
+                if peer != raft.leader_id:
+                    self._raft.node.send_ping_request(peer)
 
     def _start_probes(self, now: float) -> None:
         ledger = self._machine.ledger
-        state = self._state
+        raft = self._raft
         own = self._own
         interval = ledger.intervals.open
         checks = own.to_probe
         own.to_probe = {}
 
-        voters = sorted(state.configuration.voters)
-        if interval is None or interval.number != own.number or state.node_id not in voters:
+        voters = sorted(raft.configuration.voters)
+        if interval is None or interval.number != own.number or raft.node_id not in voters:
             return
 
         # All nodes derive from the seed when to probe. This node abstains in an interval that was opened
@@ -180,7 +174,7 @@ class HealthChecks:
         if (checks or upcoming_checks) and self._tester is not None:
             length_ms = interval.policy.interval_ms
             passed_ms = min(round(now - own.opened_ms), length_ms)
-            phase = voters.index(state.node_id) / len(voters)  # staggers the nodes' probes of one host
+            phase = voters.index(raft.node_id) / len(voters)  # staggers the nodes' probes of one host
 
             self._tester.begin(
                 Round(
@@ -209,7 +203,7 @@ class HealthChecks:
             finding = self._ping_finding(peer, own.pinged_ms)
             has_replied = finding[0] == FindingCode.PONG
             # The leader is never reported as silent. If it can close the interval, it is up.
-            is_overdue = now >= own.ping_deadline_ms and peer != self._state.leader_id
+            is_overdue = now >= own.ping_deadline_ms and peer != self._raft.leader_id
             if has_replied:
                 own.silent.remove(peer)
             if has_replied or is_overdue:
@@ -220,7 +214,7 @@ class HealthChecks:
 
     def _ping_finding(self, peer: int, since_ms: float) -> bytes:
         """Return the finding for the pings that were sent to a member since `since_ms`."""
-        sent_ms, round_trip_ms = self._pings.last_pong(peer)
+        sent_ms, round_trip_ms = self._raft.last_pong(peer)
         if sent_ms < since_ms:
             return pack(FindingCode.NO_PONG, 0, since_ms - self._own.opened_ms, 0)
         return pack(FindingCode.PONG, 0, sent_ms - self._own.opened_ms, round_trip_ms)
@@ -261,7 +255,7 @@ class HealthChecks:
         so the remaining nodes may still be needed to decide a turn."""
         self._collect_probes()
         by_node = self._findings_by_node(interval)
-        voters = self._state.configuration.voters
+        voters = self._raft.configuration.voters
         progress = interval.number, sum(map(len, by_node.values()))
         if progress == self._awaits_for:
             return self._awaits
@@ -285,28 +279,28 @@ class HealthChecks:
 
     def _findings_by_node(self, interval: OpenInterval) -> dict[int, dict[str, bytes]]:
         """Return the findings for an interval by node, including this node's own."""
-        latest = self._received | {self._state.node_id: (self._own.number, self._own.findings)}
+        latest = self._received | {self._raft.node_id: (self._own.number, self._own.findings)}
         return {node: findings for node, (number, findings) in latest.items() if number == interval.number}
 
     def findings(self, interval: OpenInterval, pinged_ms: float) -> Findings:
         """Return all voters' findings for ~CLOSE. The leader's own pings count if sent since `pinged_ms`."""
-        state = self._state
+        raft = self._raft
         self._collect_probes()
 
         # A member that was removed during the interval still has its turn, but is no longer in the
         # configuration. So also include every peer that was ever pinged.
-        nodes = sorted({*self._pings.peers, *state.configuration.peers(state.node_id), state.node_id})
+        nodes = sorted({*raft.pinged_peers(), *raft.peers, raft.node_id})
         members = {member_name(node): node for node in nodes if member_name(node) in interval.turns}
         pongs = {
             name: self._ping_finding(node, pinged_ms)
             for name, node in members.items()
-            if node != state.node_id
+            if node != raft.node_id
         }
 
         by_node = self._findings_by_node(interval)
-        by_node[state.node_id] = by_node.get(state.node_id, {}) | pongs
+        by_node[raft.node_id] = by_node.get(raft.node_id, {}) | pongs
         names = [*members, *self._services(interval)]
-        return Findings.of(names, {node: by_node.get(node, {}) for node in state.configuration.voters})
+        return Findings.of(names, {node: by_node.get(node, {}) for node in raft.configuration.voters})
 
 
 def _may_be_decided(findings: list[bytes | None]) -> bool:

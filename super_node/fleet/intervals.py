@@ -23,7 +23,7 @@ from __future__ import annotations
 import json
 import logging
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from itertools import islice
 
 import msgspec
@@ -40,8 +40,8 @@ from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.turns.interval_commands import FOUND, next_system_command
 from super_node.machine.machine import Machine
+from super_node.raft.access import Raft
 from super_node.raft.core.configuration import Server
-from super_node.raft.worker.parts import Parts
 from super_node.settings import Settings
 
 log = logging.getLogger(__name__)
@@ -60,25 +60,20 @@ def policy(settings: Settings) -> Policy:
 class IntervalKeeper:
     """Opens and closes the intervals, and proposes the other system commands, while this node is the leader.
 
-    `ping` sends a ping to a member at once. Only the thread of the Raft loop uses this class."""
+    Only the thread of the Raft loop uses this class."""
 
     def __init__(
         self,
         settings: Settings,
-        parts: Parts,
+        raft: Raft,
         machine: Machine,
         health_checks: HealthChecks,
         config_files: ConfigFiles,
-        ping: Callable[[int], None],
     ) -> None:
-        self._state = parts.core.state
+        self._raft = raft
         self._machine = machine
-        self._proposals = parts.router.proposals
-        self._versions = parts.versions
         self._health_checks = health_checks
         self._config_files = config_files
-        self._ping = ping
-        self._rng = parts.rng
         self._policy = policy(settings)
         # The limits on the maintenance that a service may announce. ~BUDGET records them in the ledger.
         self._away_rules = msgspec.convert(settings.rewards, AwayRules, from_attributes=True)
@@ -97,11 +92,11 @@ class IntervalKeeper:
         This node may not have applied its log yet. ~RULES is harmless then, because it never lowers the
         version."""
         self._propose_rules()
-        leader = b"%d" % self._state.node_id
-        members = _members_json(self._state.configuration.servers)
-        self._proposals.add_system([b"~TERM", leader, self._policy.encode(), members])
+        leader = b"%d" % self._raft.node_id
+        members = _members_json(self._raft.configuration.servers)
+        self._raft.propose([b"~TERM", leader, self._policy.encode(), members])
         for command in more:
-            self._proposals.add_system(command)
+            self._raft.propose(command)
         self._flush(now, at_ms)
 
         self._opened_ms = now
@@ -140,19 +135,19 @@ class IntervalKeeper:
         expiry = self._machine.next_expiry_ms()
         proposed = expiry is not None and expiry <= at_ms
         if proposed:
-            self._proposals.add_system([b"~EXPIRE"])
+            self._raft.propose([b"~EXPIRE"])
 
         proposed |= self._propose_budget()
         if self._members != self._proposed_members:
-            self._proposals.add_system([b"~MEMBERS", self._members])
+            self._raft.propose([b"~MEMBERS", self._members])
             self._proposed_members = self._members
             proposed = True
 
         for command in self._config_files.take_commands(at_ms):
-            self._proposals.add_system(command)
+            self._raft.propose(command)
             proposed = True
         if self._machine.ledger.books.queue:  # payouts are waiting to be entered into the books
-            self._proposals.add_system([b"MONEY", b"BOOK"])
+            self._raft.propose([b"MONEY", b"BOOK"])
             proposed = True
 
         if self._due_ms is None:
@@ -162,7 +157,7 @@ class IntervalKeeper:
         # ~FINISH completes the figures of a pay period that has ended. It must not wait until no interval is
         # due: if scoring takes longer than an interval lasts, the next interval is always due.
         if closing := due_closing(self._machine.ledger, at_ms):
-            self._proposals.add_system([b"~FINISH", b"%d" % closing.number])
+            self._raft.propose([b"~FINISH", b"%d" % closing.number])
             proposed = True
         # Scoring waits for the first pay period. Only a period records excused downtime, so an earlier excuse
         # could not be withdrawn.
@@ -177,18 +172,18 @@ class IntervalKeeper:
     def _holds_close(self, now: float) -> bool:
         """Return whether a former leader's interval must stay open for the findings that the nodes resend."""
         interval = self._machine.ledger.intervals.open
-        if interval is None or interval.term == self._state.term or now >= self._hold_until_ms:
+        if interval is None or interval.term == self._raft.term or now >= self._hold_until_ms:
             return False
         return self._health_checks.awaits_findings(interval)
 
     def _propose_rules(self) -> bool:
         """Propose the newest rules version that all members support, if it is new. Return True if so."""
-        rules = self._versions.of_all_members()
+        rules = self._raft.common_rules()
         if rules <= self._machine.rules:
             return False
 
         log.info("activating version %d of the rules, unless the log has a newer version", rules)
-        self._proposals.add_system([b"~RULES", b"%d" % rules])
+        self._raft.propose([b"~RULES", b"%d" % rules])
         self._propose_budget()
         return True
 
@@ -196,12 +191,11 @@ class IntervalKeeper:
         """Propose this leader's maintenance limits if they differ from the ledger's. Return True if so."""
         if self._machine.ledger.terms.away_rules == self._away_rules:
             return False
-        self._proposals.add_system([b"~BUDGET", msgspec.json.encode(self._away_rules)])
+        self._raft.propose([b"~BUDGET", msgspec.json.encode(self._away_rules)])
         return True
 
     def _flush(self, now: float, at_ms: int) -> None:
-        self._proposals.flush(now, at_ms)
-        self._pending_index = self._state.log.last_index
+        self._pending_index = self._raft.append_proposed(now, at_ms)
 
     def _left_ms(self, at_ms: int) -> int:
         """Return the time left in an interval that a former leader opened, according to log time."""
@@ -216,9 +210,9 @@ class IntervalKeeper:
         interval = self._machine.ledger.intervals.open
         # The members are scored too. The leader counts as up, because it can commit this command only if it
         # reaches a majority. The findings decide on the other members.
-        members_up = {member_name(self._state.node_id)}
+        members_up = {member_name(self._raft.node_id)}
         command = next_system_command(
-            self._machine.ledger, at_ms, self._state.node_id, members_up, self._excused, self._policy
+            self._machine.ledger, at_ms, self._raft.node_id, members_up, self._excused, self._policy
         )
         if command[0] != b"~PIECE":
             self._log_warnings(interval)
@@ -229,20 +223,22 @@ class IntervalKeeper:
         if command[0] == b"~OPEN":
             self._propose_open(command, now, at_ms)
         else:
-            self._proposals.add_system(command)
+            self._raft.propose(command)
 
     def _propose_open(self, command: list[bytes], now: float, at_ms: int) -> None:
-        seed = b"%032x" % self._rng.getrandbits(128)  # all nodes derive the moments of the probes from it
+        seed = b"%032x" % self._raft.rng.getrandbits(
+            128
+        )  # all nodes derive the moments of the probes from it
         command.append(seed)
         for repeat in islice(due_repeats(self._machine.ledger.terms.windows.values(), at_ms), MAX_REPEATS):
-            self._proposals.add_system(repeat)
-        self._proposals.add_system(command)
+            self._raft.propose(repeat)
+        self._raft.propose(command)
 
         self._opened_ms = now
         self._due_ms = now + self._policy.interval_ms
         self._excused = False
-        for peer in self._state.configuration.peers(self._state.node_id):
-            self._ping(peer)
+        for peer in self._raft.peers:
+            self._raft.node.send_ping_request(peer)
 
     def _log_warnings(self, interval: OpenInterval | None) -> None:
         """Warn if the open interval is too large, or if the last interval was excused."""

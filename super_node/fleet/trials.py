@@ -29,9 +29,9 @@ from super_node.ledger.measurement.findings import FINDING, FindingCode, pack, s
 from super_node.ledger.measurement.why import Why
 from super_node.machine.machine import Machine
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE
+from super_node.raft.access import Raft
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.request import NEVER, Request
-from super_node.raft.worker.parts import Parts
 
 # A trial's time limit, which allows for the probe's usual timeout and the start of the probing process. It is
 # extended for a check that permits a slow response, for example with the option WITHIN.
@@ -74,10 +74,9 @@ class Trials:
     A probe's timeout depends on the length of a scoring interval. `interval_ms` is that length according to
     config.yaml, and is used until a leader has stored the length in the replicated state."""
 
-    def __init__(self, parts: Parts, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
+    def __init__(self, raft: Raft, machine: Machine, tester: Tester | None, interval_ms: int) -> None:
         self._machine = machine
-        self._network = parts.network
-        self._state = parts.core.state
+        self._raft = raft
         self._tester = tester
         self._interval_ms = interval_ms
         self._probes: list[_Probe] = []
@@ -119,20 +118,20 @@ class Trials:
 
     def _start_survey(self, request: Request, now: float) -> None:
         arguments = request.commands[0]
-        node_id = self._state.node_id
+        node_id = self._raft.node_id
         # The number comes from the clock, so that a reply from before a restart cannot match a new request.
         number = max(int(now), max(self._surveys, default=0) + 1)
         name, check = self._parse_testall(arguments)
         deadline_ms = self._start_probe(number, name, check, partial(self._collect, node_id), now)
 
         replies: dict[int, TrialReply | None] = {node_id: None}
-        for peer in self._state.configuration.peers(node_id):
+        for peer in self._raft.peers:
             replies[peer] = self._send_request(peer, TrialRequest(number, arguments))
         self._surveys[number] = _Survey(request, replies, deadline_ms + _TRANSIT_MS)
 
     def _send_request(self, peer: int, message: TrialRequest) -> TrialReply | None:
         """Send a request to a peer, and return None. If that fails, return a reply that has the reason."""
-        return None if self._network.send(peer, message) else _SILENT
+        return None if self._raft.send(peer, message) else _SILENT
 
     def receive(self, sender: int, message: TrialRequest | TrialReply, now: float) -> None:
         """Start a probe that a peer requests, or store a peer's result.
@@ -144,7 +143,7 @@ class Trials:
         if len(message.words) < 3:  # FLEET TESTALL name …
             raise ProtocolViolation("its request for a probe names no service")
 
-        deliver = partial(self._network.send, sender)
+        deliver = partial(self._raft.send, sender)
         try:
             name, check = self._parse_testall(message.words)
             self._start_probe(message.number, name, check, deliver, now)
@@ -213,7 +212,7 @@ class Trials:
         due_numbers = [number for number, survey in self._surveys.items() if survey.due_ms <= now]
         for number in due_numbers:
             survey = self._surveys.pop(number)
-            voters = self._state.configuration.voters
+            voters = self._raft.configuration.voters
             results: list[Reply] = [
                 {"node": node, "voter": int(node in voters), **_fields(survey.replies[node] or _SILENT)}
                 for node in sorted(survey.replies)

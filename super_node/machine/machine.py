@@ -92,9 +92,9 @@ from super_node.machine.sessions import fingerprint, session_and_number, session
 from super_node.machine.strings import MAX_VALUE_BYTES, KeyValue
 from super_node.machine.transactions import decode_transaction
 from super_node.machine.users import CHANGED, UserTable
-from super_node.raft.application import ReplicatedMachine
+from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.version import OtherReleaseError
-from super_node.runtime.rules import OLDEST_RUNNING, Rules
+from super_node.runtime.rules import NEWEST, OLDEST_RUNNING, Rules
 from super_node.security.rights import mark_of
 
 # A command's function, its minimum arity, its maximum arity, and whether it writes.
@@ -117,10 +117,6 @@ class MachineError(Exception):
     """The machine was given an entry or a read that it cannot execute. This is fatal: the node must stop."""
 
 
-class OutOfOrderError(MachineError):
-    """An entry's index does not follow the index of the last applied entry."""
-
-
 class UnknownCommandError(MachineError):
     """A command is unknown, perhaps because it is from a newer release, or is not allowed in its context."""
 
@@ -134,6 +130,7 @@ class Machine(ReplicatedMachine):
 
     def __init__(self, cluster_name: str) -> None:
         super().__init__()
+        self.newest_rules = NEWEST
         self.oldest_rules = OLDEST_RUNNING
         self.cluster_name = cluster_name
         self.kv = KeyValue()
@@ -240,43 +237,25 @@ class Machine(ReplicatedMachine):
 
     # --- Applying ---
 
-    def apply_commands(
-        self, index: int, term: int, at_ms: int, commands: list[Arguments], want_replies: bool = True
-    ) -> list[Reply]:
-        """Apply the next entry, and return one reply for each command. `at_ms` is the leader's timestamp.
-
-        If `want_replies` is False, skip the reads and return []. Raise OutOfOrderError, UnknownCommandError
-        or PrereleaseError if the entry cannot be applied. All three are fatal.
-        """
+    def begin_entry(self, index: int, at_ms: int, commands: list[Arguments]) -> None:
+        """Advance the log time, and remove the keys that have expired. PrereleaseError is fatal."""
         # Refuse a log from before release 0.1.0. Such a log is recognized by the format of its reward policy
         # (the settings for scoring), so the check is needed only until the first policy has been applied.
         if self.ledger.policy is None and has_prerelease_policy(commands):
             raise PrereleaseError(f"entry {index} of this cluster's log")
-        if index != self.applied_index + 1:
-            raise OutOfOrderError(f"entry {index} after entry {self.applied_index}")
-
-        self.applied_index = index
-        self.applied_term = term
         self.kv.advance(at_ms, index)
 
-        table = self._logged
-        replies: list[Reply] = []
-        for arguments in commands:
-            # SET key value is the most frequent write, so it skips the table.
-            if len(arguments) == 3 and arguments[0] == b"SET":
-                self.kv.put_persistent(arguments[1], arguments[2])
-                replies.append(OK)
-                continue
-            function, min_arity, max_arity, writes = table.get(arguments[0]) or self._find(table, arguments)
-            if writes or want_replies:
-                if min_arity <= len(arguments) <= max_arity:
-                    try:
-                        replies.append(function(arguments))
-                    except RefusedError as refused:
-                        replies.append(refused.error)
-                else:
-                    replies.append(_wrong_use(arguments))
-        return replies if want_replies else []
+    def apply_command(self, command: Arguments, wants_reply: bool) -> Reply:
+        """Execute a command of an entry. Raise UnknownCommandError, which is fatal, if that is impossible."""
+        # SET key value is the most frequent write, so it skips the table.
+        if len(command) == 3 and command[0] == b"SET":
+            self.kv.put_persistent(command[1], command[2])
+            return OK
+        return self._execute(self._logged, command, skips_reads=not wants_reply)
+
+    def apply_forwarded(self, commands: list[Arguments]) -> list[Reply]:
+        """Execute the commands that another node has forwarded to the leader."""
+        return self.run_inside(commands, forwarded=True)
 
     def _find(self, table: _Table, arguments: Arguments) -> _Row:
         """Return the row of a subcommand, or of a command in mixed case.
@@ -317,8 +296,10 @@ class Machine(ReplicatedMachine):
         # A command that names no key, such as KEYS or DBSIZE, may touch any key.
         return description.keys == NO_KEY or any(kv.hides(key) for key in arguments[1:])
 
-    def _execute(self, table: _Table, arguments: Arguments) -> Reply:
-        function, min_arity, max_arity, _ = table.get(arguments[0]) or self._find(table, arguments)
+    def _execute(self, table: _Table, arguments: Arguments, *, skips_reads: bool = False) -> Reply:
+        function, min_arity, max_arity, writes = table.get(arguments[0]) or self._find(table, arguments)
+        if skips_reads and not writes:
+            return None
         if not min_arity <= len(arguments) <= max_arity:
             return _wrong_use(arguments)
         try:
@@ -347,10 +328,6 @@ class Machine(ReplicatedMachine):
                 room -= size
             replies.append(reply)
         return replies
-
-    def run_forwarded(self, commands: list[Arguments]) -> list[Reply]:
-        """Execute the commands that another node has forwarded to the leader, inside the wrapper ~ONCE."""
-        return self.run_inside(commands, forwarded=True)
 
     def next_expiry_ms(self) -> int | None:
         """Return the earliest expiry time in ms since the epoch, or None if no key expires.
@@ -401,13 +378,10 @@ class Machine(ReplicatedMachine):
 
         The old ledger is dropped together with any events in it that have not been published yet."""
         assert isinstance(other, Machine)
+        super().become(other)
         self.kv = other.kv
         self.ledger = other.ledger
-        self.sessions = other.sessions
         self.users = other.users
-        self.applied_index = other.applied_index
-        self.applied_term = other.applied_term
-        self.rules = other.rules
 
         # The functions in `other`'s command tables refer back to `other`. These cycles would keep `other`
         # alive, and with it the state above, even after a later snapshot has replaced that state.
@@ -415,7 +389,6 @@ class Machine(ReplicatedMachine):
         other._nested = {}
         other._reads = {}
 
-        self.digest_due = False
         self._bind()
 
 
@@ -486,14 +459,6 @@ def evaluate(machine: Machine, arguments: Arguments) -> Reply:
 
 
 _internal = partial(command, on=Machine, group="internal")
-
-
-@_internal("~ONCE", WRITE, arity=4, help="Carries out what another node passes on for its clients")
-def forwarded_once(machine: Machine, arguments: Arguments) -> Reply:
-    """Execute `~ONCE session seq commands` at most once (raft/sessions.py).
-
-    Return an array of all replies, or an error if nothing was executed."""
-    return machine.sessions.apply_once(arguments, machine.at_ms, machine.run_forwarded)
 
 
 @_internal("~EXEC", WRITE, arity=2, help="Carries out a transaction")
@@ -599,12 +564,6 @@ def activate_rules(machine: Machine, version: int) -> None:
         machine.ledger.keeps_titles_of_0_11 = True
     if before < Rules.ONLY_OWN_IDS <= version:
         own_ids.switch(machine.ledger, machine.context().at_ms)
-
-
-@_internal("~DIGEST", WRITE, arity=1, help="Has all members compare their digests after this entry")
-def compare(machine: Machine, _arguments: Arguments) -> Reply:
-    machine.digest_due = True
-    return OK
 
 
 @command(

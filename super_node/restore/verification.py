@@ -17,7 +17,7 @@ import msgspec
 from super_node.machine import prerelease, prerelease_marks
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
-from super_node.raft.modes import LIBRARY, mode_of
+from super_node.raft.modes import is_library_cluster, title_of
 from super_node.raft.storage import hard_state, identity, segments, snapshot_format
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk
 from super_node.raft.storage.errors import (
@@ -192,8 +192,8 @@ def read_identity(directory: Path) -> identity.Identity:
 
 
 def _refuse_other_mode(path: Path, cluster: str) -> None:
-    if mode_of(cluster) is LIBRARY:
-        raise IdentityError(f"{path}: belongs to {LIBRARY.title}, and only that program can read it")
+    if is_library_cluster(cluster):
+        raise IdentityError(f"{path}: belongs to {title_of(cluster)}, and only that program can read it")
 
 
 def open_read_only(directory: Path, who: identity.Identity, disk: ReadOnlyDisk | None = None) -> NodeStorage:

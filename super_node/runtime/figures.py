@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
+from super_node.raft.peers import messages
+
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
     """Something that a person must fix.
@@ -44,14 +46,9 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
         }
 
 
-class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A node's own metrics. The Raft reads only fsync_p99_ms."""
+class Figures(messages.Figures, frozen=True, kw_only=True):
+    """A node's own metrics and problems, which extend those of the Raft."""
 
-    version: str = ""
-    compiled: bool = False
-    commands_s: float = 0.0  # clients' commands a second
-    latency_p99_ms: float | None = None  # of their reads and writes; None: there were none
-    fsync_p99_ms: float | None = None  # of the log; None: there were none
     clients: int = 0
     disk_free_bytes: int = 0
     applied_index: int = 0
@@ -62,3 +59,9 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     backup_at: int = 0  # epoch s of its newest automatic backup; 0: none
     problems: tuple[Problem, ...] = ()  # those that only this node can find
     problem_starts: tuple[tuple[tuple[str, str], int], ...] = ()  # key and `since` of all that it lists
+
+
+class FiguresPong(messages.Pong, frozen=True, tag="po"):
+    """The type as which the product decodes a Pong, so that it gets all of the Figures."""
+
+    figures: Figures = Figures()

@@ -15,8 +15,6 @@ from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import Final, cast
 
-from msgspec.structs import replace
-
 from super_node.checks.rounds import Tester
 from super_node.clients.mailbox import Mailbox
 from super_node.clients.port import ClientPort
@@ -33,22 +31,24 @@ from super_node.fleet.trials import Trials
 from super_node.machine.machine import Machine
 from super_node.machine.prerelease_marks import refuse_state
 from super_node.operations.settings import NodeSettings
+from super_node.raft import status as raft_status
+from super_node.raft.access import Raft
 from super_node.raft.application import Application
-from super_node.raft.core.state import Role
-from super_node.raft.node import RaftNode
 from super_node.raft.peers.messages import ApplicationMessage, Pong
 from super_node.raft.request import NEVER, Request
-from super_node.raft.status import NodeStatus
+from super_node.runtime.figures import FiguresPong
 from super_node.security.users import Users
 from super_node.server import raft_commands  # noqa: F401  # defines the RAFT commands
 from super_node.server.key_reads import KeyReads
+from super_node.server.mode import PRODUCT
 from super_node.server.page_copier import PageCopier
 from super_node.server.relay import Delivered, Published, Relay
 from super_node.server.snapshot_streams import SnapshotStreams
 from super_node.settings import Settings
 from super_node.status.meter import Meter
+from super_node.status.node_status import NodeStatus, extended
 
-MESSAGE_TYPES = (Published, Delivered, FindingsReport, Configured, TrialRequest, TrialReply)
+MESSAGE_TYPES = (FiguresPong, Published, Delivered, FindingsReport, Configured, TrialRequest, TrialReply)
 
 # The worker applies only a limited number of commands in one iteration of its loop. Scoring one follower
 # counts as this many commands. One ~PIECE entry, which scores a part of an interval, then uses up the limit.
@@ -70,13 +70,18 @@ class ServerApplication(Application):
     Only the worker may call a method, unless the method's docstring allows other threads. The constructor
     raises ValueError if the users file is invalid."""
 
-    def __init__(self, node: RaftNode) -> None:
+    def __init__(self, raft: Raft) -> None:
+        assert isinstance(raft.settings, Settings)
         self.server_meter = Meter()
         super().__init__(self.server_meter)
+        self.raft = raft
+        self.settings = raft.settings  # as in config.yaml: see current_settings()
+        self.mode = PRODUCT
+        self.is_managed = self.settings.cluster.managed
         self.message_types = MESSAGE_TYPES
-        self.stall_tolerance_ms = STALL_TOLERANCE_FRACTION * node.settings.rewards.interval_ms
-        self.member = node.member
-        self.users = Users(node.settings.security.users_file)
+        self.stall_tolerance_ms = STALL_TOLERANCE_FRACTION * self.settings.rewards.interval_ms
+        self.member = self.settings.member(raft.node_id)
+        self.users = Users(self.settings.security.users_file)
         self.mailbox = Mailbox()
         self.client_port: ClientPort | None = None
         # The name of each node's location, by node id, as server/notifier.py has cached it on disk. A node
@@ -86,67 +91,65 @@ class ServerApplication(Application):
         self.first_commands: Callable[[], list[Arguments]] = list
         # Returns the error for a command that pays, while the cluster may have a later history.
         self.why_not_paying: Callable[[], Error | None] = lambda: None
-        self._node = node
+        self._is_built = False
+        self._ledger_fields: dict[str, object] = {}  # of the status; replaced as a whole, for other threads
         self._unpublished_events: deque[tuple[str, str]] = deque()  # each event's channel and payload
 
+    def built(self) -> None:
+        self.machine = cast(Machine, self.raft.machine)
+        self._last_index_at_start = self.raft.last_index
+        self._is_built = True
+        self._note_ledger_fields()
+
     def attach(self, publish: Publish, tester: Tester | None) -> None:
-        """Create the components that depend on the node's parts. Call this after RaftNode.build.
+        """Create the components that work on the machine. Call this after built().
 
         `tester` runs the health checks. If it is None, no service is probed."""
-        node = self._node
-        parts = node.parts
-        machine = cast(Machine, parts.machine)
-        self.machine = machine
-        self._parts = parts
-        self._state = parts.core.state
+        raft = self.raft
+        machine = self.machine
         self._publish = publish
-        identity = parts.storage.identity  # only a restore sets its cluster id
+        identity = raft.identity  # only a restore sets its cluster id
         restored_s = datetime.fromisoformat(identity.created_at).timestamp() if identity.cluster_id else 0
-        self._settings = NodeSettings(node.settings, restored_at=int(restored_s) * 1000)
-        self._last_index_at_start = self._state.log.last_index
+        self._settings = NodeSettings(self.settings, restored_at=int(restored_s) * 1000)
         self.users.follow(machine.users.lines)
 
         # Relay requires each run of the process to number its pub/sub stream from a distant position. 48 bits
         # of the random run id, shifted by 14, give a position below 2**62.
-        first_position = int(node.run_id[:12], 16) << 14
-        self.relay = Relay(self._state, parts.network, self.mailbox, first_position, node.clock.monotonic_ms)
-        self.snapshot_streams = SnapshotStreams(parts.storage.snapshots)
-        self._key_reads = KeyReads(machine, parts.router)
+        first_position = int(raft.run_id[:12], 16) << 14
+        self.relay = Relay(raft, self.mailbox, first_position)
+        self.snapshot_streams = SnapshotStreams(raft.snapshots)
+        self._key_reads = KeyReads(machine, raft)
         self._page_copier = PageCopier(machine)
 
-        ping = node.send_ping_request
-        self.health_checks = HealthChecks(parts, machine, tester, ping)
-        self._config_files = ConfigFiles(node.settings, parts, machine)
-        self.intervals = IntervalKeeper(
-            node.settings, parts, machine, self.health_checks, self._config_files, ping
-        )
-        self.feed = ProjectorFeed(node.wake)
+        self.health_checks = HealthChecks(raft, machine, tester)
+        self._config_files = ConfigFiles(self.settings, raft, machine)
+        self.intervals = IntervalKeeper(self.settings, raft, machine, self.health_checks, self._config_files)
+        self.feed = ProjectorFeed(raft.wake)
         self.board = BoardScan(machine)
         self._summary = LedgerSummary(machine)
-        self._trials = Trials(parts, machine, tester, node.settings.rewards.interval_ms)
+        self._trials = Trials(raft, machine, tester, self.settings.rewards.interval_ms)
 
-        raft_parts = (parts.router.transfers, parts.router.membership, parts.snapshots)
-        own_parts = (self.snapshot_streams, self.board, self._summary, self._trials)
+        executors = (raft, self.snapshot_streams, self.board, self._summary, self._trials)
         # The objects that execute commands, by class. A command's description names the class in `on`.
-        self.executors: dict[type, object] = {type(part): part for part in (*raft_parts, *own_parts)}
+        self.executors: dict[type, object] = {type(executor): executor for executor in executors}
 
     # --- the state machine ----------------------------------------------------------------------------
 
     def new_machine(self) -> Machine:
-        return Machine(self._node.settings.cluster.name)
+        return Machine(self.settings.cluster.name)
 
     def load_machine(
         self, chunks: Iterable[bytes], source: str, on_progress: Callable[[int, int], None] | None
     ) -> Machine:
-        return Machine.load(self._node.settings.cluster.name, refuse_state(chunks, source), on_progress)
+        return Machine.load(self.settings.cluster.name, refuse_state(chunks, source), on_progress)
 
-    def after_apply(self) -> int:
+    def after_apply(self, took_ms: float) -> int:  # noqa: ARG002
         """Queue the ledger's events for publishing, and activate changed users.
 
         Return the cost of the entry's work on followers, counted in ordinary commands."""
         machine = self.machine
         events = machine.ledger.events
-        replay_index = self._parts.applier.replay_index
+        replay_index = self._last_index_at_start
         new_events = events.take()
         # The entries up to `replay_index` are being replayed after a restart, so their events are dropped.
         if machine.applied_index > replay_index:
@@ -220,8 +223,8 @@ class ServerApplication(Application):
         Return False if this leader's earlier commands were not applied yet."""
         was_established = self.intervals.established
         # A leader whose state is disputed refuses reports, and must not pass that state to MongoDB.
-        has_quorum = self._state.has_recent_quorum() and not self._parts.digests.is_disputed
-        if self._parts.full_disk.blocked or not has_quorum:
+        has_quorum = self.raft.has_quorum()
+        if self.raft.lacks_space() or not has_quorum:
             self.intervals.excuse()
         if not self._may_propose():
             return was_established
@@ -232,23 +235,22 @@ class ServerApplication(Application):
         projected_index = self.feed.serve(
             self.machine.ledger,
             self.machine.applied_index if has_quorum else None,
-            self._state.committed_configuration.cluster_id,
+            self.raft.cluster_id,
             now,
         )
         # ~PROJECTED records that MongoDB has every change up to this log index.
         if projected_index is not None:
-            self._parts.router.proposals.add_system([b"~PROJECTED", b"%d" % projected_index])
+            self.raft.propose([b"~PROJECTED", b"%d" % projected_index])
         return was_established
 
     def tick(self, now: float, at_ms: int) -> bool:
         """Probe the services, and continue the scans for the web pages. Return whether work remains."""
-        parts = self._parts
         # After personal data is erased, a new snapshot must replace the files that still contain the data.
-        parts.snapshots.erased_index = self.machine.ledger.erased_index
-        children = (parts.snapshots.child, parts.digests.child)
-        self._page_copier.advance([child for child in children if child is not None])
+        self.raft.erase_up_to(self.machine.ledger.erased_index)
+        self._page_copier.advance(self.raft.forks())
+        self._note_ledger_fields()
 
-        if not parts.router.requests.is_below_floor:
+        if self.machine.rules >= self.machine.oldest_rules:
             self.health_checks.advance(now, at_ms)
             self._config_files.compare(now)
         self._trials.advance(now)
@@ -256,13 +258,13 @@ class ServerApplication(Application):
 
     def next_deadline(self, now: float, at_ms: int) -> float:
         due_ms = min(self.health_checks.next_deadline(), self._trials.next_deadline())
-        if self._state.role is Role.LEADER and self._may_propose():
+        if self.raft.leads and self._may_propose():
             return min(due_ms, self.intervals.next_due_ms(now, at_ms))
         return due_ms
 
     def _may_propose(self) -> bool:
         """Return whether this leader has free disk space, and has applied its previous command."""
-        return self.intervals.established and not self._parts.full_disk.blocked
+        return self.intervals.established and not self.raft.lacks_space()
 
     # --- the cluster's events -------------------------------------------------------------------------
 
@@ -271,16 +273,16 @@ class ServerApplication(Application):
 
         If this node is the leader, also propose ~TERM, which records the reward policy and the members. It
         precedes every client's command in this term."""
-        state = self._state
-        if state.role is Role.LEADER:
+        raft = self.raft
+        if raft.leads:
             self.intervals.begin_leadership(now, at_ms, self.first_commands())
-        self._publish("cluster", f"leader {state.leader_id} term {state.term}")
+        self._publish("cluster", f"leader {raft.leader_id} term {raft.term}")
 
     def stepped_down(self) -> None:
         self.feed.reset()
 
     def members_changed(self) -> None:
-        self.intervals.members_changed(self._state.configuration.servers)
+        self.intervals.members_changed(self.raft.configuration.servers)
 
     def stalled(self) -> None:
         self.intervals.excuse()  # waive the penalties, because the followers may have been unable to report
@@ -288,7 +290,7 @@ class ServerApplication(Application):
     def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:
         if isinstance(message, Pong):
             self.relay.request_confirmation(sender)
-            self.server_meter.allow_for_distance(self._state.options.round_trip_ms)
+            self.server_meter.allow_for_distance(self.raft.timeouts.round_trip_ms)
         elif isinstance(message, Published):
             self.relay.on_published(sender, message)
         elif isinstance(message, Delivered):
@@ -305,11 +307,12 @@ class ServerApplication(Application):
         self.health_checks.disconnected(peer)
         self._trials.disconnected(peer)
 
-    # --- status (the node publishes its first status before attach() is called) -----------------------
+    # --- status ---------------------------------------------------------------------------------------
 
-    def status_fields(self) -> dict[str, object]:
-        ledger = cast(Machine, self._node.machine).ledger
-        return {
+    def _note_ledger_fields(self) -> None:
+        """Read the status fields that come from the ledger, which only the worker may do."""
+        ledger = self.machine.ledger
+        self._ledger_fields = {
             "sites": self.saved_sites | ledger.sites,
             "database_lag": ledger.outbox.lag(),
             "database_state": self.server_meter.database_state,
@@ -317,18 +320,31 @@ class ServerApplication(Application):
             "excused_intervals": ledger.notices.excused,
         }
 
-    def current_status(self, published: NodeStatus) -> NodeStatus:
-        """Return the status with current key counts, because INFO must include every acknowledged SET."""
-        kv = cast(Machine, self._node.machine).kv
-        return replace(
-            published, keys=len(kv.values), keys_with_expiry=len(kv.expiries), expired_keys=kv.expired
+    def extend_status(self, status: raft_status.NodeStatus) -> NodeStatus:
+        """Return the Raft's status with the product's fields. Any thread may call this.
+
+        The key counts are current, because INFO must include every acknowledged SET."""
+        if not self._is_built:
+            return extended(status)
+        kv = self.machine.kv
+        return extended(
+            status,
+            keys=len(kv.values),
+            keys_with_expiry=len(kv.expiries),
+            expired_keys=kv.expired,
+            **self._ledger_fields,
         )
+
+    def published_status(self) -> NodeStatus:
+        """Return the status as the worker last published it: see Raft.published. Any thread may call this."""
+        return self.extend_status(self.raft.published)
 
     # --- queries from the client port and the product's threads ---------------------------------------
 
     def status(self) -> NodeStatus:
         """Return the node's status. Any thread may call this."""
-        return self._node.status()
+        status = self.raft.node.status()
+        return status if isinstance(status, NodeStatus) else self.extend_status(status)
 
     def current_settings(self) -> Settings:
         """Return the settings from config.yaml, overridden by the cluster's shared settings.
@@ -340,7 +356,7 @@ class ServerApplication(Application):
         """Return whether the state is as new as before the start. Until then, a setting may be outdated.
 
         That takes a leader, unless the snapshot covers the whole log. Any thread may call this."""
-        return self.machine.applied_index >= min(self._last_index_at_start, self._state.log.last_index)
+        return self.machine.applied_index >= min(self._last_index_at_start, self.raft.last_index)
 
     def rules_in_force(self) -> int:
         """Return the rules version that is in force after the last entry that this node has applied."""
@@ -348,7 +364,7 @@ class ServerApplication(Application):
 
     def is_member(self) -> bool:
         """Return whether this node is in its own latest configuration."""
-        return self._state.configuration.has(self._state.node_id)
+        return self.raft.configuration.has(self.raft.node_id)
 
 
 def _is_client_read(arguments: Arguments) -> bool:

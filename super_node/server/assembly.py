@@ -23,7 +23,7 @@ web.url is the public address of the web pages. A *successor* is a restored copy
 The *ledger* is the replicated state of the scored services, and an *owner* is a person who is paid for some.
 
 These threads exchange only immutable values with the worker, which is the thread that runs the Raft loop. The
-values are requests (RaftNode.submit), rows for MongoDB (ProjectorFeed), published messages (Mailbox), and
+values are requests (Raft.submit), rows for MongoDB (ProjectorFeed), published messages (Mailbox), and
 probes and their results (Tester). raft/node.py lists the Raft library's own threads.
 """
 
@@ -45,9 +45,8 @@ from super_node.fleet.cluster_keys import config_problems
 from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
 from super_node.operations.sender import mail_problems
-from super_node.raft.application import Services
-from super_node.raft.node import RaftNode, application_of
-from super_node.raft.peers.network import PeerNetwork
+from super_node.raft.access import Raft
+from super_node.raft.application import PeerPort, Services
 from super_node.raft.peers.reachability import why_unreachable
 from super_node.raft.security.certificates import Certificates
 from super_node.raft.storage.disk import Disk
@@ -65,6 +64,7 @@ from super_node.server.prerelease import refuse_prerelease
 from super_node.server.problems import ProblemList
 from super_node.server.reload import CertificateWatch, reload_users
 from super_node.server.successor_watch import SuccessorWatch
+from super_node.settings import Settings
 from super_node.status.problems import Problem
 from super_node.web.former_url_watch import FormerUrlWatch
 from super_node.web.ingress_watch import IngressWatch
@@ -93,35 +93,40 @@ class Assembly(Services):
     raft/application.py describes when the node calls each method. The constructor opens no port and starts no
     thread."""
 
-    def __init__(self, node: RaftNode) -> None:
-        node.settings.cluster.require_all_ports()
-        self.application = ServerApplication(node)
+    def __init__(self, raft: Raft) -> None:
+        settings = raft.settings
+        if not isinstance(settings, Settings):
+            raise TypeError("without a machine, settings must be the result of super_node.load_settings()")
+        settings.cluster.require_all_ports()
+        self.application = ServerApplication(raft)
         self.application.services = self
         self.certificate_watch: CertificateWatch | None = None  # set by prepare()
-        self._node = node
+        self._raft = raft
+        self._settings = settings
+        self._member = self.application.member
         self._is_running = False
         self._meter = self.application.server_meter
-        self._host = node.settings.cluster.listen or node.member.host
-        self._directory = node.settings.storage.node_dir(node.node_id)
+        self._host = settings.cluster.listen or self._member.host
+        self._directory = settings.storage.node_dir(raft.node_id)
 
     # --- starting -------------------------------------------------------------------------------------
 
     def prepare(self) -> Certificates | None:
-        self.certificate_watch = CertificateWatch(self._node)
+        self.certificate_watch = CertificateWatch(self.application)
         refuse_prerelease(self._directory, Disk())
         paged_list.new_pages = partial(PageFile, self._directory)  # keep the ledger's long lists on disk
         return self.certificate_watch.certificates
 
-    def open(self, network: PeerNetwork, opened: ExitStack) -> None:
-        self._network = network
-        node = self._node
+    def open(self, port: PeerPort, opened: ExitStack) -> None:
+        self._port = port
+        raft = self._raft
         application = self.application
-        settings = node.settings
+        settings = self._settings
         assert self.certificate_watch is not None
         certificates = self.certificate_watch.certificates if settings.security.client_tls else None
 
         self.clients = self._new_client_server(certificates)
-        self.tester = ChildTester(settings.checks, node.wake, node.node_id, str(self._directory))
+        self.tester = ChildTester(settings.checks, raft.wake, raft.node_id, str(self._directory))
         opened.callback(self.tester.close)
         application.attach(self._publish, self.tester)
         application.client_port = self.clients.sockets
@@ -130,7 +135,7 @@ class Assembly(Services):
         records = Records(
             settings.database,
             settings.cluster.name,
-            lambda: node.core.state.committed_configuration.cluster_id,
+            lambda: raft.cluster_id,
             self._uses_database,
         )
         self.projector = self._new_projector(records)
@@ -138,7 +143,7 @@ class Assembly(Services):
         opened.callback(application.feed.close)
         opened.callback(records.close)
 
-        self.problems = ProblemList(node.status, application.current_settings, self._ledger_problems)
+        self.problems = ProblemList(application.status, application.current_settings, self._ledger_problems)
         self.web = self._new_http_server(records, certificates)
         opened.callback(self.clients.close)
         opened.callback(self.web.stop)
@@ -153,14 +158,13 @@ class Assembly(Services):
         self.clients.start()
         self.web.start()
 
-        node = self._node
-        me = node.member
-        state = node.core.state
+        raft = self._raft
+        me = self._member
         log.info(
             "node %d of %r is up: clients on %s:%d, peers on port %d, HTTP on port %d, term %d, "
             "log up to %d, data in %s, listening on %s",
-            *(me.id, node.settings.cluster.name, me.host, me.client_port, me.raft_port, me.http_port),
-            *(state.term, state.log.last_index, self._directory, self._network.address[0]),
+            *(me.id, self._settings.cluster.name, me.host, me.client_port, me.raft_port, me.http_port),
+            *(raft.term, raft.last_index, self._directory, self._port.address[0]),
         )
 
     def start(self, threads: NodeThreads) -> None:
@@ -196,7 +200,7 @@ class Assembly(Services):
         requests and cached pages. The address is checked only while a peer does not reply to pings."""
         if self._is_running and self._is_collection_short():
             gc.collect()
-        if self._is_running and self._node.parts.board.current.silent:
+        if self._is_running and self._raft.published.silent:
             self._check_address()
         if self.certificate_watch is not None:
             self.certificate_watch.refresh()
@@ -204,20 +208,22 @@ class Assembly(Services):
     def reload(self) -> None:
         """Read the certificates and the users file again. The main thread calls this on SIGHUP."""
         self.refresh()
-        reload_users(self._node.settings, self.application.users)
+        reload_users(self._settings, self.application.users)
 
     def _is_collection_short(self) -> bool:
         """Return whether a full garbage collection would cause only a short pause.
 
         The pause grows with the number of objects. So the state must be small, and no slow HTTP request may
         be running, because such a request holds several objects for each service."""
-        return self._node.machine.rows <= MAX_COLLECTED_ROWS and not self.web.site.lanes.has_slow_request
+        return (
+            self.application.machine.rows <= MAX_COLLECTED_ROWS and not self.web.site.lanes.has_slow_request
+        )
 
     def _check_address(self) -> None:
         """Log a warning if other nodes cannot reach this node's address. This method queries DNS."""
-        cluster = self._node.settings.cluster
-        me = self._node.member
-        listens_on = self._network.address[0]
+        cluster = self._settings.cluster
+        me = self._member
+        listens_on = self._port.address[0]
         reason = why_unreachable(cluster, me, listens_on) or why_address_is_lost(cluster, me)
         if reason is not None:
             log.warning("%s", reason)
@@ -255,53 +261,53 @@ class Assembly(Services):
     # --- wiring ---------------------------------------------------------------------------------------
 
     def _new_client_server(self, certificates: Certificates | None) -> ClientServer:
-        node = self._node
+        raft = self._raft
         return ClientServer(
             self.application,
-            node.settings,
-            self._network.poller,
+            self._settings,
+            self._port.poller,
             self._host,
-            node.member.client_port,
-            on_fatal=node.on_fatal,
-            on_client=node.handle_client,
+            self._member.client_port,
+            on_fatal=raft.on_fatal,
+            on_client=raft.node.handle_client,
             users=self.application.users,
             certificates=certificates,
             meter=self._meter,
         )
 
     def _new_projector(self, records: Records) -> Projector:
-        node = self._node
-        database = node.settings.database
+        raft = self._raft
+        database = self._settings.database
         feed = self.application.feed
         return Projector(
             feed,
             lambda: new_client(database.uri),
             database.name,
-            node.settings.cluster.name,
-            node.node_id,
+            self._settings.cluster.name,
+            raft.node_id,
             uri=database.uri,
             is_enabled=self._uses_database,
             on_disabled=records.close,
             pauses=lambda: feed.pauses,
             intervals_ttl_days=database.intervals_ttl_days,
-            on_fatal=node.on_fatal,
+            on_fatal=raft.on_fatal,
             meter=self._meter,
         )
 
     def _new_http_server(self, records: Records, certificates: Certificates | None) -> HttpServer:
-        node = self._node
+        raft = self._raft
         application = self.application
         machine = application.machine  # not machine.ledger, because installing a snapshot replaces the ledger
         site = Site(
-            node.status,
+            application.status,
             self._meter,
             application.users,
             lambda: self._metrics.page(),
             records,
             application.current_settings,
-            node.submit,
+            raft.submit,
             self.clients.asker_for,
-            own_settings=node.settings,
+            own_settings=self._settings,
             board=lambda: application.board.latest,
             lineage=lambda: machine.ledger.lineage,
             has_logins=lambda: machine.ledger.logins.in_use,
@@ -311,20 +317,20 @@ class Assembly(Services):
 
         self.ingress_watch = IngressWatch(site, lambda: machine.ledger.pushes)
         self.former_url_watch = FormerUrlWatch(site, lambda: machine.ledger.pushes)
-        return HttpServer(site, self._host, node.member.http_port, node.on_fatal, certificates=certificates)
+        return HttpServer(site, self._host, self._member.http_port, raft.on_fatal, certificates=certificates)
 
     def _build_watches(self, certificate_watch: CertificateWatch) -> None:
         """Create the objects for the background threads, and the monitor that reports their problems."""
-        node = self._node
+        raft = self._raft
         application = self.application
         self.backups = AutomaticBackups(
-            node.parts, application.machine, application.current_settings, node.submit
+            raft, application.machine, application.current_settings, application.published_status
         )
         self.heartbeat_url = HeartbeatUrl(application)
         self.successor_watch = SuccessorWatch(
             application,
             self._directory,
-            WorkerAsker(node.submit),
+            WorkerAsker(raft.submit),
             lambda: self.ingress_watch.is_answered_by_another,
             lambda: self.projector.successor_id,
             lambda: self.projector.later_history,
@@ -334,7 +340,7 @@ class Assembly(Services):
         application.first_commands = self.successor_watch.due_commands
 
         self.monitor = Monitor(
-            node,
+            raft,
             application,
             self.clients,
             certificate_watch,
@@ -353,22 +359,10 @@ class Assembly(Services):
 
         application = self.application
         return Metrics(
-            self._node.status,
+            application.status,
             self._meter,
             application.users,
             lambda: application.machine.ledger,
-            self._traffic,
+            self._port.traffic,
             lambda: application.board.latest,
         )
-
-    def _traffic(self) -> dict[int, tuple[int, int]]:
-        """Return the bytes received and the bytes sent, by the peer's id."""
-        statistics = self._network.peers.statistics()
-        return {peer: (counts.bytes_in, counts.bytes_out) for peer, counts in statistics.items()}
-
-
-def assembly_of(node: RaftNode) -> Assembly:
-    """Return the Assembly of a node that runs the product, which is the default application."""
-    services = application_of(node).services
-    assert isinstance(services, Assembly)
-    return services

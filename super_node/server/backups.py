@@ -25,18 +25,17 @@ from super_node.commands import Error
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
+from super_node.raft.access import Raft
 from super_node.raft.failures import BUSY
-from super_node.raft.request import Request
 from super_node.raft.storage.disk import Disk, ensure_directory
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.storage.snapshots import SYNC_BYTES, NewSnapshotFile, RawReader, SnapshotFile
-from super_node.raft.worker.parts import Parts
 from super_node.runtime.formatting import utc_minute
 from super_node.server import retention
 from super_node.server.later_backups import LaterBackups
 from super_node.server.retention import DAILY, EXTRA, DatedBackup, Origin
 from super_node.settings import Settings
-from super_node.status import LOW_DISK_BYTES, why_not_ready
+from super_node.status import LOW_DISK_BYTES, NodeStatus, why_not_ready
 from super_node.status.problems import Code, Problem
 
 log = logging.getLogger(__name__)
@@ -64,20 +63,20 @@ class AutomaticBackups:
 
     def __init__(
         self,
-        parts: Parts,
+        raft: Raft,
         machine: Machine,
         settings: Callable[[], Settings],
-        submit: Callable[[Request], bool],
+        status: Callable[[], NodeStatus],
         wall: Callable[[], float] = time.time,
     ) -> None:
-        self._parts = parts
+        self._raft = raft
         self._machine = machine
         self._settings = settings
-        self._submit = submit
+        self._status = status
         self._wall = wall
-        self._node_id = parts.board.current.node_id
+        self._node_id = raft.node_id
         self.directory = settings().backup_dir / f"node-{self._node_id}"
-        self.later = LaterBackups(parts, machine, settings(), self.directory)
+        self.later = LaterBackups(raft, machine, settings(), self.directory)
         self._has_looked = threading.Event()  # set after the first attempt to compare the backups
         self._disk = Disk()
         self.newest: DatedBackup | None = None  # the newest backup of either kind
@@ -97,7 +96,7 @@ class AutomaticBackups:
 
             # Wait briefly for the cluster id, which _find_newest() needs, and for a leader if payouts do.
             for _ in range(int(CHECK_S / _STARTUP_POLL_S)):
-                if self._parts.board.current.cluster_id and (self.later.is_compared or self.later.successor):
+                if self._raft.published.cluster_id and (self.later.is_compared or self.later.successor):
                     break
                 if stopping.wait(_STARTUP_POLL_S):
                     return
@@ -182,12 +181,12 @@ class AutomaticBackups:
 
     def _catch_up(self) -> bool:
         """Wait until this node has applied every acknowledged write, and return whether it has."""
-        if why_not_ready(self._parts.board.current):
+        if why_not_ready(self._status()):
             return False
         return not self._run_command(b"DBSIZE", writes=False)  # a linearizable read
 
     def _label(self, noun: str) -> str:
-        return self._parts.board.current.label(self._node_id, noun)
+        return self._status().label(self._node_id, noun)
 
     def _record_failure(self, error: Exception) -> None:
         failure = Problem(
@@ -203,7 +202,7 @@ class AutomaticBackups:
 
     def _find_newest(self) -> None:
         """Find the newest backups, so that a restarted node reports them. Raise OSError on failure."""
-        status = self._parts.board.current
+        status = self._status()
         if not status.cluster_id or not self.directory.is_dir():
             return
 
@@ -215,7 +214,7 @@ class AutomaticBackups:
 
     def _due_kind(self) -> str | None:
         """Return the kind of backup that is due (DAILY or EXTRA), or None if no backup is due."""
-        status = self._parts.board.current
+        status = self._status()
         if not status.cluster_id:
             return None
 
@@ -247,7 +246,7 @@ class AutomaticBackups:
 
         self._make_room(kind, keep)  # the snapshot needs space too
         error = self._run_command(b"RAFT", b"SNAPSHOT", writes=True)
-        snapshot = self._parts.storage.snapshots.latest()
+        snapshot = self._raft.snapshots.latest()
         if error or snapshot is None:
             raise StorageError(error)
 
@@ -268,7 +267,7 @@ class AutomaticBackups:
 
         A single node that has lost its data directory founds a new, empty cluster, which appears healthy. The
         old cluster's backups reveal the loss. After a restore, such backups are expected."""
-        is_restored = self._parts.storage.identity.cluster_id  # only a restore sets this id
+        is_restored = self._raft.identity.cluster_id  # only a restore sets this id
         if self._newest_daily is not None and not is_restored:
             foreign_backups = retention.backups_of_other_clusters(self._newest_daily.file)
             self._foreign_backup = foreign_backups[0] if foreign_backups else ""
@@ -278,7 +277,7 @@ class AutomaticBackups:
 
         If space is short, first delete all extra backups but the newest. The space is reserved even if the
         backups are on another file system than the log, because two file systems may share one pool."""
-        snapshot = self._parts.storage.snapshots.latest()
+        snapshot = self._raft.snapshots.latest()
         snapshot_bytes = snapshot.bytes if snapshot else 0
         copies = 3 if kind == DAILY else 4  # the backup itself, and a reserve of two or three times its size
         needed = LOW_DISK_BYTES + copies * snapshot_bytes
@@ -314,7 +313,7 @@ class AutomaticBackups:
         replies: SimpleQueue[list[bytes]] = SimpleQueue()
         request = ClientRequest([list(arguments)], writes, 2, replies.put)
         request.must_read_locally = True  # the read must show that this node, not the leader, has caught up
-        if not self._submit(request):
+        if not self._raft.submit(request):
             return BUSY
 
         (reply,) = replies.get()

@@ -17,8 +17,8 @@ from super_node.clients.request import ClientRequest, ExpiryBy
 from super_node.clients.resp import encode_reply
 from super_node.machine.machine import Machine
 from super_node.machine.transactions import encode_transaction
+from super_node.raft.access import Raft
 from super_node.raft.failures import NO_SPACE
-from super_node.raft.worker.router import RequestRouter
 
 # ~EXEC is the internal form of MULTI/EXEC.
 _EMPTY_TRANSACTION = [b"~EXEC", encode_transaction([], [])]
@@ -28,10 +28,10 @@ _NO_SPACE = encode_reply(NO_SPACE, 2)
 class KeyReads:
     """Executes the clients' reads. Only the worker, the thread that runs the Raft loop, may use it."""
 
-    def __init__(self, machine: Machine, router: RequestRouter) -> None:
+    def __init__(self, machine: Machine, raft: Raft) -> None:
         self.waiting: list[ClientRequest] = []  # the reads that have found an expired key, until flush()
         self._machine = machine
-        self._router = router
+        self._raft = raft
 
     def reply(self, request: ClientRequest, at_ms: int) -> None:
         """Reply to the request's reads, or keep the request for flush() if a read finds an expired key.
@@ -53,7 +53,7 @@ class KeyReads:
         """Write one empty transaction for all waiting reads, and repeat the reads when it completes."""
         read_again = partial(self._read_again, self.waiting)
         self.waiting = []
-        if not self._router.requests.submit(ClientRequest([_EMPTY_TRANSACTION], True, 2, read_again)):
+        if not self._raft.submit(ClientRequest([_EMPTY_TRANSACTION], True, 2, read_again)):
             read_again([])
 
     def _read_again(self, requests: list[ClientRequest], replies: list[bytes]) -> None:
@@ -64,4 +64,4 @@ class KeyReads:
         for request in requests:
             if not request.done:
                 request.expiry_by = ExpiryBy.CLOCK if replies == [_NO_SPACE] else ExpiryBy.LOG
-                self._router.reads.repeat(request)
+                self._raft.repeat_read(request)

@@ -15,9 +15,9 @@ import msgspec
 
 from super_node.ledger.lineage import IN_BACKUPS, LATER_BACKUP, Successor
 from super_node.machine.machine import Machine
+from super_node.raft.access import Raft
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
-from super_node.raft.worker.parts import Parts
 from super_node.runtime.mounts import missing_mount
 from super_node.server import retention
 from super_node.server.retention import DatedBackup, Origin
@@ -40,12 +40,12 @@ class _Memory(msgspec.Struct, frozen=True):
 class LaterBackups:
     """Compares the backups with the log, on the backup thread. Any thread may read the public attributes."""
 
-    def __init__(self, parts: Parts, machine: Machine, settings: Settings, directory: Path) -> None:
-        self._parts = parts
+    def __init__(self, raft: Raft, machine: Machine, settings: Settings, directory: Path) -> None:
+        self._raft = raft
         self._machine = machine
         self._directory = directory
         self._may_be_unmounted = bool(settings.backup.dir)
-        self._file = settings.storage.node_dir(parts.board.current.node_id) / MEMORY
+        self._file = settings.storage.node_dir(raft.node_id) / MEMORY
 
         self._memory = _Memory()
         with suppress(OSError, ValueError):
@@ -53,7 +53,7 @@ class LaterBackups:
         # As in _Memory; None once the backups have been compared with it.
         self._log_end = self._memory.log_end
         if self._log_end is None:
-            self._log_end = parts.core.state.log.last_index
+            self._log_end = raft.last_index
 
         self._compared_files: set[Path] = set()
         self._furthest: DatedBackup | None = None  # of the backups that are ahead
@@ -131,7 +131,7 @@ class LaterBackups:
                 if origin := retention.origin_of(file):
                     newest[origin.cluster_id] = file
 
-        own_id = self._parts.board.current.cluster_id
+        own_id = self._raft.published.cluster_id
         if newest and not own_id:
             return False
 
@@ -153,7 +153,7 @@ class LaterBackups:
         log_end = self._machine.applied_index if self._log_end is None else self._log_end
         ahead = retention.dated_beyond(files, log_end)
 
-        status = self._parts.board.current
+        status = self._raft.published
         if ahead and not status.cluster_id:
             return None
         origin = Origin(status.cluster_name, status.cluster_id)
@@ -164,7 +164,7 @@ class LaterBackups:
         if not catch_up():
             return None
         # A node that was replaced gets the entries from its peers. The only node has nobody to get them from.
-        if len(self._parts.board.current.members) > 1 or not log_end:
+        if len(self._raft.published.members) > 1 or not log_end:
             return [backup for backup in ahead if backup.entry > self._machine.applied_index]
         return ahead
 

@@ -9,8 +9,8 @@ import time
 from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
 from super_node.operations.diagnosis import disk_full, expiring_certificates, states_differ
+from super_node.raft.access import Raft
 from super_node.raft.meter import SAMPLE_INTERVAL_S
-from super_node.raft.node import RaftNode
 from super_node.server.advice import why_no_election
 from super_node.server.application import ServerApplication
 from super_node.server.backups import AutomaticBackups
@@ -38,7 +38,7 @@ class Monitor:
 
     def __init__(
         self,
-        node: RaftNode,
+        raft: Raft,
         application: ServerApplication,
         clients: ClientServer,
         certificate_watch: CertificateWatch,
@@ -49,8 +49,8 @@ class Monitor:
         backups: AutomaticBackups,
         managed_files: ManagedFiles,
     ) -> None:
-        self._node = node
-        self._parts = node.parts
+        self._raft = raft
+        self._application = application
         self._meter = application.server_meter
         self._users = application.users
         self._clients = clients
@@ -69,7 +69,7 @@ class Monitor:
 
     def measure(self) -> None:
         """Take one sample. The meter thread calls this every SAMPLE_INTERVAL_S seconds."""
-        status = self._parts.board.current
+        status = self._application.published_status()
         self._check_quorum(status)
         for event in self._member_events.since_last(status):
             self._meter.event(event)
@@ -85,7 +85,7 @@ class Monitor:
             self._samples_until_lost = 2 + int(election_s / SAMPLE_INTERVAL_S)
 
         meter = self._meter
-        state = self._parts.core.state
+        raft = self._raft
         limit = self._samples_until_lost
         reason = None if status.role == "removed" else why_no_quorum(status)
         if reason is None and self._samples_without_quorum >= limit:
@@ -98,13 +98,13 @@ class Monitor:
         advice = None
         # `refusal` is set if the other members reject this node, which then cannot judge their election.
         if self._samples_without_quorum >= limit and not status.refusal:
-            advice = why_no_election(state.configuration, state.node_id, status.silent, founded=state.founded)
+            advice = why_no_election(raft.configuration, raft.node_id, status.silent, founded=raft.is_founded)
         if advice is not None and advice != self._advice:
             meter.alert(NO_QUORUM, advice)
         self._advice = advice
 
     def _sample(self, status: NodeStatus) -> Figures:
-        disk = os.statvfs(self._node.settings.storage.node_dir(self._node.node_id))
+        disk = os.statvfs(self._application.settings.storage.node_dir(self._raft.node_id))
         return Figures(
             clients=self._clients.connected,
             disk_free_bytes=disk.f_bavail * disk.f_frsize,
@@ -122,10 +122,10 @@ class Monitor:
         """Return the problems that only this node can detect. Its replies to pings carry them to peers."""
         if time.monotonic() >= self._next_certificate_check_s:
             self._next_certificate_check_s = time.monotonic() + CERTIFICATE_CHECK_S
-            expiring = expiring_certificates(self._node.settings, time.time())
+            expiring = expiring_certificates(self._application.settings, time.time())
             self._expiring_certificates = expiring[:MAX_EXPIRING_CERTIFICATES]
 
-        is_disk_full = self._parts.core.state.log.is_nearly_full
+        is_disk_full = self._raft.is_disk_nearly_full
         disk_problems = [disk_full(status.sites, status.node_id)] if is_disk_full else []
         state_problems = [states_differ(status.sites, status.node_id)] if status.disputed else []
         watch_problems = (problem for watch in self._watches for problem in watch.problems())

@@ -12,7 +12,6 @@ services beforehand, a batch in each iteration.
 from __future__ import annotations
 
 from super_node.machine.machine import Machine
-from super_node.raft.worker.child import Job
 
 TOUCHED_PER_STEP = 1000  # how many services one call of advance() reads
 
@@ -22,10 +21,10 @@ class PageCopier:
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._children: list[Job] = []  # the forked children that were running at the previous call
+        self._children: list[object] = []  # the forked children that were running at the previous call
         self._touched = 0  # how many services have been read since the latest fork
 
-    def advance(self, children: list[Job]) -> None:
+    def advance(self, children: list[object]) -> None:
         """Read the next batch of services if a forked child is running, so the kernel copies their pages."""
         if any(child not in self._children for child in children):  # a new fork shares all pages again
             self._touched = 0

@@ -1,7 +1,7 @@
 """The RAFT commands that transfer the leadership, change the members, and take or stream snapshots.
 
 The worker, which is the thread that runs the Raft loop, executes these commands directly, instead of applying
-them to the state machine. Each function parses the arguments, and calls the part of the node that `on` names.
+them to the state machine. Each function parses the arguments, and calls the object that `on` names.
 A LEADER command is forwarded to the leader, and a NODE command runs on the node that receives it.
 """
 
@@ -12,12 +12,10 @@ from functools import partial
 import msgspec
 
 from super_node.commands import COMMANDS, LEADER, NODE, Arguments, Reach, RefusedError, command, wrong_use
+from super_node.raft.access import Raft
 from super_node.raft.core.configuration import Server
 from super_node.raft.request import Request
 from super_node.raft.settings import Member
-from super_node.raft.worker.membership import Membership
-from super_node.raft.worker.snapshots import Snapshots
-from super_node.raft.worker.transfers import Transfers
 from super_node.server.snapshot_streams import SnapshotStreams
 
 # Declares a command for administrators. Reach.NOTHING means that it needs no permission for any key.
@@ -27,11 +25,11 @@ _admin = partial(command, reach=Reach.NOTHING, admin=True, group="cluster")
 @_admin(
     "RAFT TRANSFER [id]",
     LEADER,
-    on=Transfers,
+    on=Raft,
     arity=(2, 3),
     help="Transfers the leadership, optionally to the given member",
 )
-def transfer(transfers: Transfers, request: Request, now: float) -> None:
+def transfer(raft: Raft, request: Request, now: float) -> None:
     """Begin a transfer of the leadership. The default target is the most up-to-date voter."""
     arguments = request.commands[0]
     target = None
@@ -39,7 +37,7 @@ def transfer(transfers: Transfers, request: Request, now: float) -> None:
         node_id = arguments[2]
         target = _parse_number(node_id, "id")
 
-    transfers.begin(target, request, now)
+    raft.transfer_leadership(target, request, now)
 
 
 @_admin(
@@ -75,11 +73,11 @@ def backup(streams: SnapshotStreams, request: Request, now: float) -> None:
 @_admin(
     "RAFT ADD id host raft_port client_port http_port [AUTO]",
     LEADER,
-    on=Membership,
+    on=Raft,
     arity=(7, 8),
     help="Adds a node to the cluster as a learner; AUTO promotes it once it has caught up",
 )
-def add(membership: Membership, request: Request, now: float) -> None:
+def add(raft: Raft, request: Request, now: float) -> None:
     """Add a node as a learner, which copies the log but does not vote."""
     arguments = request.commands[0]
     has_option = len(arguments) == 8
@@ -88,26 +86,26 @@ def add(membership: Membership, request: Request, now: float) -> None:
         if option.upper() != b"AUTO":
             raise RefusedError(wrong_use(COMMANDS[b"RAFT ADD"]))
 
-    membership.add(_parse_server(arguments), request, now, promote=has_option)
+    raft.add_member(_parse_server(arguments), request, now, promote=has_option)
 
 
-@_admin("RAFT PROMOTE id", LEADER, on=Membership, arity=3, help="Promotes a learner to a voter")
-def promote(membership: Membership, request: Request, now: float) -> None:
+@_admin("RAFT PROMOTE id", LEADER, on=Raft, arity=3, help="Promotes a learner to a voter")
+def promote(raft: Raft, request: Request, now: float) -> None:
     arguments = request.commands[0]
     node_id = arguments[2]
-    membership.promote(_parse_number(node_id, "id"), request, now)
+    raft.promote_member(_parse_number(node_id, "id"), request, now)
 
 
-@_admin("RAFT REMOVE id", LEADER, on=Membership, arity=3, help="Removes a node from the cluster")
-def remove(membership: Membership, request: Request, now: float) -> None:
+@_admin("RAFT REMOVE id", LEADER, on=Raft, arity=3, help="Removes a node from the cluster")
+def remove(raft: Raft, request: Request, now: float) -> None:
     arguments = request.commands[0]
     node_id = arguments[2]
-    membership.remove(_parse_number(node_id, "id"), request, now)
+    raft.remove_member(_parse_number(node_id, "id"), request, now)
 
 
-@_admin("RAFT SNAPSHOT", NODE, on=Snapshots, arity=2, help="Takes a snapshot on this node now")
-def snapshot(snapshots: Snapshots, request: Request, _now: float) -> None:
-    snapshots.take(request)
+@_admin("RAFT SNAPSHOT", NODE, on=Raft, arity=2, help="Takes a snapshot on this node now")
+def snapshot(raft: Raft, request: Request, _now: float) -> None:
+    raft.take_snapshot(request)
 
 
 def _parse_server(arguments: Arguments) -> Server:

@@ -17,16 +17,14 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Callable
 from dataclasses import dataclass
 
 from super_node.clients.mailbox import Mailbox, Parcel, publish_error, weight
+from super_node.raft.access import Raft
 from super_node.raft.core.invariants import ProtocolViolation
-from super_node.raft.core.state import CoreState
 from super_node.raft.peers.messages import ApplicationMessage
 from super_node.raft.request import NEVER
 from super_node.raft.system.quiet_log import QuietLog
-from super_node.raft.worker.interfaces import Network
 
 WINDOW = 256 * 1024  # the weight of the unconfirmed messages at which sending to a member pauses
 PARCEL = 32 * 1024  # a batch (a *parcel*) takes messages until its weight reaches or exceeds this limit
@@ -71,23 +69,15 @@ class Relay:
     The stream to each member starts at `first_position`. It must be far from the positions that this node
     used before a restart. Otherwise a late confirmation of an old message could pass for a new one."""
 
-    def __init__(
-        self,
-        state: CoreState,
-        network: Network,
-        mailbox: Mailbox,
-        first_position: int,
-        monotonic_ms: Callable[[], float],
-    ) -> None:
-        self._state = state
-        self._network = network
+    def __init__(self, raft: Raft, mailbox: Mailbox, first_position: int) -> None:
+        self._raft = raft
         self._mailbox = mailbox
         self._first_position = first_position
-        self._monotonic_ms = monotonic_ms
+        self._monotonic_ms = raft.clock.monotonic_ms
         self._windows: dict[int, _Window] = {}
         self._incoming_weight = 0  # the total weight of the received parcels that are not delivered yet
         # A node that has just started is still connecting, so it waits for unconnected peers until this time.
-        self._connected_by_ms = state.now + PATIENCE_MS
+        self._connected_by_ms = raft.now + PATIENCE_MS
         self._quiet_log = QuietLog(logging.getLogger(__name__))
 
     def advance(self, now: float) -> None:
@@ -96,7 +86,7 @@ class Relay:
         while mailbox.delivered:
             parcel = mailbox.delivered.popleft()
             self._incoming_weight -= parcel.weight
-            self._network.send(parcel.sender, Delivered(parcel.position))
+            self._raft.send(parcel.sender, Delivered(parcel.position))
 
         for _ in range(WINDOW // PARCEL):  # send at most one window's worth in one call
             if self.next_deadline() > now:
@@ -109,11 +99,11 @@ class Relay:
             return NEVER
 
         due_ms = 0.0
-        options = self._state.options
+        options = self._raft.timeouts
         patience_ms = max(PATIENCE_MS + 4 * options.round_trip_ms, options.election_timeout_max_ms)
 
-        for peer in self._state.configuration.peers(self._state.node_id):
-            if not self._network.connected(peer):
+        for peer in self._raft.peers:
+            if not self._raft.is_connected(peer):
                 due_ms = max(due_ms, self._connected_by_ms)
             elif (window := self._window(peer)).full:
                 due_ms = max(due_ms, window.since_ms + patience_ms)
@@ -122,10 +112,10 @@ class Relay:
     def _send_parcel(self) -> None:
         """Send the next batch of messages to every peer. A peer that cannot receive the batch loses it."""
         messages, size = self._mailbox.take(PARCEL)
-        for peer in self._state.configuration.peers(self._state.node_id):
+        for peer in self._raft.peers:
             window = self._window(peer)
-            has_room = self._network.connected(peer) and not window.full
-            if has_room and self._network.send(peer, Published(window.sent + size, messages)):
+            has_room = self._raft.is_connected(peer) and not window.full
+            if has_room and self._raft.send(peer, Published(window.sent + size, messages)):
                 if window.sent == window.confirmed:
                     # Read the clock, because the iteration's `now` was taken before the log's fsync.
                     window.since_ms = self._monotonic_ms()
@@ -133,7 +123,7 @@ class Relay:
             else:
                 self._mailbox.lost += len(messages)
                 reason = (
-                    "does not accept them in time" if self._network.connected(peer) else "is not connected"
+                    "does not accept them in time" if self._raft.is_connected(peer) else "is not connected"
                 )
                 self._quiet_log.warning("lost", f"node {peer}", f"misses published messages: it {reason}")
 
@@ -160,8 +150,8 @@ class Relay:
         Its earlier confirmation may have been lost while it was still connecting to this node. Call this
         after each reply to a ping, which shows that the peer can send now."""
         window = self._windows.get(peer)
-        if window is not None and window.confirmed < window.sent and self._network.connected(peer):
-            self._network.send(peer, Published(window.sent, []))
+        if window is not None and window.confirmed < window.sent and self._raft.is_connected(peer):
+            self._raft.send(peer, Published(window.sent, []))
 
     def on_published(self, sender: int, message: Published) -> None:
         """Pass another node's messages to the client-handler thread, which delivers them to subscribers.

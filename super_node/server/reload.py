@@ -9,12 +9,12 @@ import logging
 import time
 
 from super_node.operations.diagnosis import expiring_certificates
-from super_node.raft.node import RaftNode
 from super_node.raft.security.certificates import OutOfDateError, certificates_of, files_of
 from super_node.runtime.node_names import Sites, node_label
 from super_node.runtime.program import PROGRAM
 from super_node.security.renewal import ADMIN_FILE, RenewalError, renew
 from super_node.security.users import Users
+from super_node.server.application import ServerApplication
 from super_node.settings import Settings
 from super_node.status import ENDS_SOON_DAYS
 from super_node.status.meter import CERTIFICATE
@@ -29,14 +29,15 @@ MAX_LOGGED_USERS = 20
 class CertificateWatch:
     """Keeps the node's certificates up to date, on the main thread. `certificates` is None without TLS."""
 
-    def __init__(self, node: RaftNode) -> None:
+    def __init__(self, application: ServerApplication) -> None:
         """Renew the certificates if that is due, and load them. Raise OSError if they cannot be loaded."""
-        settings = node.settings
-        self._node = node
+        settings = application.settings
+        self._application = application
+        self._node_id = application.member.id
         self._next_alert_ms = 0.0
         self._failure = self._renew()
         try:
-            self.certificates = certificates_of(settings, node.node_id)
+            self.certificates = certificates_of(settings, self._node_id)
         except OutOfDateError as error:
             raise self._failure or error from None  # a failed renewal is the real cause of an expiry
 
@@ -48,20 +49,20 @@ class CertificateWatch:
         self._failure = self._renew()
         self.certificates.refresh()
 
-        node = self._node
+        application = self._application
         days_left = int((self.certificates.expires_s - time.time()) / DAY_S)
-        now = node.clock.monotonic_ms()
+        now = application.raft.clock.monotonic_ms()
         if now < self._next_alert_ms:
             return
 
-        problems = [*self.problems(), *expiring_certificates(node.settings, time.time())]
+        problems = [*self.problems(), *expiring_certificates(application.settings, time.time())]
         alerts = [problem.sentence() for problem in problems]
         if days_left < ENDS_SOON_DAYS and self._failure is None:
-            fix = f"`{PROGRAM} certs node {node.node_id}` issues a new one"
+            fix = f"`{PROGRAM} certs node {self._node_id}` issues a new one"
             alerts.append(f"this node's certificate expires in {days_left} days: {fix}")
         for alert in alerts:
             self._next_alert_ms = now + DAY_S * 1000
-            node.meter.alert(CERTIFICATE, alert)
+            application.meter.alert(CERTIFICATE, alert)
 
     def problems(self, sites: Sites | None = None) -> list[Problem]:
         """Return a problem if the latest renewal has failed. Any thread may call this."""
@@ -71,8 +72,8 @@ class CertificateWatch:
 
         problem = Problem(
             code=Code.RENEWAL_FAILED,
-            subject=str(self._node.node_id),
-            text=f"{node_label(sites or {}, self._node.node_id, 'Node')} cannot renew its certificates",
+            subject=str(self._node_id),
+            text=f"{node_label(sites or {}, self._node_id, 'Node')} cannot renew its certificates",
             detail=failure.cause,
             fix=failure.fix,
         )
@@ -80,8 +81,8 @@ class CertificateWatch:
 
     def _renew(self) -> RenewalError | None:
         """Renew a managed node's certificates if they are due. Return the error, or None on success."""
-        settings = self._node.settings
-        node_id = self._node.node_id
+        settings = self._application.settings
+        node_id = self._node_id
         if not settings.cluster.managed or settings.security.tls.cert is None:
             return None
 

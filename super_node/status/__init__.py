@@ -5,11 +5,11 @@ from __future__ import annotations
 from array import array
 from math import nan
 
-from super_node.raft.status import NodeStatus as NodeStatus
 from super_node.raft.status import is_recovering
 from super_node.runtime.figures import Figures as Figures
 from super_node.runtime.node_names import node_labels
 from super_node.runtime.rules import OLDEST_RUNNING
+from super_node.status.node_status import NodeStatus as NodeStatus
 
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
 LOW_DISK_BYTES = 10**9  # likewise, if less is free

@@ -15,7 +15,7 @@ import super_node.clients.port as port_module
 import super_node.server.assembly  # noqa: F401  # all commands are known
 from super_node.clients.connection import PRE_AUTH_ARGUMENT_BYTES, PRE_AUTH_ARGUMENTS
 from super_node.commands import COMMANDS, Command, Reach
-from super_node.raft.node import application_of
+from super_node.node import assembly_of
 from super_node.security.users import Users
 from tests.clients.clients_support import DEADLINE_S, Harness, Wire, resp
 from tests.support.nodes import Nodes, through
@@ -89,7 +89,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
     (directory / "users.acl").write_text("user default on nopass +multi +exec +once\n")
     made = Nodes(directory)
     for node in made.by_id.values():
-        application_of(node).users = Users(str(directory / "users.acl"))
+        assembly_of(node).application.users = Users(str(directory / "users.acl"))
     made.start()
     yield made
     made.stop()

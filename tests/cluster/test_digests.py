@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from super_node import RaftNode
 from super_node.cli.main import main
 from super_node.machine.machine import Machine
-from super_node.raft import RaftNode
 from super_node.status import why_not_ready
 from tests.support.asking import word
 from tests.support.nodes import Nodes, through

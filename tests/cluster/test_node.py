@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
+from super_node.node import assembly_of
 from super_node.raft import RaftNode, raft_node_worker
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVote
-from super_node.server.assembly import assembly_of
 from super_node.server.successor_watch import SuccessorWatch
 from super_node.settings import load_settings
 from tests.cluster import subclass_program

@@ -15,10 +15,10 @@ import msgspec
 import pytest
 from cryptography import x509
 
-from super_node.raft import RaftNode
+from super_node import RaftNode
+from super_node.node import assembly_of
 from super_node.raft.security.certificates import node_name
 from super_node.raft.settings import TlsSettings
-from super_node.server.assembly import assembly_of
 from super_node.settings import Settings, load_settings
 from tests.support.certificates import Authority
 from tests.support.cluster import NAME, PROGRAM, ROOT, Cluster

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 import super_node.clients.connection
-from super_node.raft import RaftNode
+from super_node import RaftNode
 from super_node.runtime.rules import NEWEST
 from super_node.security.rights import hash_of
 from super_node.settings.keys import LimitSettings

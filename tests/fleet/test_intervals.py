@@ -14,8 +14,8 @@ from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.turns.interval_commands import FOUND
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.messages import Entry, EntryKind
-from super_node.raft.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.peers.messages import Pong
+from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from tests.raft.worker.runtime_support import TIMEOUT_MIN, passed_on
@@ -198,7 +198,7 @@ def test_the_worker_sleeps_until_something_is_due() -> None:
     bench = leading(heartbeat_ms=10_000)
     (due,) = [int(news.split()[1]) for channel, news in bench.published if channel == "turns"]
     bench.clock.now += due - bench.at_ms - 100
-    assert bench.node.wait_s() == pytest.approx(0.1, abs=0.002)
+    assert bench.loop.wait_s() == pytest.approx(0.1, abs=0.002)
 
 
 def closed_after_ms(bench: ProductBench) -> float:
@@ -224,7 +224,7 @@ def test_a_new_leader_closes_what_is_open_when_the_rest_of_it_has_passed(jump_ms
     bench.follow(2, term=bench.state.term + 1)
     bench.clock.wall_offset_ms = jump_ms
     bench.lead()
-    left_ms = min(max(bench.machine.ledger.intervals.open.due_at - bench.node.at_ms, 0), INTERVAL_MS)
+    left_ms = min(max(bench.machine.ledger.intervals.open.due_at - bench.loop.at_ms, 0), INTERVAL_MS)
     assert closed_after_ms(bench) == pytest.approx(left_ms, abs=50)
 
 
@@ -242,7 +242,7 @@ def test_members_that_changed_are_told_to_the_ledger() -> None:
     opened = system(bench)[-1]
     bench.application.intervals.members_changed(MORE[:2])
     bench.application.intervals.members_changed(MORE)
-    assert bench.node.wait_s() * 1000 <= HOUSEKEEPING_MS
+    assert bench.loop.wait_s() * 1000 <= HOUSEKEEPING_MS
     bench.turn()
     assert not bench.application.intervals.established, "it is in flight"
     bench.settle()
@@ -254,7 +254,7 @@ def test_members_that_changed_are_told_to_the_ledger() -> None:
     bench.turn()
     bench.turn()
     assert system(bench).count((b"~MEMBERS",)) == 1
-    assert bench.node.wait_s() > 0.01
+    assert bench.loop.wait_s() > 0.01
 
 
 def test_members_that_change_while_something_is_in_flight_wait() -> None:

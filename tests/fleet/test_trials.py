@@ -39,7 +39,7 @@ def test_a_follower_is_probed_with_its_secrets_and_nothing_is_logged() -> None:
     assert (trial.name, trial.check.headers, trial.length_ms) == ("web", (("X-Key", "s3cret"),), INTERVAL_MS)
     assert waiter.answer is None
     result.set_result(Tried(trial.number, pack(FindingCode.WRONG_STATUS, 503, 0, 84)))
-    assert bench.node.wait_s() <= 0.01
+    assert bench.loop.wait_s() <= 0.01
     bench.turn(after_ms=10)
     assert b"wrong_status" in waiter.answer and b"503" in waiter.answer and b":84\r\n" in waiter.answer
     assert bench.logged() == logged and not tester.found

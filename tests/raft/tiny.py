@@ -11,21 +11,21 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
 
 import msgspec
 
-from super_node.raft.application import Application, ReplicatedMachine
+from super_node.raft.access import Raft
+from super_node.raft.application import Application
 from super_node.raft.core.configuration import Server
-from super_node.raft.node import RaftNode
+from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.replies import OK, Error, RefusedError, Reply, Simple
 from super_node.raft.request import OnDone, Request, Target, ignore_replies
 from super_node.raft.sessions import SavedSessions
 from super_node.raft.storage.errors import SnapshotFormatError
-from super_node.runtime.rules import FIRST
+from super_node.raft.version import FIRST_RULES
 
 READS = {b"GET", b"KEYS"}
-FIRST_RULES = dict.fromkeys((b"GET", b"KEYS", b"SET", b"DEL", b"INCR", b"APPEND"), FIRST) | {b"NEW": 2}
+NEEDED_RULES = dict.fromkeys((b"GET", b"KEYS", b"SET", b"DEL", b"INCR", b"APPEND"), FIRST_RULES) | {b"NEW": 2}
 TARGETS = {
     b"TRANSFER": Target.TRANSFER,
     b"ADD": Target.LEADER,
@@ -60,23 +60,14 @@ class TinyMachine(ReplicatedMachine):
     def rows(self) -> int:
         return len(self.values)
 
-    def apply_commands(
-        self, index: int, term: int, at_ms: int, commands: list[list[bytes]], want_replies: bool = True
-    ) -> list[Reply]:
-        assert index == self.applied_index + 1, f"entry {index} after entry {self.applied_index}"
-        self.applied_index = index
-        self.applied_term = term
+    def begin_entry(self, index: int, at_ms: int, commands: list[list[bytes]]) -> None:
         self._at_ms = max(self._at_ms, at_ms)
-        return self.execute(commands)
 
-    def execute(self, commands: list[list[bytes]]) -> list[Reply]:
-        replies: list[Reply] = []
-        for command in commands:
-            try:
-                replies.append(self._execute(command))
-            except RefusedError as refused:
-                replies.append(refused.error)
-        return replies
+    def apply_command(self, command: list[bytes], wants_reply: bool) -> Reply:
+        try:
+            return self._execute(command)
+        except RefusedError as refused:
+            return refused.error
 
     def _execute(self, command: list[bytes]) -> Reply:
         values = self.values
@@ -97,10 +88,6 @@ class TinyMachine(ReplicatedMachine):
                 return len(values[key])
             case [b"RULES", version]:
                 self.rules = max(self.rules, int(version))
-            case [b"~ONCE", *_]:
-                return self.sessions.apply_once(command, self.at_ms, self.execute)
-            case [b"~DIGEST"]:
-                self.digest_due = True
             case _ if command != [b"NEW"]:
                 raise RefusedError("ERR unknown command")
         return OK
@@ -156,7 +143,7 @@ class TinyRequest(Request):
         return not self.is_slow()
 
     def may_be_logged(self, rules: int) -> bool:
-        return all(FIRST_RULES.get(command[0], rules + 1) <= rules for command in self.commands)
+        return all(NEEDED_RULES.get(command[0], rules + 1) <= rules for command in self.commands)
 
 
 def encode(reply: Reply, protocol: int = 2) -> bytes:
@@ -179,9 +166,9 @@ def encode(reply: Reply, protocol: int = 2) -> bytes:
 class TinyApplication(Application):
     """Implements only what the Raft requires. A test may subclass it, or replace a method, to see a call."""
 
-    def __init__(self, node: RaftNode) -> None:
+    def __init__(self, raft: Raft) -> None:
         super().__init__()
-        self.node = node
+        self.raft = raft
 
     def new_machine(self) -> TinyMachine:
         return TinyMachine()
@@ -195,35 +182,21 @@ class TinyApplication(Application):
         return TinyRequest(commands, protocol) if protocol in (2, 3) else None
 
     def read(self, request: Request, at_ms: int) -> None:
-        assert isinstance(self.node.machine, TinyMachine)
-        request.reply(self.node.machine.execute(request.commands))
+        request.reply([self.raft.machine.apply_command(command, True) for command in request.commands])
 
     def execute(self, request: Request, now: float) -> None:
-        router = self.node.router
+        raft = self.raft
         match request.commands[0]:
             case [b"TRANSFER", *target]:
-                router.transfers.begin(int(target[0]) if target else None, request, now)
+                raft.transfer_leadership(int(target[0]) if target else None, request, now)
             case [b"ADD", node_id, *auto]:
-                router.membership.add(server_of(int(node_id)), request, now, promote=bool(auto))
+                raft.add_member(server_of(int(node_id)), request, now, promote=bool(auto))
             case [b"PROMOTE", node_id]:
-                router.membership.promote(int(node_id), request, now)
+                raft.promote_member(int(node_id), request, now)
             case [b"REMOVE", node_id]:
-                router.membership.remove(int(node_id), request, now)
+                raft.remove_member(int(node_id), request, now)
             case [b"SNAPSHOT"]:
-                self.node.parts.snapshots.take(request)
-
-
-class TinyNode(RaftNode):
-    """A node that replicates the tiny application, or another one, in place of the product."""
-
-    def __init__(
-        self, node_id: int, application: Callable[[RaftNode], Application] = TinyApplication, **options: Any
-    ) -> None:
-        self._application_for = application
-        super().__init__(node_id, **options)
-
-    def _new_application(self) -> Application:
-        return self._application_for(self)
+                raft.take_snapshot(request)
 
 
 def server_of(node_id: int) -> Server:

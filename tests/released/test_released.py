@@ -14,9 +14,9 @@ import msgspec
 import pytest
 
 import super_node
+from super_node import RaftNode
 from super_node.database.documents import row_document
 from super_node.ledger.projection import next_batch
-from super_node.raft import RaftNode
 from super_node.raft.storage.snapshot_format import SnapshotEncoder
 from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.clock import SystemClock

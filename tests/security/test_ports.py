@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from super_node.raft import RaftNode
+from super_node import RaftNode
 from super_node.raft.system import ports
 from super_node.raft.system.quiet_log import QuietLog
 from super_node.raft.system.sockets import listen, try_port

@@ -13,11 +13,11 @@ from super_node.raft.core.messages import (
     EntryKind,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.housekeeping import HOUSEKEEPING_MS, MAX_WAIT_MS
 from super_node.raft.peers.messages import Forward, PeerMessage, Pong
 from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.forwarding import RETRY_MS
+from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS, MAX_WAIT_MS
 from super_node.raft.worker.writes import GATHER_MS
 from super_node.server.relay import Delivered, Published
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
@@ -41,7 +41,7 @@ def test_leadership_lost_and_regained_within_one_turn() -> None:
     bench.turn()
     waiter = bench.submit(SET)
     old_term = bench.state.term
-    bench.node.post(lambda now: bench.core.receive(9, AppendEntriesResponse(old_term + 1, False, 0), now))
+    bench.loop.post(lambda now: bench.core.receive(9, AppendEntriesResponse(old_term + 1, False, 0), now))
     bench.turn(after_ms=1)
     bench.turn(after_ms=TIMEOUT_MAX + 1)
     assert bench.state.role is Role.LEADER and bench.state.term > old_term
@@ -66,8 +66,8 @@ def test_lost_and_regained_before_the_worker_looks() -> None:
 
     gathered = bench.client([b"SET", b"b", b"1"])
     assert bench.router.requests.accept(gathered.request)
-    bench.node.post(lambda now: bench.router.route(gathered.request))
-    bench.node.post(lose_and_win)
+    bench.loop.post(lambda now: bench.router.route(gathered.request))
+    bench.loop.post(lose_and_win)
     waiter = bench.submit(SET)
     bench.turn()
     assert bench.state.role is Role.LEADER and bench.state.term == old_term + 2
@@ -123,7 +123,7 @@ def test_housekeeping_waits_for_one_iteration_after_much_work_on_followers() -> 
         bench.replicate(*[[b"FOLLOWER", b"LEAVE", b"f"]] * 250)
         is_current.append(bench.node.status().applied_index == bench.machine.applied_index)
     assert is_current == [False, True, False, True, False]
-    assert bench.node.wait_s() == 0.0
+    assert bench.loop.wait_s() == 0.0
 
 
 def test_what_a_restart_applies_again_is_not_published_again() -> None:
@@ -184,7 +184,7 @@ def test_a_turn_in_which_nothing_happens_is_followed_by_sleep() -> None:
     bench = ProductBench()
     bench.follow()
     bench.turn(after_ms=HOUSEKEEPING_MS)
-    assert bench.node.wait_s() * 1000 > 10 * HOUSEKEEPING_MS
+    assert bench.loop.wait_s() * 1000 > 10 * HOUSEKEEPING_MS
 
 
 @pytest.mark.parametrize("leads", [True, False])
@@ -194,7 +194,7 @@ def test_heartbeats_alone_need_little_housekeeping(leads: bool, monkeypatch: pyt
     monkeypatch.setattr(bench.router, "expire", lambda: kept.append(bench.clock.now))
     for _ in range(20):
         beat(bench)
-        assert bench.node.wait_s() * 1000 <= MAX_WAIT_MS
+        assert bench.loop.wait_s() * 1000 <= MAX_WAIT_MS
     assert len(kept) == 2
     assert bench.state.round - rounds == (20 if leads else 0)
 

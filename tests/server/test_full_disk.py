@@ -28,10 +28,10 @@ def test_a_leader_without_space_sleeps_also_when_an_interval_is_due() -> None:
     for _ in range(30):
         full(bench, 2, 3)
         bench.turn(after_ms=INTERVAL_MS / 10)
-    assert bench.node.parts.full_disk.blocked
-    assert bench.application.intervals.next_due_ms(bench.node.now, bench.node.at_ms) < bench.clock.now
+    assert bench.loop.parts.full_disk.blocked
+    assert bench.application.intervals.next_due_ms(bench.loop.now, bench.loop.at_ms) < bench.clock.now
     bench.turn()
-    assert bench.node.wait_s() > 0.005
+    assert bench.loop.wait_s() > 0.005
     last = bench.state.log.last_index
     bench.ack(2)
     assert bench.state.log.last_index > last, "there is space: the interval is closed at once"

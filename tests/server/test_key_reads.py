@@ -82,7 +82,7 @@ def test_only_the_read_of_an_expired_key_waits_for_the_log() -> None:
     confirm(bench)
     assert (expired.answer, other.answer) == (None, NULL)
     bench.settle()
-    assert bench.node.wait_s() == 0
+    assert bench.loop.wait_s() == 0
     confirm(bench)
     assert expired.answer == NULL
 
@@ -136,14 +136,14 @@ def test_slow_reads_are_answered_one_a_turn_so_that_heartbeats_come_between(word
     bench.turn()
     bench.ack(3)
     assert [waiter.answer is not None for waiter in waiters] == [True, False, False]
-    assert bench.node.wait_s() == 0
+    assert bench.loop.wait_s() == 0
     bench.turn()
     assert [waiter.answer is not None for waiter in waiters] == [True, True, False]
     bench.turn()
     assert all(waiter.answer for waiter in waiters)
     bench.turn()
     assert plain.answer == b"$1\r\n1\r\n"
-    assert bench.node.wait_s() > 0
+    assert bench.loop.wait_s() > 0
 
 
 def test_a_follower_whose_machine_has_far_to_go_refuses_in_time_what_only_it_may_answer() -> None:

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 import time_machine
 
+from super_node import RaftNode
+from super_node.node import assembly_of
 from super_node.operations.diagnosis import expiring_certificates
-from super_node.raft import RaftNode
 from super_node.raft.security.authority import CA_DAYS, DAYS, make_certificate
 from super_node.raft.security.certificates import client_name, node_name
 from super_node.raft.worker.clock import SystemClock
-from super_node.server.assembly import assembly_of
 from super_node.settings import load_settings
 from tests.support.cluster import NAME, Cluster
 
@@ -36,7 +36,7 @@ def node(tmp_path: Path) -> Iterator[RaftNode]:
     cluster = Cluster(tmp_path, 1, secure=True)
     renew(tmp_path, made=datetime.now(UTC) - timedelta(days=DAYS - 20, hours=-3))
     node = RaftNode(1, settings=load_settings(cluster.config, {}), clock=Clock())
-    node.open()
+    node._open()
     yield node
     node.stop()
 

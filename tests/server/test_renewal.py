@@ -14,7 +14,7 @@ from unittest import mock
 import pytest
 import time_machine
 
-from super_node.raft import RaftNode
+from super_node import RaftNode
 from super_node.raft.security.authority import DAYS, is_for_host, make_ca, make_certificate
 from super_node.raft.security.certificates import client_name, node_name
 from super_node.raft.security.pem import read_certificates

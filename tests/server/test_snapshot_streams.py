@@ -11,11 +11,11 @@ import hiredis
 import pytest
 
 from super_node.clients.request import ClientRequest
+from super_node.node import assembly_of
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import PIECE_BYTES, SnapshotInfo, SnapshotStore
-from super_node.server.assembly import assembly_of
 from super_node.server.snapshot_streams import FORGET_MS, MAX_OPEN, SnapshotStreams
 from tests.raft.worker.conftest import every_node_ends  # noqa: F401
 from tests.raft.worker.runtime_support import Waiter

@@ -7,7 +7,7 @@ import socket
 from pathlib import Path
 from typing import Any
 
-from super_node.raft import RaftNode
+from super_node import RaftNode
 from super_node.raft.core.election import on_election_timeout
 from super_node.settings import load_settings
 from tests.support.asking import pack, read_replies

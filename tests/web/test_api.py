@@ -18,9 +18,9 @@ from hypothesis import HealthCheck, given
 from hypothesis import settings as how
 from msgspec.structs import replace
 
+from super_node import RaftNode
 from super_node.ledger.measurement.descriptions import describe
 from super_node.ledger.measurement.findings import FindingCode
-from super_node.raft import RaftNode
 from super_node.raft.security.certificates import node_name
 from super_node.raft.settings import TlsSettings
 from super_node.settings import SecuritySettings, load_settings

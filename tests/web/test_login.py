@@ -16,10 +16,10 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.cli.main import main
+from super_node.node import assembly_of
 from super_node.operations import people
 from super_node.remote.cluster import connect
 from super_node.runtime.asking import ClusterError, NoPermissionError
-from super_node.server.assembly import assembly_of
 from super_node.settings import LoginSettings, Settings, WebSettings
 from super_node.web import app, gate, server
 from super_node.web.lanes import aside

@@ -12,10 +12,10 @@ import pytest
 from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
 
+from super_node import RaftNode
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.state import Ledger
 from super_node.ledger.views.board import Board
-from super_node.raft import RaftNode
 from super_node.security.users import Users
 from super_node.status.meter import Meter
 from super_node.web.metrics import Metrics

@@ -12,6 +12,7 @@ import msgspec
 
 from super_node.commands import Error
 from super_node.machine.machine import Machine
+from super_node.node import RaftNode, assembly_of
 from super_node.raft.application import Application
 from super_node.raft.core.configuration import (
     ConfigurationFormatError,
@@ -20,7 +21,6 @@ from super_node.raft.core.configuration import (
 )
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.core.messages import AppendEntries, Message, RequestVote
-from super_node.raft.node import RaftNode, application_of
 from super_node.raft.peers.dialer import Handover
 from super_node.raft.peers.frames import (
     HEADER_BYTES,
@@ -300,7 +300,7 @@ def _core_packed_seeds() -> Iterator[bytes]:
 def _application() -> Application:
     member = Member(id=1, host="127.0.0.1", raft_port=1, client_port=2, http_port=3)
     settings = Settings(cluster=ClusterSettings(nodes=(member,)))
-    return application_of(RaftNode(1, settings=settings))
+    return assembly_of(RaftNode(1, settings=settings)).application
 
 
 def accepted(message: Forward, send_reply: SendReply = lambda _reply: None) -> Request | None:

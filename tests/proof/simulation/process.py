@@ -3,7 +3,7 @@
     RaftNode.iterate ──▶ Connections, StoppingStorage ──▶ pause("fsync") ──▶ the simulation, which lets other
                                                                         nodes run, or this one die
 
-Each turn runs in a greenlet. So a crash may come between any two effects, in the order in which raft/node.py
+Each turn runs in a greenlet. So a crash may come between any two effects, in the order in which the loop
 carries them out; what a turn still wants to do after its process has died, it is not allowed to.
 """
 
@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Protocol, cast
 from greenlet import GreenletExit, getcurrent, greenlet
 from msgspec.structs import asdict
 
+from super_node import RaftNode
 from super_node.checks.rounds import Tester
 from super_node.fleet.projector_feed import ProjectorFeed
 from super_node.ledger.events import Events
@@ -30,19 +31,20 @@ from super_node.raft.core.core import RaftCore
 from super_node.raft.core.effects import AppendLog, HardState, LogOperation, ResetLog, TruncateLog
 from super_node.raft.core.messages import Entry, EntryKind, InstallSnapshot, InstallSnapshotResponse
 from super_node.raft.core.state import Role
-from super_node.raft.node import RaftNode
 from super_node.raft.peers.messages import ApplicationMessage, Forward, NodeMessage, PeerMessage
 from super_node.raft.settings import Member, RaftSettings, StorageSettings
 from super_node.raft.storage.errors import DiskFullError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker.applier import Applier
+from super_node.raft.worker.loop import Loop
 from super_node.raft.worker.snapshot_receiver import Incoming, SnapshotReceiver
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 from super_node.settings import ClusterSettings, LimitSettings, PayoutSettings, RewardSettings, Settings
 from tests.proof.simulation.stored import CLUSTER, StoredDisk
 from tests.raft.core.disk import Snapshot
 from tests.raft.core.node import Observer
+from tests.support.loop import build_loop
 
 if TYPE_CHECKING:
     from tests.proof.simulation.faults import Scenario
@@ -167,7 +169,7 @@ class SimulatedNode:
         self.identity = identity
         self.founding = scenario.configuration
         self.settings = _settings(scenario)
-        self.process: RaftNode | None = None
+        self.process: Loop | None = None
         self.projector: Any = None  # tests.proof.simulation.projector.Projector, if there is a MongoDB
         self.incarnation = 0
         # That the installed release can apply: with updates every other node begins as the release before.
@@ -206,7 +208,7 @@ class SimulatedNode:
     @property
     def unfinished(self) -> bool:
         """Whether the last turn has left work for the next one."""
-        return self.process is not None and self.process._unfinished
+        return self.process is not None and self.process.unfinished
 
     # --- life -------------------------------------------------------------------------------------------
 
@@ -236,13 +238,13 @@ class SimulatedNode:
         if snapshot.machine:
             self.watcher.loaded(self, process.machine)
 
-    def _build(self, rng: random.Random) -> RaftNode:
+    def _build(self, rng: random.Random) -> Loop:
         """Return a node of the whole product, on this disk and these connections."""
-        process = RaftNode(self.node_id, settings=self.settings, clock=Clock(self), rng=rng)
+        node = RaftNode(self.node_id, settings=self.settings, clock=Clock(self), rng=rng)
         tester = self.outside.tester()
-        process.build(StoppingStorage(self), self.connections, self.founding)
-        process.parts.application.attach(self._published, tester)
-        process.parts.application.feed = SimulatedFeed(self.connections.wake)
+        process = build_loop(node, StoppingStorage(self), self.connections, self.founding)
+        process.application.attach(self._published, tester)
+        process.application.feed = SimulatedFeed(self.connections.wake)
         return process
 
     def crash(self, rng: random.Random, *, power_cut: bool) -> None:
@@ -253,7 +255,7 @@ class SimulatedNode:
         self.load_job = self.loaded = self.child = None
         self.disk.crash(rng, power_cut=power_cut)
 
-    def _watch(self, process: RaftNode) -> None:
+    def _watch(self, process: Loop) -> None:
         self._watch_machine(process.machine)
         with suppress(AttributeError):  # compiled code takes no patches: pause() looks then
             for name in EVENTS:
@@ -303,13 +305,13 @@ class SimulatedNode:
         self.turns += 1
         leads = process.core.state.role is Role.LEADER  # the heartbeat thread only wakes the worker
         if not leads and process.clock.monotonic_ms() >= process.core.next_deadline_ms():
-            process._posted.append(process.core.tick)  # as the election thread does
+            process.posted.append(process.core.tick)  # as the election thread does
         self.connections.woken = False
         if self.node_id in self.scenario.service.pass_reads_on and self.turns % 2:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
             process.router.must_forward_reads = True
-            process._housekeeping.due_ms = float("inf")
-        self.turn = Turn(lambda: process.iterate(self._looking_between(received)), stops)
+            process.housekeeping.due_ms = float("inf")
+        self.turn = Turn(lambda: process.node.iterate(self._looking_between(received)), stops)
         return self.turn
 
     def _looking_between(
@@ -328,8 +330,8 @@ class SimulatedNode:
         process, self.turn = self.process, None
         assert process is not None
         self.longest_round_trip_ms = max(self.longest_round_trip_ms, process.core.state.options.round_trip_ms)
-        if process._housekeeping.due_ms == float("inf"):
-            process._housekeeping.due_ms = 0.0
+        if process.housekeeping.due_ms == float("inf"):
+            process.housekeeping.due_ms = 0.0
         if self.connections.woken:
             return 0.0
         # The election and the heartbeat thread wake the worker at the core's next deadline.
@@ -354,12 +356,12 @@ class SimulatedNode:
 
         def send(member: int, _now: float) -> None:
             # All threads are one here, so a direct call would date the ping at the previous turn.
-            process.send_ping_request(member)
+            process.node.send_ping_request(member)
 
-        for member in process._peers():
+        for member in process.node._peers():
             if (
                 self.process is process
-                and process.is_raft_leader(member)
+                and process.node.is_raft_leader(member)
                 and process.parts.pings.silent(member)
             ):
                 process.post(partial(process.core.suspect, member))
@@ -377,7 +379,7 @@ class SimulatedNode:
 
         if file.committed_index >= confirmations.committed_index:  # else the disk is full
             # The witness relies on what the node has applied, not on the index that the node has chosen.
-            applied_index = process._housekeeping._last_run_index
+            applied_index = process.housekeeping._last_run_index
             self.disk.confirmed_index = max(self.disk.confirmed_index, applied_index)
 
     def transfer(self, target: int | None) -> str | None:
@@ -494,7 +496,7 @@ class SimulatedReceiver(SnapshotReceiver):
     """Its thread is a job that the simulation runs when it likes, and the node hears what is installed: see
     SimulatedNode.load_machine and install."""
 
-    def __init__(self, node: SimulatedNode, process: RaftNode) -> None:
+    def __init__(self, node: SimulatedNode, process: Loop) -> None:
         application = cast(Application, node)
         applier = cast(Applier, node)
         super().__init__(process.core, application, applier, process.parts.storage, process.parts.network)

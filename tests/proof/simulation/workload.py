@@ -108,7 +108,7 @@ class Workload:
             commands, writes, 2, lambda data: self._take_answers(request, sent, data)
         )
         self.requests.setdefault(node.node_id, {})[number] = request
-        if not node.process.submit(sent):
+        if not node.process.router.requests.submit(sent):
             del self.requests[node.node_id][number]
             answered([hiredis.ReplyError("BUSY")] * len(commands))
         return number

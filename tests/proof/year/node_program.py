@@ -22,17 +22,18 @@ from typing import Any, get_origin
 import msgspec
 import time_machine
 
+from super_node import RaftNode
 from super_node.checks.process import ChildTester
 from super_node.checks.rounds import Round
 from super_node.cli.main import main
 from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.machine.snapshot import GETTERS, REPLICATED
-from super_node.raft.node import RaftNode
+from super_node.node import assembly_of
 from super_node.raft.worker import child
 from super_node.raft.worker.clock import LogClock, SystemClock
 from super_node.server import notifier
-from super_node.server.assembly import assembly_of
 from super_node.server.backups import AutomaticBackups
+from tests.support.loop import loop_of
 
 HOUR_MS = 3_600_000
 
@@ -56,12 +57,12 @@ class FastForward:
             threading.Thread(target=self._read_orders, args=(node,), daemon=True).start()
 
         def turned(node: RaftNode, *arrived: Any) -> None:
-            applied = node.machine.applied_index
+            applied = loop_of(node).machine.applied_index
             turn(node, *arrived)
             if self._orders:
-                node._housekeeping.due_ms = 0.0  # the pauses of 10 ms would add up to minutes
-                if self._step(node, self._orders[0]) or node.machine.applied_index != applied:
-                    node.parts.network.poller.wake()
+                loop_of(node).housekeeping.due_ms = 0.0  # the pauses of 10 ms would add up to minutes
+                if self._step(node, self._orders[0]) or loop_of(node).machine.applied_index != applied:
+                    loop_of(node).parts.network.poller.wake()
 
         def started_backups(backups: AutomaticBackups, _stopping: threading.Event) -> None:
             """Only compare the backups with the log, as payouts require. The orders make the backups."""
@@ -88,19 +89,19 @@ class FastForward:
             if order.get("backup"):
                 self._backups.step()
             self._orders.append(order)
-            node.parts.network.poller.wake()
+            loop_of(node).parts.network.poller.wake()
 
     def _step(self, node: RaftNode, order: dict[str, Any]) -> bool:
         """Return whether an hour has passed."""
-        ledger = node.machine.ledger
+        ledger = loop_of(node).machine.ledger
         interval = ledger.intervals.open
         if (
             not node.is_raft_leader(node.node_id)
-            or node.machine.applied_index < node.core.state.log.last_index
+            or loop_of(node).machine.applied_index < loop_of(node).core.state.log.last_index
             or interval is None
             or interval.opened_at < self._at_ms
             or ledger.intervals.unfinished
-            or node._postponed  # its housekeeping, which starts the probes
+            or loop_of(node)._postponed  # its housekeeping, which starts the probes
             or ledger.periods.closing(self._at_ms)
         ):
             return False
@@ -108,12 +109,12 @@ class FastForward:
             self._report_probes(set(order["down"].pop(0)))
             self._at_ms += HOUR_MS
             self._skipped_ms += HOUR_MS
-            node.now += HOUR_MS  # or the node takes the hour for a pause of its process
+            loop_of(node).now += HOUR_MS  # or the node takes the hour for a pause of its process
             self._time_of_day.move_to(self._at_ms // 1000)
             return True
         if not (
             (order.get("mongodb") and ledger.outbox.lag())
-            or (order.get("sizes") and node.parts.snapshots.busy)
+            or (order.get("sizes") and loop_of(node).parts.snapshots.busy)
         ):
             self._orders.popleft()
             print(json.dumps(_sizes(node) if order.get("sizes") else {}), flush=True)
@@ -135,10 +136,10 @@ def _sizes(node: RaftNode) -> dict[str, Any]:
     """Return the packed bytes of each part of the state. The history inside a part has a line of its own."""
     parts: Counter[str] = Counter()
     for path, kind in REPLICATED.items():
-        value = GETTERS[path](node.machine)
+        value = GETTERS[path](loop_of(node).machine)
         rows = value.items() if isinstance(value, Mapping) else value if get_origin(kind) is list else [value]
         parts[path.removeprefix("ledger.")] = sum(len(msgspec.msgpack.encode(row)) for row in rows)
-    ledger, followers = node.machine.ledger, node.machine.ledger.followers.in_order
+    ledger, followers = loop_of(node).machine.ledger, loop_of(node).machine.ledger.followers.in_order
     for name, part, packed in (
         ("daily totals", "followers.in_order", (each.daily for each in followers)),
         ("shares", "followers.in_order", (each.tally for each in followers)),
@@ -148,7 +149,7 @@ def _sizes(node: RaftNode) -> dict[str, Any]:
         parts[name] = sum(map(len, packed))
         parts[part] -= parts[name]
     assembly_of(node).refresh()  # the main thread does so each minute, but by the real clock
-    heap = {"objects": sys.getallocatedblocks(), "log_cache": node.core.state.log.tail_bytes}
+    heap = {"objects": sys.getallocatedblocks(), "log_cache": loop_of(node).core.state.log.tail_bytes}
     return {"parts": parts, "followers": len(followers), **heap}
 
 

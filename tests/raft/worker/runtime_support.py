@@ -14,6 +14,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+from super_node.raft.access import Raft
 from super_node.raft.application import Application
 from super_node.raft.batch import decode_batch, decode_commands, encode_batch
 from super_node.raft.core.configuration import Configuration
@@ -26,20 +27,27 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.node import RaftNode, application_of
+from super_node.raft.node import RaftNode
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.handshake import PeerAddress
 from super_node.raft.peers.messages import Forward, PeerMessage, Ping, Pong
 from super_node.raft.request import OnDone, Request
-from super_node.raft.settings import Member, RaftSettings, StorageSettings
+from super_node.raft.settings import (
+    ClusterSettings,
+    LimitSettings,
+    Member,
+    RaftSettings,
+    Settings,
+    StorageSettings,
+)
 from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.version import FIRST_RULES
 from super_node.raft.worker.child import take_snapshot
 from super_node.raft.worker.snapshots import Fork
 from super_node.raft.worker.startup import servers_of
-from super_node.runtime.rules import FIRST
-from super_node.settings import ClusterSettings, LimitSettings, Settings
-from tests.raft.tiny import TinyApplication, TinyNode, TinyRequest
+from tests.raft.tiny import TinyApplication, TinyRequest
 from tests.support.clock import START_MS
+from tests.support.loop import build_loop, loop_of
 
 TIMEOUT_MIN, TIMEOUT_MAX, HEARTBEAT = 300.0, 600.0, 60.0
 
@@ -253,15 +261,13 @@ class Bench:
         every_entries: int = 10**9,
         fork: Fork = take_snapshot,
         digest_interval_s: float = 0,
-        newest_rules: int = FIRST,
+        newest_rules: int = FIRST_RULES,
         leave_out_ms: float = 0,
         managed: bool = False,
-        application: Callable[[RaftNode], Application] = TinyApplication,
-        **sections: Any,
+        application: Callable[[Raft], Application] = TinyApplication,
     ) -> None:
         """founding: other members than so many voters. identity: node 1's. directory: a real data directory
-        instead of none, with its log, term and snapshots. newest_rules: that node 1 can apply. sections: of
-        the settings."""
+        instead of none, with its log, term and snapshots. newest_rules: that node 1 can apply."""
         self.clock = FakeClock()
         self.events: list[str] = []
         self.storage: Any = MemoryStorage(self.events, log or [], HardState(term), identity)
@@ -275,7 +281,7 @@ class Bench:
             for n in range(1, voters + 1)
         ]
         settings = Settings(
-            cluster=ClusterSettings(name="bench", nodes=tuple(members), managed=managed),
+            cluster=ClusterSettings(name="bench", nodes=tuple(members)),
             raft=RaftSettings(
                 election_timeout_ms=(int(TIMEOUT_MIN), int(TIMEOUT_MAX)),
                 heartbeat_interval_ms=int(heartbeat_ms),
@@ -284,24 +290,34 @@ class Bench:
             ),
             limits=LimitSettings(max_pending_requests=max_pending),
             storage=StorageSettings(snapshot_every_entries=every_entries),
-            **sections,
         )
-        self.node = TinyNode(1, application, settings=settings, clock=self.clock, rng=random.Random(1))
-        self.application: Any = application_of(self.node)
+        self.node = RaftNode(
+            1,
+            application=application,
+            settings=self.own_settings(settings),
+            clock=self.clock,
+            rng=random.Random(1),
+        )
+        self.application: Any = loop_of(self.node).application
+        self.application.is_managed = managed
         self.founding = founding or Configuration(tuple(range(1, voters + 1)), servers=servers_of(members))
-        self.node.build(self.storage, self.network, self.founding)
-        self.node.core.state.options = replace(self.node.core.state.options, leave_out_ms=leave_out_ms)
-        self.node.parts.snapshots.fork = fork
-        self.node.machine.newest_rules = newest_rules
-        self.core = self.node.core
-        self.machine: Any = self.node.machine
-        self.router = self.node.router
-        self.applier = self.node.parts.applier
-        self.snapshots = self.node.parts.snapshots
-        self.pings = self.node.parts.pings
-        self.digests = self.node.parts.digests
+        self.loop = build_loop(self.node, self.storage, self.network, self.founding)
+        self.loop.core.state.options = replace(self.loop.core.state.options, leave_out_ms=leave_out_ms)
+        self.loop.parts.snapshots.fork = fork
+        self.loop.machine.newest_rules = newest_rules
+        self.core = self.loop.core
+        self.machine: Any = self.loop.machine
+        self.router = self.loop.router
+        self.applier = self.loop.parts.applier
+        self.snapshots = self.loop.parts.snapshots
+        self.pings = self.loop.parts.pings
+        self.digests = self.loop.parts.digests
         self.waiters: list[Waiter] = []
         benches.append(self)
+
+    def own_settings(self, settings: Settings) -> Settings:
+        """Return the settings with the application's own sections."""
+        return settings
 
     def close(self) -> None:
         """The node ends. Each request has been answered, once, and counts no longer."""
@@ -326,7 +342,7 @@ class Bench:
     def turn(self, *received: tuple[int, PeerMessage], after_ms: float = 1.0) -> None:
         """Let time pass, then one turn."""
         self.clock.now += after_ms
-        self.node._housekeeping.due_ms = 0.0
+        self.loop.housekeeping.due_ms = 0.0
         self.node.iterate(received)
 
     def next_deadline(self) -> float:

@@ -27,7 +27,7 @@ def test_a_leader_refuses_writes_while_a_majority_has_no_space() -> None:
     bench = Bench()
     bench.lead()
     full(bench, 2)
-    assert not bench.node.parts.full_disk.blocked, "2 of 3 have space"
+    assert not bench.loop.parts.full_disk.blocked, "2 of 3 have space"
     taken = bench.ask(SET)
     bench.turn(after_ms=GATHER_MS)
     full(bench, 2, 3)
@@ -43,7 +43,7 @@ def test_a_leader_refuses_writes_while_a_majority_has_no_space() -> None:
     assert b"INDETERMINATE" in (taken.answer or b""), "it is in the log, but cannot be committed"
     bench.ack(2)
     bench.settle()
-    assert bench.ask(SET).answer is None and not bench.node.parts.full_disk.blocked
+    assert bench.ask(SET).answer is None and not bench.loop.parts.full_disk.blocked
     assert bench.router.requests.pending() == 1
 
 
@@ -76,7 +76,7 @@ def test_a_transfer_is_taken_from_a_follower_while_writes_are_refused() -> None:
     bench = Bench()
     bench.lead()
     full(bench, 2, 3)
-    assert bench.node.parts.full_disk.blocked
+    assert bench.loop.parts.full_disk.blocked
     bench.turn((2, Forward(7, 2, [[b"TRANSFER", b"3"]])))
     assert bench.state.transfer_target == 3
     assert not bench.network.take(ForwardReply), "answered once it has succeeded, or was given up"

@@ -6,12 +6,12 @@ import random
 
 import pytest
 
-from super_node.raft.application import ReplicatedMachine
 from super_node.raft.batch import encode_commands
 from super_node.raft.core.messages import RequestVoteResponse
 from super_node.raft.core.state import Role
 from super_node.raft.failures import BUSY, INDETERMINATE, NOT_LEADER, NOT_TAKEN, UNKNOWN_COMMAND
 from super_node.raft.peers.messages import Forward, ForwardReply
+from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.sessions import KEPT_REPLIES
 from super_node.raft.worker.forwarding import MAX_JOINED_BYTES, RETRY_MS, SESSIONS
 from tests.raft.tiny import TinyMachine
@@ -70,7 +70,7 @@ def test_a_client_alone_uses_one_session_with_rising_numbers() -> None:
         used.append((forward.session, forward.number))
         bench.turn((2, ForwardReply(forward.request_id, [b":1\r\n"])))
     assert used == [(used[0][0], number) for number in range(1, 6)]
-    assert used[0][0].startswith(f"~1.{bench.node.run_id[:20]}.".encode())
+    assert used[0][0].startswith(f"~1.{bench.loop.run_id[:20]}.".encode())
 
 
 def test_with_all_sessions_busy_the_rest_goes_together_when_one_is_free() -> None:

@@ -20,8 +20,7 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.housekeeping import HOUSEKEEPING_MS, MAX_WAIT_MS
-from super_node.raft.node import MAX_POSTED, RaftNode, raft_node_worker
+from super_node.raft.node import RaftNode, raft_node_worker
 from super_node.raft.peers.messages import (
     ApplicationMessage,
     DigestReport,
@@ -37,6 +36,8 @@ from super_node.raft.worker.applier import COMMANDS_PER_ITERATION
 from super_node.raft.worker.clock_check import CONFIRM_MS
 from super_node.raft.worker.disk_writer import RETRY_S as DISK_FULL_RETRY_S
 from super_node.raft.worker.forwarding import RETRY_MS
+from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS, MAX_WAIT_MS
+from super_node.raft.worker.loop import MAX_POSTED
 from super_node.raft.worker.writes import GATHER_MS
 from tests.raft.tiny import TinyApplication
 from tests.raft.worker.runtime_support import (
@@ -160,7 +161,7 @@ def test_leadership_lost_and_regained_within_one_turn() -> None:
     bench.turn()
     waiter = bench.submit(SET)
     old_term = bench.state.term
-    bench.node.post(lambda now: bench.core.receive(9, AppendEntriesResponse(old_term + 1, False, 0), now))
+    bench.loop.post(lambda now: bench.core.receive(9, AppendEntriesResponse(old_term + 1, False, 0), now))
     bench.turn(after_ms=1)
     bench.turn(after_ms=TIMEOUT_MAX + 1)
     assert bench.state.role is Role.LEADER and bench.state.term > old_term
@@ -186,8 +187,8 @@ def test_lost_and_regained_before_the_worker_looks() -> None:
 
     gathered = bench.client([b"SET", b"b", b"1"])
     assert bench.router.requests.accept(gathered.request)
-    bench.node.post(lambda now: bench.router.route(gathered.request))
-    bench.node.post(lose_and_win)
+    bench.loop.post(lambda now: bench.router.route(gathered.request))
+    bench.loop.post(lose_and_win)
     waiter = bench.submit(SET)
     bench.turn()
     assert bench.state.role is Role.LEADER and bench.state.term == old_term + 2
@@ -347,7 +348,7 @@ def test_what_the_timers_post_meanwhile_is_bounded() -> None:
 
     def timers() -> None:
         for _ in range(MAX_POSTED):
-            bench.node.post(ran.append)
+            bench.loop.post(ran.append)
 
     disk.while_waiting = timers
     bench.ask(SET)
@@ -359,7 +360,7 @@ def test_a_node_that_stops_does_not_wait_for_space() -> None:
     bench = Bench(voters=1)
     bench.win()
     disk = FullDisk(bench, tries=10**9)
-    disk.while_waiting = bench.node.end_worker
+    disk.while_waiting = bench.loop.end
     bench.submit(SET)
     with pytest.raises(DiskFullError):
         bench.turn()
@@ -535,10 +536,10 @@ def test_a_refused_connection_brings_the_election_forward() -> None:
 def test_a_request_of_a_turn_that_fails_hears_that_it_was_not_executed() -> None:
     bench = following()
     waiter = bench.client(SET)
-    bench.node.post(lambda _now: print(1 / 0))
+    bench.loop.post(lambda _now: print(1 / 0))
     with pytest.raises(ZeroDivisionError):
         bench.node.iterate([], [waiter.request])
-    bench.node.fail_all_requests()
+    bench.loop.fail_all_requests()
     assert is_error(waiter.answer, "CLUSTERDOWN")
 
 
@@ -550,7 +551,7 @@ def test_run_ends_with_an_answer_for_everybody() -> None:
     def wait(timeout_s: float) -> list[tuple[int, int]]:
         waits.append(timeout_s)
         if len(waits) == 3:
-            bench.node.end_worker()
+            bench.loop.end()
         return []
 
     bench.network.wait = wait
@@ -568,8 +569,8 @@ def test_the_worker_does_not_spin_while_a_received_snapshot_is_loaded() -> None:
     bench = Bench()
     bench.turn()
     bench.snapshots._compact_to, bench.snapshots._compact_at = 1, bench.clock.now
-    bench.node.parts.snapshot_receiver = cast(Any, SimpleNamespace(loading=True))
-    assert bench.node.wait_s() * 1000 == HOUSEKEEPING_MS
+    bench.loop.parts.snapshot_receiver = cast(Any, SimpleNamespace(loading=True))
+    assert bench.loop.wait_s() * 1000 == HOUSEKEEPING_MS
 
 
 # --- housekeeping -------------------------------------------------------------------------------------
@@ -591,7 +592,7 @@ def test_what_can_wait_comes_every_few_milliseconds(monkeypatch: pytest.MonkeyPa
         bench.submit([b"GET", b"k"])
         acknowledge(bench, 3)
         done = kept[-1:] == [bench.clock.now]
-        assert done or bench.node.wait_s() * 1000 <= HOUSEKEEPING_MS, "the worker comes back for it"
+        assert done or bench.loop.wait_s() * 1000 <= HOUSEKEEPING_MS, "the worker comes back for it"
     assert len(kept) == pytest.approx(50 / HOUSEKEEPING_MS, abs=1)
 
 
@@ -599,7 +600,7 @@ def test_a_turn_in_which_nothing_happens_is_followed_by_sleep() -> None:
     bench = Bench()
     bench.follow()
     bench.turn(after_ms=HOUSEKEEPING_MS)
-    assert bench.node.wait_s() * 1000 > 10 * HOUSEKEEPING_MS
+    assert bench.loop.wait_s() * 1000 > 10 * HOUSEKEEPING_MS
 
 
 @pytest.mark.parametrize("news", ["client", "posted", "read", "commit"])
@@ -610,7 +611,7 @@ def test_what_comes_with_a_late_acknowledgement_waits_for_no_housekeeping(news: 
     if news == "client":
         bench.submit([b"SET", b"k", b"v"])
     elif news == "posted":
-        bench.node.post(posted.append)
+        bench.loop.post(posted.append)
     elif news == "read":
         waiter = bench.ask([b"GET", b"k"])
     else:
@@ -652,7 +653,7 @@ def test_heartbeats_alone_need_little_housekeeping(leads: bool, monkeypatch: pyt
     monkeypatch.setattr(bench.router, "expire", lambda: kept.append(bench.clock.now))
     for _ in range(20):
         beat(bench)
-        assert bench.node.wait_s() * 1000 <= MAX_WAIT_MS
+        assert bench.loop.wait_s() * 1000 <= MAX_WAIT_MS
     assert len(kept) == 2
     assert bench.state.round - rounds == (20 if leads else 0)
 
@@ -661,7 +662,7 @@ def wake_ups(bench: Bench, duration_ms: float) -> int:
     """Run the worker whenever its own timeout or the heartbeat thread would wake it, and count that."""
     until, count = bench.clock.now + duration_ms, 0
     while bench.clock.now < until:
-        wakes_ms = min(bench.clock.now + 1000 * bench.node.wait_s(), bench.node._heartbeat._due_ms)
+        wakes_ms = min(bench.clock.now + 1000 * bench.loop.wait_s(), bench.node._heartbeat._due_ms)
         bench.clock.now = max(wakes_ms, bench.clock.now + 1)
         bench.node.iterate([])
         count += 1
@@ -708,7 +709,7 @@ def test_a_resting_leader_notices_a_lost_quorum_at_the_next_heartbeat() -> None:
     bench = resting(leads=True)
     while bench.state.has_recent_quorum():
         beat(bench, replies=False)
-    assert bench.node.wait_s() == 0
+    assert bench.loop.wait_s() == 0
     bench.node.iterate([])
     assert not bench.node.status().has_quorum
 
@@ -741,7 +742,7 @@ def test_a_transfer_ends_at_its_deadline_without_housekeeping() -> None:
 def test_another_thread_leaves_the_election_to_the_worker() -> None:
     bench = Bench()
     bench.clock.now += TIMEOUT_MAX + 1
-    bench.node.now = bench.clock.now  # as if the worker were in an iteration
+    bench.loop.now = bench.clock.now  # as if the worker were in an iteration
     caller = threading.Thread(target=bench.node.start_election)
     caller.start()
     caller.join()
@@ -819,7 +820,7 @@ def test_slow_entries_alternate_with_housekeeping() -> None:
     bench.turn((2, bench.heartbeat(2, None, *[bench.entry(index, SET) for index in (1, 2, 3)])))
     for index in (1, 2, 3):
         assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index - 1)
-        assert bench.node.wait_s() == 0
+        assert bench.loop.wait_s() == 0
         bench.turn()
         assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index)
         bench.turn()
@@ -827,13 +828,13 @@ def test_slow_entries_alternate_with_housekeeping() -> None:
 
 def test_flush_is_called_without_housekeeping_and_the_worker_wakes_at_its_deadline() -> None:
     bench = resting(leads=False)
-    assert bench.node.wait_s() > 0.003
+    assert bench.loop.wait_s() > 0.003
     bench.application.flush = lambda now: now + 3
     beat(bench)
-    assert bench.node.wait_s() == 0.003
+    assert bench.loop.wait_s() == 0.003
     bench.application.flush = lambda _now: NEVER
     beat(bench)
-    assert bench.node.wait_s() > 0.003
+    assert bench.loop.wait_s() > 0.003
 
 
 def test_on_peer_message_gets_the_applications_messages_and_pongs() -> None:

@@ -106,7 +106,7 @@ def test_held_log_time_keeps_its_pace_and_the_status_names_the_clocks(wrong_ms: 
     ahead_s = dict(status.clocks_ahead_s)
     assert status.log_time_held and ahead_s.keys() == {1, 2}
     assert ahead_s[1] - ahead_s[2] == pytest.approx(wrong_ms / 1000, abs=2)
-    assert sum("no majority of the clocks" in each.text for each in bench.node.meter.alerts) == 1
+    assert sum("no majority of the clocks" in each.text for each in bench.application.meter.alerts) == 1
 
 
 def test_after_a_short_stop_held_log_time_follows_the_clock_that_is_near_it() -> None:
@@ -136,7 +136,7 @@ def test_a_raft_follower_with_a_wrong_clock_keeps_to_log_time() -> None:
     bench.clock.wall_offset_ms = 70 * DAY
     for _ in range(10):
         bench.turn((2, bench.heartbeat(2, term=1)), after_ms=100)
-    assert 0 < bench.node.at_ms - START_MS <= 1000
+    assert 0 < bench.loop.at_ms - START_MS <= 1000
 
 
 def test_a_single_node_is_its_own_majority() -> None:

@@ -12,11 +12,10 @@ from super_node.raft.core.messages import (
     TimeoutNow,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.peers.messages import Ping, Pong, Standing
+from super_node.raft.peers.messages import Figures, Ping, Pong, Standing
 from super_node.raft.worker import link_history
 from super_node.raft.worker.pings import DISTANCE_SAMPLES
 from super_node.raft.worker.placement import BACKOFF_MS, FORGET_MS, HOLD_MS, SETTLE_MS
-from super_node.runtime.figures import Figures
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading
 
 NEAR = {2: 1, 3: 1}
@@ -35,7 +34,7 @@ def one_second(
 
     ahead_ms: how far their wall clocks are ahead. fsync_ms: of the nodes that have synced lately."""
     began, figures = bench.clock.now, {n: Figures(fsync_p99_ms=(fsync_ms or {}).get(n)) for n in (1, 2, 3)}
-    bench.node.meter.figures = figures[1]
+    bench.application.meter.figures = figures[1]
     bench.network.take(AppendEntries)  # or else they pile up, and each `take` reads them all
     for peer in (2, 3):
         bench.node.send_ping_request(peer)
@@ -116,9 +115,9 @@ def test_a_node_reports_its_round_trip_to_a_majority() -> None:
 def test_a_node_with_a_wrong_clock_or_a_full_disk_does_not_apply_for_the_leadership() -> None:
     bench = following()
     one_second(bench, FAR)
-    bench.node.parts.log_clock.error_ms = 5000.0
+    bench.loop.parts.log_clock.error_ms = 5000.0
     assert own_standing(bench) is None
-    bench.node.parts.log_clock.error_ms = 0.0
+    bench.loop.parts.log_clock.error_ms = 0.0
     bench.state.log.set_free_space(0, True)
     assert own_standing(bench) is None
 

@@ -182,7 +182,7 @@ def test_a_read_that_arrives_during_a_pause_does_not_use_the_lease() -> None:
         bench.lease_wait(TIMEOUT_MIN)
         waiters.append(bench.submit(GET))
 
-    bench.node.post(pause)
+    bench.loop.post(pause)
     bench.turn()
     (waiter,) = waiters
     assert waiter.answer is None
@@ -261,14 +261,14 @@ def test_slow_reads_are_answered_one_a_turn_so_that_heartbeats_come_between() ->
     bench.turn()
     bench.ack(3)
     assert [waiter.answer is not None for waiter in waiters] == [True, False, False]
-    assert bench.node.wait_s() == 0
+    assert bench.loop.wait_s() == 0
     bench.turn()
     assert [waiter.answer is not None for waiter in waiters] == [True, True, False]
     bench.turn()
     assert all(waiter.answer for waiter in waiters)
     bench.turn()
     assert plain.answer == b"$1\r\n1\r\n"
-    assert bench.node.wait_s() > 0
+    assert bench.loop.wait_s() > 0
 
 
 def test_a_turn_answers_a_bounded_number_of_reads() -> None:
@@ -276,7 +276,7 @@ def test_a_turn_answers_a_bounded_number_of_reads() -> None:
     waiters = [bench.submit(*[GET] * (READS_PER_ITERATION // 2)) for _ in range(3)]
     bench.turn()
     bench.ack(3)
-    assert [waiter.times for waiter in waiters] == [1, 1, 0] and bench.node.wait_s() == 0
+    assert [waiter.times for waiter in waiters] == [1, 1, 0] and bench.loop.wait_s() == 0
     bench.turn()
     assert waiters[2].times == 1
 
@@ -286,7 +286,7 @@ def test_a_read_that_the_application_repeats_waits_for_a_new_read_index() -> Non
     bench.application.read = lambda request, _at_ms: bench.router.reads.repeat(request)
     waiter = bench.ask(GET)
     bench.ack()
-    assert bench.node.wait_s() == 0
+    assert bench.loop.wait_s() == 0
     del bench.application.read
     bench.turn()
     assert waiter.answer is None

@@ -83,7 +83,7 @@ def test_a_chunk_is_taken_only_once_its_term_is_on_disk(tmp_path: Path) -> None:
         assert not list(tmp_path.glob("*.incoming.tmp"))
         bench.turn((2, source.chunk(0)))
         assert [answer.wanted for answer in bench.network.take(InstallSnapshotResponse)] == wanted
-    bench.node.parts.snapshot_receiver.close()
+    bench.loop.parts.snapshot_receiver.close()
 
 
 def test_the_file_is_not_held_in_memory(tmp_path: Path) -> None:

@@ -34,7 +34,7 @@ class Sending:
         self.state = bench.state
         self.disk = memory_disk()
         self.store = SnapshotStore.open(DIRECTORY, CLUSTER, disk=self.disk)
-        self.sender = bench.node.parts.snapshot_sender = SnapshotSender(
+        self.sender = bench.loop.parts.snapshot_sender = SnapshotSender(
             bench.state, self.store, bench.network
         )
         self.sender.chunk_bytes = CHUNK

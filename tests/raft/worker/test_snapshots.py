@@ -16,7 +16,6 @@ from typing import Any
 
 import pytest
 
-from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.configuration import (
     Configuration,
     Server,
@@ -26,6 +25,7 @@ from super_node.raft.core.configuration import (
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind
 from super_node.raft.node import raft_node_worker
 from super_node.raft.peers.messages import Forward
+from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker import snapshots as snapshots_module
@@ -224,7 +224,7 @@ def test_the_answer_comes_after_the_status(tmp_path: Path) -> None:
     script.outcome = DONE
     waiter = bench.submit(ASK)
     seen: list[tuple[int, bytes | None]] = []
-    bench.node.parts.board.publish = lambda: seen.append((bench.snapshots.index, waiter.answer))  # type: ignore[method-assign]
+    bench.loop.parts.board.publish = lambda: seen.append((bench.snapshots.index, waiter.answer))  # type: ignore[method-assign]
     until(bench, lambda: waiter.answer is not None, after_ms=25)
     assert seen[-1] == (bench.machine.applied_index, None)
 
@@ -360,7 +360,7 @@ def test_the_node_stops_during_one(tmp_path: Path) -> None:
     waiter = bench.ask(ASK)
     child = bench.snapshots.child
     assert child is not None
-    bench.node.end_worker()
+    bench.loop.end()
     raft_node_worker(bench.node)
     assert is_error(waiter.answer, "CLUSTERDOWN")
     with pytest.raises(ProcessLookupError):
@@ -394,14 +394,14 @@ def test_compaction_stops_at_what_is_being_streamed(tmp_path: Path) -> None:
     bench = leading(tmp_path)
     write(bench, 30, size=500)
     pinned = take(bench)
-    bench.node.parts.snapshot_sender.pinned_index = lambda: pinned
+    bench.loop.parts.snapshot_sender.pinned_index = lambda: pinned
     for _ in range(3):
         write(bench, 30, size=500)
         take(bench)
     for _ in range(50):
         bench.turn(after_ms=25)
     assert pinned - 8 <= bench.storage.log.first_index <= pinned + 1
-    bench.node.parts.snapshot_sender.pinned_index = lambda: None
+    bench.loop.parts.snapshot_sender.pinned_index = lambda: None
     until(bench, lambda: bench.snapshots.next_deadline() == float("inf"), after_ms=25)
     assert bench.storage.log.first_index > pinned + 30
 

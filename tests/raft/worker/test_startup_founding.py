@@ -20,7 +20,8 @@ from super_node.raft.storage.identity import new_identity
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.worker.startup import describe_difference, founding_configuration, servers_of
 from super_node.settings import Settings, settings_from
-from tests.raft.tiny import TinyNode
+from tests.raft.tiny import TinyApplication
+from tests.support.loop import loop_of
 
 LOG = "super_node.raft.worker.startup"
 
@@ -40,8 +41,8 @@ def servers(*ids: int, host: str = "127.0.0.1") -> tuple[Server, ...]:
 
 
 def start(settings: Settings) -> RaftNode:
-    node = TinyNode(1, settings=settings)
-    node.open()
+    node = RaftNode(1, settings=settings, application=TinyApplication)
+    node._open()
     return node
 
 
@@ -66,9 +67,9 @@ def test_a_new_directory_takes_the_members_of_the_settings_and_says_nothing(
     for _ in range(2):
         with caplog.at_level(logging.WARNING):
             node = start(settings)
-        state = node.core.state
+        state = loop_of(node).core.state
         assert state.configuration == Configuration((1, 2, 3), servers=servers(1, 2, 3))
-        assert state.identity == node.parts.storage.identity.identity != ""
+        assert state.identity == loop_of(node).parts.storage.identity.identity != ""
         node.stop()
     assert caplog.records == []
 
@@ -80,8 +81,8 @@ def test_an_edited_settings_file_does_not_change_the_members_of_an_existing_dire
     append(tmp_path, Configuration((1, 2, 3), servers=servers(1, 2, 3)))
     with caplog.at_level(logging.WARNING, LOG):
         node = start(settings_for(tmp_path, 1, 2, 4))
-    assert node.core.state.configuration.voters == (1, 2, 3)
-    assert node.core.state.configuration.peers(1) == (2, 3)
+    assert loop_of(node).core.state.configuration.voters == (1, 2, 3)
+    assert loop_of(node).core.state.configuration.peers(1) == (2, 3)
     node.stop()
     (record,) = caplog.records
     assert "config.yaml lists 1, 2, 4, the cluster's log has 1, 2, 3" in record.message
@@ -92,12 +93,12 @@ def test_an_edited_settings_file_does_not_change_the_members_of_an_existing_dire
 def test_while_the_log_is_empty_the_addresses_of_the_settings_count(tmp_path: Path) -> None:
     start(settings_for(tmp_path, 1, 2, 3, host="127.0.0.9")).stop()
     node = start(settings_for(tmp_path, 1, 2, 3))
-    assert node.core.state.configuration.servers == servers(1, 2, 3)
-    node.parts.storage.save_hard_state(HardState(1, None))
-    node.parts.storage.log.append([Entry(1, 1, 0, b"")])
+    assert loop_of(node).core.state.configuration.servers == servers(1, 2, 3)
+    loop_of(node).parts.storage.save_hard_state(HardState(1, None))
+    loop_of(node).parts.storage.log.append([Entry(1, 1, 0, b"")])
     node.stop()
     node = start(settings_for(tmp_path, 1, 2, 3, host="127.0.0.8"))
-    assert node.core.state.configuration.servers == servers(1, 2, 3)
+    assert loop_of(node).core.state.configuration.servers == servers(1, 2, 3)
     node.stop()
 
 
@@ -119,8 +120,8 @@ def test_what_was_appended_counts_again_after_a_restart(
     append(tmp_path, four, five)
     with caplog.at_level(logging.WARNING, LOG):
         node = start(settings)
-    assert node.core.state.configuration == five
-    assert node.core.state.configuration_index == 2
+    assert loop_of(node).core.state.configuration == five
+    assert loop_of(node).core.state.configuration_index == 2
     node.stop()
     (record,) = caplog.records
     assert "node 4 is only in the log; node 5 is only in the log" in record.message
@@ -131,8 +132,8 @@ def test_what_was_appended_counts_again_after_a_restart(
 
 def test_the_size_of_a_segment_reaches_the_log(tmp_path: Path) -> None:
     node = start(settings_for(tmp_path, 1, segment_bytes=65536))
-    node.parts.storage.save_hard_state(HardState(1, None))
-    node.parts.storage.log.append([Entry(1, 1, 0, b"")])
+    loop_of(node).parts.storage.save_hard_state(HardState(1, None))
+    loop_of(node).parts.storage.log.append([Entry(1, 1, 0, b"")])
     node.stop()
     assert (tmp_path / "node-1" / "log-0000000000000001.seg").stat().st_size == 65536
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.raft.housekeeping import HOUSEKEEPING_MS
+from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench
 
 
@@ -17,11 +17,11 @@ def test_progress_is_published_every_few_milliseconds_and_roles_at_once() -> Non
     bench.clock.now += HOUSEKEEPING_MS / 4
     bench.node.iterate([])
     assert bench.node.status().applied_index == before.applied_index, "so soon after the last one"
-    assert 0 < bench.node.wait_s() * 1000 <= HOUSEKEEPING_MS, "the worker comes back for it"
-    bench.clock.now += bench.node.wait_s() * 1000
+    assert 0 < bench.loop.wait_s() * 1000 <= HOUSEKEEPING_MS, "the worker comes back for it"
+    bench.clock.now += bench.loop.wait_s() * 1000
     bench.node.iterate([])
     assert bench.node.status().applied_index == bench.machine.applied_index > before.applied_index
-    assert bench.node.wait_s() * 1000 > HOUSEKEEPING_MS
+    assert bench.loop.wait_s() * 1000 > HOUSEKEEPING_MS
 
 
 def test_how_far_the_others_are_is_published_although_nothing_else_changed() -> None:

@@ -77,9 +77,9 @@ def test_while_an_entry_is_on_its_way_commands_gather() -> None:
     bench = leading()
     first = bench.ask([b"INCR", b"n"])
     before = len(bench.logged())
-    assert bench.node.wait_s() > 0.001
+    assert bench.loop.wait_s() > 0.001
     second = bench.ask([b"INCR", b"n"])
-    assert len(bench.logged()) == before and bench.node.wait_s() == 0.001
+    assert len(bench.logged()) == before and bench.loop.wait_s() == 0.001
     bench.ack()
     assert (first.answer, second.answer, len(bench.logged())) == (b":1\r\n", None, before)
     third = bench.ask([b"INCR", b"n"])
@@ -113,7 +113,7 @@ def test_the_next_entry_waits_a_moment_for_most_of_the_clients_that_were_answere
         bench.submit([b"INCR", b"n"])
         bench.turn(after_ms=0.01)
     if come_back == 8:
-        assert len(bench.logged()) == before and bench.node.wait_s() <= 0.001
+        assert len(bench.logged()) == before and bench.loop.wait_s() <= 0.001
         bench.turn(after_ms=GATHER_MS)
     assert [len(commands) for commands in bench.logged()[before:]] == [come_back]
 
@@ -247,7 +247,7 @@ def test_a_restarted_node_applies_a_bounded_piece_per_turn(entries: int, command
         assert applied == 1 or applied * size <= 1 << 20
         before += applied
         turns += 1
-        assert bench.node.wait_s() == 0.0 or before == entries
+        assert bench.loop.wait_s() == 0.0 or before == entries
     assert turns > 1
 
 

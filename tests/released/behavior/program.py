@@ -37,6 +37,15 @@ def launch(arguments: list[str]) -> None:
     runpy.run_path(sys.argv[0], run_name="__main__")
 
 
+def loop_of(node: Any) -> Any:
+    """Return the node's loop. In release 0.13.0, the node is its own loop."""
+    return getattr(node, "_raft_loop", node)
+
+
+def housekeeping_of(node: Any) -> Any:
+    return node._housekeeping if loop_of(node) is node else loop_of(node).housekeeping
+
+
 class SteppedNode:
     """Moves the clocks by one interval whenever the node is idle, and scripts the results of its probes.
 
@@ -57,16 +66,16 @@ class SteppedNode:
             threading.Thread(target=self._read_requests, args=(node,), daemon=True).start()
 
         def iterated(node: Any, *arrived: Any) -> None:
-            applied = node.machine.applied_index
+            applied = loop_of(node).machine.applied_index
             iterate(node, *arrived)
             if self._requests:
-                is_idle = node.machine.applied_index == applied and self._is_settled(node)
+                is_idle = loop_of(node).machine.applied_index == applied and self._is_settled(node)
                 self._idle = self._idle + 1 if is_idle else 0
                 if self._idle == IDLE_ITERATIONS:
                     self._step(node)
-                node._housekeeping.due_ms = 0.0
-                if is_idle or node.machine.applied_index != applied:
-                    node.parts.network.poller.wake()
+                housekeeping_of(node).due_ms = 0.0
+                if is_idle or loop_of(node).machine.applied_index != applied:
+                    loop_of(node).parts.network.poller.wake()
 
         clocks.SystemClock.monotonic_ms = lambda clock: monotonic_ms(clock) + self._skipped_ms
         clocks.LogClock.stamp = lambda *_, **__: self._at_ms
@@ -82,13 +91,13 @@ class SteppedNode:
     def _read_requests(self, node: Any) -> None:
         for line in os.fdopen(os.dup(0)):  # sys.stdin's lock would block the exit
             self._requests.append(json.loads(line))
-            node.parts.network.poller.wake()
+            loop_of(node).parts.network.poller.wake()
 
     def _is_settled(self, node: Any) -> bool:
-        machine, intervals = node.machine, node.machine.ledger.intervals
+        machine, intervals = loop_of(node).machine, loop_of(node).machine.ledger.intervals
         return bool(
             node.is_raft_leader(node.node_id)
-            and machine.applied_index == node.core.state.log.last_index
+            and machine.applied_index == loop_of(node).core.state.log.last_index
             and machine.rules == machine.newest_rules
             and machine.ledger.periods.in_order
             and intervals.open
@@ -104,10 +113,10 @@ class SteppedNode:
             print(self._at_ms // 1000, flush=True)
             return
         self._report_probes(request["down"])
-        length_ms = node.machine.ledger.intervals.open.due_at - self._at_ms
+        length_ms = loop_of(node).machine.ledger.intervals.open.due_at - self._at_ms
         self._at_ms += length_ms
         self._skipped_ms += length_ms
-        node.now += length_ms
+        loop_of(node).now += length_ms
         self._time_of_day.move_to(self._at_ms // 1000)
 
     def _report_probes(self, down: list[str]) -> None:

@@ -12,8 +12,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from super_node.raft.core.configuration import Configuration, decode_configuration
-from super_node.raft.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.state_machine import CommandError, IndeterminateError, NotAppliedError
+from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS
 from tests.proof.chaos import linearizability
 from tests.proof.chaos.history import FAILED, OK, UNKNOWN, Operation
 from tests.proof.simulation.adapter.replicas import RAISE
@@ -144,7 +144,7 @@ class Callers(Workload):
         if operation is not None:
             operation.began = next(self._moments)
 
-        future = getattr(node.process, method)(*arguments, timeout=timeout_s)
+        future = getattr(node.process.node, method)(*arguments, timeout=timeout_s)
         future.add_done_callback(partial(self._note_end, call))
 
     # --- ending ---------------------------------------------------------------------------------------

@@ -9,15 +9,17 @@ import random
 from collections import Counter
 from typing import Any
 
-from super_node.raft.application import ReplicatedMachine
 from super_node.raft.core.state import Role
 from super_node.raft.modes import LIBRARY
-from super_node.raft.node import RaftNode, application_of
+from super_node.raft.node import RaftNode
 from super_node.raft.peers.messages import DigestReport
+from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.state_machine import StateMachine
+from super_node.raft.worker.loop import Loop
 from tests.proof.chaos.linearizability import MODELS
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import Clock, Happenings, SimulatedNode, StoppingStorage
+from tests.support.loop import build_loop
 
 RAISE = "raise"  # the command for which apply() raises
 DIGEST_INTERVAL_MS = 300.0  # the setting allows only whole seconds
@@ -58,13 +60,13 @@ class AdapterNode(SimulatedNode):
     has_run: bool  # this process has finished an iteration
     notices: list[tuple[bool, int]]  # this process' calls of on_leadership, each with its term
 
-    def _build(self, rng: random.Random) -> RaftNode:
+    def _build(self, rng: random.Random) -> Loop:
         self.newest_rules = LIBRARY.newest_rules
         self.registers = Registers()
         self.has_run = False
         self._had_given_up = False
         self.notices = []
-        process = RaftNode(
+        node = RaftNode(
             self.node_id,
             settings=self.settings,
             clock=Clock(self),
@@ -72,7 +74,7 @@ class AdapterNode(SimulatedNode):
             machine=self.registers,
             on_leadership=lambda leads: self.notices.append((leads, self.running.state.term)),
         )
-        process.build(StoppingStorage(self), self.connections, self.founding)
+        process = build_loop(node, StoppingStorage(self), self.connections, self.founding)
         process.parts.digests._interval_ms = DIGEST_INTERVAL_MS
         return process
 
@@ -99,14 +101,14 @@ class AdapterNode(SimulatedNode):
 
     def _read_machine(self, data: list[bytes]) -> ReplicatedMachine:
         assert self.process is not None
-        return application_of(self.process).load_machine(data, "the leader", None)
+        return self.process.application.load_machine(data, "the leader", None)
 
     def end_turn(self) -> float:
         self.has_run = True
         assert self.process is not None
         # A leader that has waited for disk space tells the hook at once, and steps down in its next turn.
         is_leader = self.role is Role.LEADER
-        has_given_up = is_leader and self.process.status().role != "leader"
+        has_given_up = is_leader and self.process.node.status().role != "leader"
         if has_given_up and self._had_given_up:
             violated(f"node {self.node_id} has given up the leadership, but does not step down")
         self._had_given_up = has_given_up

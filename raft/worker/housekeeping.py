@@ -7,12 +7,11 @@ without peers also stops its heartbeat timer, because nobody would receive the h
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
-from .core.messages import AppendEntries, AppendEntriesResponse
-from .core.state import Role
-from .peers.messages import PeerMessage, Ping
-from .worker.parts import OwningNode, Parts
+from ..core.messages import AppendEntries, AppendEntriesResponse
+from ..core.state import Role
+from ..peers.messages import PeerMessage, Ping
+from ..replicated import DIGEST
+from .parts import OwningLoop, Parts
 
 HOUSEKEEPING_MS = 10.0
 MAX_WAIT_MS = 500.0
@@ -24,13 +23,12 @@ class Housekeeping:
     An iteration is one pass of the worker's loop. `now` is its monotonic time. `at_ms` is its log time, which
     is the leader's clock as stamped into log entries."""
 
-    def __init__(self, node: OwningNode, parts: Parts, publish_status: Callable[[], None]) -> None:
-        self._node = node
+    def __init__(self, loop: OwningLoop, parts: Parts) -> None:
+        self._loop = loop
         self._application = parts.application
         self._parts = parts
         self._state = parts.core.state
         self._router = parts.router
-        self._publish_status = publish_status
         # The longest wait of a resting leader without peers.
         self._lone_wait_ms = min(parts.application.stall_tolerance_ms, MAX_WAIT_MS)
         self._last_run_ms = 0.0  # the time of the last housekeeping
@@ -65,7 +63,7 @@ class Housekeeping:
             is_up_to_date = self._application.leader_tick(now, at_ms)
             if can_commit and is_up_to_date and parts.digests.due(now):
                 # This internal command makes all members compare a hash of their state.
-                self._router.proposals.add_system([b"~DIGEST"])
+                self._router.proposals.add_system([DIGEST])
 
         # Retry the requests that wait for a leader.
         for request in self._router.requests.take_held():
@@ -81,7 +79,7 @@ class Housekeeping:
         parts.storage.log.check_alive()
         # Remember how far each peer's log has come, to detect a disk that is later restored to an older
         # state.
-        self._node.confirmations.note_replication(state)
+        self._loop.confirmations.note_replication(state)
         self._router.expire()
         self.is_done = not self._application.tick(now, at_ms)
 
@@ -90,7 +88,7 @@ class Housekeeping:
             parts.snapshots.advance(now)
         leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
         parts.network.update_admission(state.leader_id, leaderless, parts.versions.required())
-        self._publish_status()
+        self._loop.node.publish_status()
         # Reply to requests for a snapshot after publishing, so that a client that gets OK finds the new
         # snapshot in the status.
         parts.snapshots.deliver()

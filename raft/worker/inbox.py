@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import logging
 
-from .core.messages import InstallSnapshot, InstallSnapshotResponse, Message, TimeoutNow
-from .peers.messages import ApplicationMessage, DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
-from .status import is_recovering
-from .worker.clock import JUMP_MS
-from .worker.parts import OwningNode, Parts
+from ..core.messages import InstallSnapshot, InstallSnapshotResponse, Message, TimeoutNow
+from ..peers.messages import ApplicationMessage, DigestReport, Forward, ForwardReply, PeerMessage, Ping, Pong
+from ..status import is_recovering
+from .clock import JUMP_MS
+from .parts import OwningLoop, Parts
 
 log = logging.getLogger(__name__)
 
@@ -22,15 +22,15 @@ class Inbox:
 
     `now` is monotonic time in ms."""
 
-    def __init__(self, node: OwningNode, parts: Parts) -> None:
-        self._node = node
+    def __init__(self, loop: OwningLoop, parts: Parts) -> None:
+        self._loop = loop
         self._parts = parts
         self._core = parts.core
         self._router = parts.router
         self._application = parts.application
 
     def receive(self, sender: int, message: PeerMessage, now: float) -> None:
-        """Handle a message that RaftNode._receive passes on, which is never a Forward.
+        """Handle a message that Loop._receive passes on, which is never a Forward.
 
         Raise ProtocolViolation if the message is invalid."""
         assert not isinstance(message, Forward)
@@ -98,7 +98,7 @@ class Inbox:
             ping.nonce,
             ping.sent_ms,
             figures=self._application.meter.figures,
-            wall_ms=self._node.clock.wall_ms(),
+            wall_ms=self._loop.clock.wall_ms(),
             identity=state.identity,
             # What this node has on disk. The peer remembers it, to detect a disk restored to an older state.
             confirmed=(parts.storage.hard_state.term, min(state.commit_index, state.durable_index)),
@@ -112,7 +112,7 @@ class Inbox:
 
     def _handle_pong(self, sender: int, pong: Pong, now: float) -> None:
         self._parts.pings.record_pong(sender, pong.nonce, now, pong.figures, pong.wall_ms)
-        self._node.confirmations.note(pong.identity, pong.confirmed)
+        self._loop.confirmations.note(pong.identity, pong.confirmed)
         self._router.membership.moved(pong.moved_to)
         self._adapt_to_round_trips()
         self._application.on_peer_message(sender, pong, now)
@@ -120,7 +120,7 @@ class Inbox:
         # A standing describes how suitable the peer is as the leader. A peer with a wrong clock must not
         # lead, but may not know that its clock is wrong. So its standing is ignored if its clock is more than
         # JUMP_MS from this node's clock.
-        clocks_disagree = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
+        clocks_disagree = pong.wall_ms != 0 and abs(pong.wall_ms - self._loop.clock.wall_ms()) > JUMP_MS
         self._parts.placement.note(
             sender, None if clocks_disagree else pong.standing, pong.figures.fsync_p99_ms, now
         )
@@ -133,7 +133,7 @@ class Inbox:
     def _adapt_to_round_trips(self) -> None:
         """Adapt timeouts and batching to the farthest member."""
         round_trip_ms = self._parts.pings.farthest_ms(
-            self._core.state.configuration.peers(self._node.node_id)
+            self._core.state.configuration.peers(self._loop.node_id)
         )
         if round_trip_ms is not None:
             self._core.set_round_trip(round_trip_ms)

@@ -1,0 +1,68 @@
+"""The product's RaftNode, which supplies the super node program to the Raft library's node."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from super_node.raft import node as raft
+from super_node.raft import settings as raft_settings
+from super_node.raft.access import Raft
+from super_node.raft.application import Application
+from super_node.raft.state_machine import StateMachine
+from super_node.raft.worker.clock import Clock
+from super_node.runtime.figures import Figures
+from super_node.settings import load_settings
+from super_node.status.node_status import NodeStatus, extended
+
+if TYPE_CHECKING:
+    from super_node.server.assembly import Assembly
+
+
+class RaftNode(raft.RaftNode):
+    """The library's RaftNode, which runs the super node program unless it gets a `machine`."""
+
+    def __init__(
+        self,
+        node_id: int,
+        *,
+        settings: raft_settings.Settings | None = None,
+        clock: Clock | None = None,
+        rng: random.Random | None = None,
+        machine: StateMachine | None = None,
+        on_leadership: Callable[[bool], object] | None = None,
+    ) -> None:
+        self._assembly: Assembly | None = None
+        super().__init__(
+            node_id,
+            settings=load_settings("config.yaml") if settings is None else settings,
+            clock=clock,
+            rng=rng,
+            machine=machine,
+            on_leadership=on_leadership,
+            application=self._assemble if machine is None else None,
+        )
+        if self._adapter is not None:
+            self._adapter.meter.figures = Figures()  # its pongs have the same fields as the program's
+
+    def _assemble(self, access: Raft) -> Application:
+        from super_node.server.assembly import Assembly  # here, because a machine needs none of its libraries
+
+        self._assembly = Assembly(access)
+        return self._assembly.application
+
+    def status(self) -> NodeStatus:
+        """Return the Raft's status with the product's fields. Any thread, at any time."""
+        status = super().status()
+        if self._assembly is None:
+            return extended(status)
+        return self._assembly.application.extend_status(status)
+
+
+def assembly_of(node: RaftNode) -> Assembly:
+    """Return the ports and threads of a node that runs the program.
+
+    This is not a public attribute of RaftNode, because a user's subclass might already use that name."""
+    assert node._assembly is not None
+    return node._assembly

@@ -137,3 +137,9 @@ def test_beyond_loopback_a_users_cluster_requires_only_tls() -> None:
         settings_from({"cluster": cluster})
     assert raised.value.key == "security.tls.cert" and "users_file" not in raised.value.problem
     assert settings_from({"cluster": cluster, "security": {"tls": {"cert": "a", "key": "b", "ca": "c"}}})
+
+
+def test_the_import_names_linux_on_another_system() -> None:
+    program = "import os; del os.fdatasync; from super_node import RaftNode"
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+    assert "requires Linux" in result.stderr

@@ -6,8 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from super_node import RaftNode, StateMachine
-from super_node.settings import Settings, settings_from
+from super_node.raft import RaftNode, Settings, StateMachine, load_settings
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 
@@ -60,7 +59,7 @@ class Nodes:
             {"id": n, "host": "127.0.0.1", "raft_port": self.ports[n]} for n in range(1, self.size + 1)
         ]
         storage = {"data_dir": str(self.directory), "segment_bytes": 2**16} | self.sections.get("storage", {})
-        return settings_from(self.sections | {"cluster": {"nodes": members}, "storage": storage})
+        return load_settings(self.sections | {"cluster": {"nodes": members}, "storage": storage}, {})
 
     def start(self, node_id: int, machine: StateMachine | None = None, **options: Any) -> RaftNode:
         node = self.node_class(node_id, settings=self.settings(), machine=machine or Notes(), **options)

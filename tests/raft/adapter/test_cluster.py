@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from super_node import IndeterminateError, NotAppliedError, RaftNode, StorageError
+from super_node.raft import IndeterminateError, NotAppliedError, RaftNode, StorageError
 from super_node.raft.adapter.frozen import SMALL_BYTES
 from super_node.raft.sessions import Limits
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write

@@ -5,8 +5,6 @@ from __future__ import annotations
 import errno
 import os
 import socket
-import subprocess
-import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -14,10 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from super_node import IndeterminateError, NotAppliedError, RaftNode, StorageError
+from super_node.raft import IndeterminateError, NotAppliedError, RaftNode, StorageError, load_settings
 from super_node.raft.storage.disk import Disk
 from super_node.raft.system.sockets import listen
-from super_node.settings import settings_from
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.support.waiting import eventually
 
@@ -261,13 +258,7 @@ def test_a_node_warns_if_its_name_means_loopback(
     )
     members = [{"id": n, "host": host, "raft_port": nodes.ports[n]} for n, host in enumerate(hosts, 1)]
     sections = {"storage": {"data_dir": str(nodes.directory)}, "security": {"insecure": True}}
-    settings = settings_from(sections | {"cluster": {"nodes": members}})
+    settings = load_settings(sections | {"cluster": {"nodes": members}}, {})
     nodes.running[1] = RaftNode(1, settings=settings, machine=Notes())
     nodes[1].start()
     assert "/etc/hosts" in caplog.text
-
-
-def test_the_import_names_linux_on_another_system() -> None:
-    program = "import os; del os.fdatasync; from super_node import RaftNode"
-    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
-    assert "requires Linux" in result.stderr

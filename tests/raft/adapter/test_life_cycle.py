@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from super_node import NodeStatus, RaftNode, StorageError
+from super_node.raft import NodeStatus, RaftNode, StorageError
 from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.diverged import mark_diverged
 from super_node.raft.storage.errors import DivergedError

@@ -11,9 +11,15 @@ from typing import Any
 
 import pytest
 
-from super_node import CommandError, IndeterminateError, NotAppliedError, RaftNode, ResultLostError
+from super_node.raft import (
+    CommandError,
+    IndeterminateError,
+    NotAppliedError,
+    RaftNode,
+    ResultLostError,
+    Settings,
+)
 from super_node.raft.storage.errors import StorageError
-from super_node.settings import Settings
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.waiting import eventually
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from super_node import ConfigError, NotAppliedError, RaftNode, StorageError, load_settings
+from super_node.raft import ConfigError, NotAppliedError, RaftNode, StorageError, load_settings
 from super_node.raft.storage.confirmed import ConfirmedFile
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.support.ports import free_port

@@ -10,6 +10,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from super_node.raft import Settings, load_settings
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import Entry, EntryKind
@@ -19,7 +20,6 @@ from super_node.raft.storage.errors import IdentityError
 from super_node.raft.storage.identity import new_identity
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.worker.startup import describe_difference, founding_configuration, servers_of
-from super_node.settings import Settings, settings_from
 from tests.raft.tiny import TinyApplication
 from tests.support.loop import loop_of
 
@@ -31,8 +31,8 @@ def settings_for(directory: Path, *ids: int, host: str = "127.0.0.1", **storage:
         {"id": n, "host": host, "raft_port": 7100 + n, "client_port": 7200 + n, "http_port": 7300 + n}
         for n in ids
     ]
-    return settings_from(
-        {"cluster": {"name": "c", "nodes": nodes}, "storage": {"data_dir": str(directory), **storage}}
+    return load_settings(
+        {"cluster": {"name": "c", "nodes": nodes}, "storage": {"data_dir": str(directory), **storage}}, {}
     )
 
 

@@ -52,6 +52,12 @@ class RaftNode(raft.RaftNode):
         self._assembly = Assembly(access)
         return self._assembly.application
 
+    def publish_status(self) -> None:
+        """Publish the product's fields and then the Raft's, which are therefore never newer. Worker only."""
+        if self._assembly is not None:
+            self._assembly.application.publish_ledger_fields()
+        super().publish_status()
+
     def status(self) -> NodeStatus:
         """Return the Raft's status with the product's fields. Any thread, at any time."""
         status = super().status()

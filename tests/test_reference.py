@@ -63,6 +63,7 @@ from super_node.web.reader import WorkerAsker
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_daily import at_midnight, hours
 from tests.support.documents import reward_document
+from tests.support.loop import loop_of
 from tests.support.mongodb import need_mongod
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
@@ -155,14 +156,15 @@ def test_the_columns_of_the_report_are_described_in_their_order() -> None:
 
 
 def test_the_error_codes_are_those_in_the_source() -> None:
+    makers = ("Error", "RefusedError", "super().__new__", "Unavailable", "Busy", "Indeterminate")
     found = set()
     for file in (file for top in ("super_node", "raft", "database") for file in (ROOT / top).rglob("*.py")):
         source = file.read_text(encoding="utf-8")
         for call in ast.walk(ast.parse(source if re.search(r"\b(Refused)?Error\(|__new__", source) else "")):
             is_call = isinstance(call, ast.Call)
-            if is_call and ast.unparse(call.func) in ("Error", "RefusedError", "super().__new__"):
+            if is_call and ast.unparse(call.func) in makers:
                 found.update(re.findall(r"""[( ]f?['"]([A-Z]{3,}) """, ast.unparse(call))[:1])
-    assert found - {"SESSION"} == DATA["errors"].keys()  # SESSION passes only between nodes
+    assert found == DATA["errors"].keys()  # SessionRefused passes only between nodes
     assert all(each.get("errors", {}).keys() <= found for each in DATA["commands"].values())
 
 
@@ -392,7 +394,7 @@ def recorded_payout(node: RaftNode) -> list[str]:
     share = Share(follower="tls", owner="a", points=1, payable_points=1, **times)
     back_pay = BackPay(period="2026-01", follower="w", owner="a", paid="0", due="1", amount="1")
     result = compute(PLAN, 1, [share], {"a": Payee("a", "Ann", ACCOUNT, 1)}, [back_pay])
-    period = LedgerClient(WorkerAsker(node.submit)).period.all_periods()[-1]
+    period = LedgerClient(WorkerAsker(loop_of(node).router.requests.submit)).period.all_periods()[-1]
     sha256 = record.sha256_of(record.encode("p", PeriodInfo.of(period), PLAN, result))
     return [
         f"OWNER SET a ACCOUNT {ACCOUNT} TOWN Bonn COUNTRY DE",
@@ -415,7 +417,7 @@ def recording(name: str, sha256: str, result: PayoutResult) -> list[str]:
 
 
 def payment_id(node: RaftNode, payout: str, owner: str) -> str:
-    seed = LedgerClient(WorkerAsker(node.submit)).money.ids().seed
+    seed = LedgerClient(WorkerAsker(loop_of(node).router.requests.submit)).money.ids().seed
     return journal.identifier(journal.ID_LENGTH, payout, owner, seed)
 
 

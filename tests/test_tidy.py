@@ -18,8 +18,10 @@ from tests.support.examples import for_each
 ROOT = Path(__file__).resolve().parents[1]
 PACKAGE = ROOT / "super_node"
 FOLDERS = sorted(path.parent.name for path in PACKAGE.glob("*/__init__.py"))
+MODULES = ("commands", "node")  # beside the folders
 SOURCES = sorted(
-    [*(path for name in FOLDERS for path in (PACKAGE / name).rglob("*.py")), PACKAGE / "commands.py"]
+    {*(path for name in FOLDERS for path in (PACKAGE / name).rglob("*.py"))} - {PACKAGE / "raft/setup.py"}
+    | {PACKAGE / f"{name}.py" for name in MODULES}
 )
 CORE = sorted((PACKAGE / "raft" / "core").glob("*.py"))
 
@@ -146,10 +148,10 @@ def test_no_module_imports_itself_through_others() -> None:
 
 # Each layer imports only what is in the lines above its own.
 LAYERS = (
+    ("raft",),
     ("runtime",),
     ("commands", "settings"),
     ("security", "tables"),
-    ("raft",),
     ("status",),
     ("ledger",),
     ("machine", "database", "checks", "pay"),
@@ -158,26 +160,28 @@ LAYERS = (
     ("web",),
     ("fleet",),
     ("server",),
-    ("remote",),
+    ("node", "remote"),
     ("follower", "notify", "restore"),
     ("cli",),
     ("demo",),
 )
 # The same inside raft/.
 RAFT_LAYERS = (
+    ("raft.formatting", "raft.quantities", "raft.replies", "raft.system", "raft.version"),
+    ("raft.settings",),
+    ("raft.security",),
     ("raft.core", "raft.modes", "raft.state_machine"),
     ("raft.storage", "raft.peers"),
     ("raft.batch", "raft.failures", "raft.meter", "raft.status"),
     ("raft.request", "raft.sessions", "raft.threads"),
-    ("raft.application", "raft.life_cycle"),
+    ("raft.replicated", "raft.life_cycle"),
+    ("raft.application",),
     ("raft.worker",),
-    ("raft.adapter", "raft.housekeeping", "raft.inbox", "raft.opening"),
-    ("raft.node",),
+    ("raft.access", "raft.opening"),
+    ("raft.adapter",),
+    ("raft.node", "raft.cli"),
     ("raft",),
 )
-# The one exception: RaftNode(1) starts the whole product.
-DEFAULT_APPLICATION = ("raft.node", "server.assembly")
-TLS = {"security", "security.tls", "security.pem", "security.der", "security.certificate_fields"}
 
 
 def part_of(module: str) -> str:
@@ -203,7 +207,7 @@ def test_imports_run_one_way() -> None:
         other = part_of(module)
         if other != own and other in layer and layer[other] >= layer[own]:
             upward.append((importer, module))
-    assert upward == [DEFAULT_APPLICATION]
+    assert upward == []
 
 
 def test_imports_run_one_way_inside_the_raft() -> None:
@@ -215,19 +219,21 @@ def test_imports_run_one_way_inside_the_raft() -> None:
             assert other == own or layer[other] < layer[own], f"{importer} imports {module}"
 
 
-def is_open_to_the_raft(module: str) -> bool:
-    return part_of(module) in ("raft", "runtime", "settings") or module in TLS
+def test_the_raft_imports_nothing_by_the_products_name() -> None:
+    """The same files are also the packages `raft` and `super_raft`."""
+    for path in sources_in("raft"):
+        assert not re.search(r"(?m)^\s*(from|import) super_node", path.read_text(encoding="utf-8")), path
 
 
-def test_the_raft_imports_only_runtime_settings_and_tls() -> None:
-    ours = {*FOLDERS, "commands"}
-    of_the_raft = [(importer, module) for importer, module in all_imports() if part_of(importer) == "raft"]
-    of_the_product = [
+def test_a_running_product_uses_the_raft_only_through_its_interface() -> None:
+    """restore/ and the commands also read a stopped node's files, with the Raft's functions for them."""
+    parts = ("raft.worker", "raft.peers.network", "raft.core.core", "raft.core.state")
+    reaching = {
         (importer, module)
-        for importer, module in of_the_raft
-        if part_of(module) in ours and not is_open_to_the_raft(module)
-    ]
-    assert of_the_product == [DEFAULT_APPLICATION]
+        for importer, module in all_imports()
+        if part_of(importer) not in ("raft", "restore") and module.startswith(parts)
+    }
+    assert {module for _, module in reaching} == {"raft.worker.clock"}, reaching  # a Protocol and a constant
 
 
 def loaded_by(module: str) -> set[str]:

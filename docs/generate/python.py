@@ -11,6 +11,7 @@ import yaml
 import super_node
 from docs.generate.fields import DATA, YAML_LOADER, of_entry
 from docs.generate.markdown import Blocks, code, code_block, escaped, link, sentence, table
+from super_node import raft
 from super_node.database import client
 from super_node.raft import RaftNode
 from super_node.raft.state_machine import StateMachine
@@ -20,7 +21,9 @@ from super_node.status import NodeStatus
 _INTRODUCTION = """\
 # Python API reference
 
-The names on this page stay compatible across releases. All other modules are internal.
+The names on this page stay compatible across releases. All other modules are internal. The library `super_raft` has
+the same names as `super_node`, except `main` and `database.client`. There, `RaftNode` requires a `machine`,
+and `Settings` and `NodeStatus` have only the Raft's part.
 
 ```python
 from super_node import RaftNode, load_settings
@@ -32,6 +35,9 @@ node.stop()
 ```"""
 
 _METHODS = """\
+`super_node.RaftNode` is a subclass without the parameter `application`. Without a `machine`, it runs the
+super node program.
+
 To embed a node, you need only `start`, `wait`, `status` and `stop`. With a `machine`, there are also
 `propose`, `query`, `add_member`, `remove_member`, `transfer_leadership` and `replay`: see
 [the guide](../guides/state-machine.md). The other methods are the steps of the Raft protocol, which the
@@ -79,9 +85,16 @@ def _node_status() -> Blocks:
     descriptions = {name: field.description for name, field in described.items()} | DATA["NodeStatus"]
     yield "## NodeStatus"
     yield "`RaftNode.status()` returns this immutable snapshot of a node's state. Any thread may read it."
-    types = inspect.get_annotations(NodeStatus)
-    rows = ((code(name), code(kind), sentence(descriptions[name])) for name, kind in types.items())
-    yield table(("Attribute", "Type", "Description"), rows)
+
+    def fields(types: dict[str, Any]) -> str:
+        rows = ((code(name), code(kind), sentence(descriptions[name])) for name, kind in types.items())
+        return table(("Attribute", "Type", "Description"), rows)
+
+    of_the_raft = inspect.get_annotations(raft.NodeStatus)
+    yield fields(of_the_raft)
+    yield "`super_node.NodeStatus` adds these attributes, and most of those of `figures`:"
+    added = inspect.get_annotations(NodeStatus)
+    yield fields({name: kind for name, kind in added.items() if name not in of_the_raft})
 
 
 def _member(heading: str, member: Any) -> Blocks:

@@ -71,7 +71,9 @@ class ServerApplication(Application):
     raises ValueError if the users file is invalid."""
 
     def __init__(self, raft: Raft) -> None:
-        assert isinstance(raft.settings, Settings)
+        if not isinstance(raft.settings, Settings):
+            raise TypeError("without a machine, settings must be the result of super_node.load_settings()")
+        raft.settings.cluster.require_all_ports()
         self.server_meter = Meter()
         super().__init__(self.server_meter)
         self.raft = raft
@@ -91,15 +93,12 @@ class ServerApplication(Application):
         self.first_commands: Callable[[], list[Arguments]] = list
         # Returns the error for a command that pays, while the cluster may have a later history.
         self.why_not_paying: Callable[[], Error | None] = lambda: None
-        self._is_built = False
         self._ledger_fields: dict[str, object] = {}  # of the status; replaced as a whole, for other threads
         self._unpublished_events: deque[tuple[str, str]] = deque()  # each event's channel and payload
 
     def built(self) -> None:
         self.machine = cast(Machine, self.raft.machine)
         self._last_index_at_start = self.raft.last_index
-        self._is_built = True
-        self._note_ledger_fields()
 
     def attach(self, publish: Publish, tester: Tester | None) -> None:
         """Create the components that work on the machine. Call this after built().
@@ -248,7 +247,6 @@ class ServerApplication(Application):
         # After personal data is erased, a new snapshot must replace the files that still contain the data.
         self.raft.erase_up_to(self.machine.ledger.erased_index)
         self._page_copier.advance(self.raft.forks())
-        self._note_ledger_fields()
 
         if self.machine.rules >= self.machine.oldest_rules:
             self.health_checks.advance(now, at_ms)
@@ -309,8 +307,8 @@ class ServerApplication(Application):
 
     # --- status ---------------------------------------------------------------------------------------
 
-    def _note_ledger_fields(self) -> None:
-        """Read the status fields that come from the ledger, which only the worker may do."""
+    def publish_ledger_fields(self) -> None:
+        """Copy the ledger's part of the status for other threads, before the Raft publishes its part."""
         ledger = self.machine.ledger
         self._ledger_fields = {
             "sites": self.saved_sites | ledger.sites,
@@ -324,7 +322,7 @@ class ServerApplication(Application):
         """Return the Raft's status with the product's fields. Any thread may call this.
 
         The key counts are current, because INFO must include every acknowledged SET."""
-        if not self._is_built:
+        if not self._ledger_fields:  # the machine is not loaded yet
             return extended(status)
         kv = self.machine.kv
         return extended(
@@ -343,8 +341,7 @@ class ServerApplication(Application):
 
     def status(self) -> NodeStatus:
         """Return the node's status. Any thread may call this."""
-        status = self.raft.node.status()
-        return status if isinstance(status, NodeStatus) else self.extend_status(status)
+        return cast(NodeStatus, self.raft.node.status())  # see super_node/node.py
 
     def current_settings(self) -> Settings:
         """Return the settings from config.yaml, overridden by the cluster's shared settings.

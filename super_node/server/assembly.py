@@ -64,7 +64,6 @@ from super_node.server.prerelease import refuse_prerelease
 from super_node.server.problems import ProblemList
 from super_node.server.reload import CertificateWatch, reload_users
 from super_node.server.successor_watch import SuccessorWatch
-from super_node.settings import Settings
 from super_node.status.problems import Problem
 from super_node.web.former_url_watch import FormerUrlWatch
 from super_node.web.ingress_watch import IngressWatch
@@ -94,12 +93,9 @@ class Assembly(Services):
     thread."""
 
     def __init__(self, raft: Raft) -> None:
-        settings = raft.settings
-        if not isinstance(settings, Settings):
-            raise TypeError("without a machine, settings must be the result of super_node.load_settings()")
-        settings.cluster.require_all_ports()
         self.application = ServerApplication(raft)
         self.application.services = self
+        settings = self.application.settings
         self.certificate_watch: CertificateWatch | None = None  # set by prepare()
         self._raft = raft
         self._settings = settings

@@ -22,6 +22,7 @@ from super_node.raft.settings import ConfigError
 from tests.cli.test_follower_access import as_owner
 from tests.cli.test_follower_access import net as net
 from tests.support.local_network import LocalNetwork
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 from tests.web.browsing import network
 
@@ -99,7 +100,7 @@ def test_the_leader_repeats_a_weekly_window_until_it_is_canceled(tmp_path: Path)
         assert run(line)[0] == 2
         (window,) = as_json(run, f"{line} --timezone Asia/Tokyo")["windows"]
         assert (window["seconds"], window["weekly"], window["next"]) == (5400, "Asia/Tokyo", window["from"])
-        terms = real.nodes.leader().machine.ledger.terms
+        terms = loop_of(real.nodes.leader()).machine.ledger.terms
         eventually(lambda: len(terms.windows["patch"].spans) > 1, "the next week")
         assert "Asia/Tokyo" in run("fleet window")[1]
         assert as_json(run, "fleet window patch --cancel") == {"windows": []}

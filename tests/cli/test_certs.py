@@ -13,7 +13,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import pkcs12
 
 import super_node
-import super_node.raft.node  # all commands
+import super_node.server.assembly  # all commands
 from super_node.cli.certs import follower_user
 from super_node.commands import Error
 from super_node.raft.security.authority import make_ca

@@ -18,6 +18,7 @@ from super_node.cli.main import main
 from super_node.machine.machine import Machine
 from super_node.status import why_not_ready
 from tests.support.asking import word
+from tests.support.loop import loop_of
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
@@ -106,10 +107,10 @@ def alter(node: RaftNode, how: Callable[[Machine], None]) -> None:
     done = threading.Event()
 
     def change(_now: float) -> None:
-        how(node.machine)
+        how(loop_of(node).machine)
         done.set()
 
-    node.post(change)
+    loop_of(node).post(change)
     assert done.wait(10)
 
 

@@ -23,6 +23,7 @@ from tests.cluster import subclass_program
 from tests.support.asking import connect, word
 from tests.support.cluster import Cluster
 from tests.support.examples import sample
+from tests.support.loop import loop_of
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
@@ -52,7 +53,7 @@ def test_no_two_nodes_draw_the_same_timeouts(tmp_path: Path) -> None:
     """Equal seeds would mean split votes again and again (hashicorp/raft cda1ee8)."""
     settings = load_settings(Cluster(tmp_path).config, {})
     made = [RaftNode(n, settings=settings) for n in (1, 2, 3, 1)]  # and not the same ones at each start
-    assert len({node.rng.random() for node in made}) == 4
+    assert len({loop_of(node).rng.random() for node in made}) == 4
 
 
 def test_no_thread_starts_an_election_during_the_look_for_a_successor(
@@ -64,9 +65,9 @@ def test_no_thread_starts_an_election_during_the_look_for_a_successor(
     node = alone.by_id[1]
     alone.start()
     try:
-        timeout_at = node.core.state.election_deadline_ms
-        eventually(lambda: node.now > timeout_at + 200, "an iteration after the election timeout")
-        assert node.core.state.term == 0
+        timeout_at = loop_of(node).core.state.election_deadline_ms
+        eventually(lambda: loop_of(node).now > timeout_at + 200, "an iteration after the election timeout")
+        assert loop_of(node).core.state.term == 0
         has_looked.set()
         assert alone.leader() is node
     finally:
@@ -279,7 +280,7 @@ def broken_worker(node: RaftNode) -> None:
     def fail(_now: float) -> None:
         raise RuntimeError("injected")
 
-    node.post(fail)
+    loop_of(node).post(fail)
 
 
 def broken_method(path: str) -> Callable[[RaftNode], None]:
@@ -349,7 +350,7 @@ def test_rules_that_the_release_does_not_know_end_the_node_for_good(
     made.start()
     try:
         made.leader()
-        node.post(lambda _now: node.router.proposals.add_system([b"~RULES", b"99"]))
+        loop_of(node).post(lambda _now: loop_of(node).router.proposals.add_system([b"~RULES", b"99"]))
         assert node.wait(10)
         assert node.exit_code == 2
         (fatal,) = [record for record in caplog.records if "fatal in thread" in record.getMessage()]

@@ -20,6 +20,7 @@ from super_node.runtime.rules import NEWEST
 from super_node.security.rights import hash_of
 from super_node.settings.keys import LimitSettings
 from tests.support.asking import Arguments, connect, pack, read_replies, word
+from tests.support.loop import loop_of
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
@@ -39,7 +40,9 @@ def nodes_with_users(directory: Path, election_timeout_ms: list[int]) -> Iterato
         nodes.start()
         nodes.elect()
         eventually(
-            lambda: all(node.machine.rules == NEWEST for node in nodes.by_id.values()), "the rules", 20
+            lambda: all(loop_of(node).machine.rules == NEWEST for node in nodes.by_id.values()),
+            "the rules",
+            20,
         )
         yield nodes
     finally:
@@ -96,7 +99,7 @@ def page(node: RaftNode, path: str, user: str) -> int:
 def behind(node: RaftNode) -> Iterator[None]:
     """The node takes part in Raft and passes commands on, but applies nothing: as after a restart."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(node.parts.applier, "advance", lambda: False)
+        patch.setattr(loop_of(node).parts.applier, "advance", lambda: False)
         yield
 
 
@@ -169,7 +172,9 @@ def test_a_node_that_is_behind_lets_no_deleted_user_do_anything(nodes: Nodes) ->
         socks[4].sendall(pack(("GET", "last")))
 
         def waiting() -> list[Any]:
-            return [each.commands for _, reads in [*node.router.reads.confirmed] for each in [*reads]]
+            return [
+                each.commands for _, reads in [*loop_of(node).router.reads.confirmed] for each in [*reads]
+            ]
 
         eventually(lambda: [[b"GET", b"last"]] in waiting(), "a read that waits for the machine")
     assert word(read_replies(socks[4], 1)[0]) in ("NOAUTH", "CLUSTERDOWN")

@@ -81,7 +81,8 @@ def test_a_comparison_of_digests_changes_nothing_and_is_noted(want_replies: bool
     assert machine.digest() == other.digest()
     assert machine.digest_due
     machine.digest_due = False
-    machine.apply_commands(*entry(2, [b"~DIGEST", b"x"]), want_replies)
+    with pytest.raises(UnknownCommandError):
+        machine.apply_commands(*entry(2, [b"~DIGEST", b"x"]), want_replies)
     assert not machine.digest_due, "it takes no argument"
     machine.apply_commands(*entry(3, [b"~DIGEST"]), want_replies)
     machine.become(Machine("c"))

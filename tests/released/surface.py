@@ -249,7 +249,7 @@ def routes() -> Tree:
 
 def python() -> Tree:
     """What a program can import, and how it is called."""
-    node = {name: parameters(getattr(raft.RaftNode, name)) for name in NODE.split()}
+    node = {name: parameters(getattr(super_node.RaftNode, name)) for name in NODE.split()}
     clients = {
         name: parameters(each)
         for name, each in vars(database_client).items()

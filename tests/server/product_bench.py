@@ -7,13 +7,13 @@ from typing import Any
 
 from msgspec.structs import asdict
 
+from super_node import RaftNode
 from super_node.clients.request import ClientRequest
 from super_node.fleet.intervals import policy
 from super_node.machine.machine import activate_rules
 from super_node.raft import settings as raft_settings
 from super_node.raft.request import OnDone, Request
 from super_node.runtime.rules import NEWEST
-from super_node.server.application import ServerApplication
 from super_node.settings import ClusterSettings, LimitSettings, RewardSettings, Settings
 from tests.raft.worker.runtime_support import Bench
 
@@ -30,19 +30,21 @@ class ProductBench(Bench):
         self._sections = {name: options.pop(name) for name in Settings.__struct_fields__ if name in options}
         self._sections["rewards"] = RewardSettings(interval_ms=interval_ms)
         self._is_managed = options.get("managed", False)
-        super().__init__(application=ServerApplication, **options)
+        super().__init__(**options)
         self.application.attach(lambda *news: self.published.append(news), tester)
         self.feed = self.application.feed
         self.policy = policy(self.node.settings)
 
-    def own_settings(self, settings: raft_settings.Settings) -> Settings:
-        return Settings(
+    def new_node(self, settings: raft_settings.Settings, **options: Any) -> RaftNode:
+        del options["application"]
+        extended = Settings(
             cluster=ClusterSettings(**asdict(settings.cluster), managed=self._is_managed),
             raft=settings.raft,
             storage=settings.storage,
             limits=LimitSettings(**asdict(settings.limits)),
             **self._sections,
         )
+        return RaftNode(1, settings=extended, **options)
 
     def close(self) -> None:
         self.application.snapshot_streams.close()

@@ -15,6 +15,7 @@ from super_node.ledger.lineage import IN_BACKUPS, IN_MONGODB, Lineage, Successor
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.state import Ledger
+from super_node.node import assembly_of
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import RawReader, SnapshotStore
 from super_node.restore.verification import load_file
@@ -23,6 +24,7 @@ from super_node.server.retention import new_name
 from super_node.settings import BackupSettings, Settings
 from super_node.status import LOW_DISK_BYTES
 from tests.cli.backup.backup_support import write_snapshot
+from tests.support.loop import loop_of
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
@@ -37,7 +39,7 @@ class World:
 
     def start(self) -> None:
         nodes = Nodes(self.directory, 1, raft={"election_timeout_ms": [300, 600]})
-        nodes.by_id[1].rng.seed(self.now_s)  # it draws the cluster's id
+        loop_of(nodes.by_id[1]).rng.seed(self.now_s)  # it draws the cluster's id
         with mock.patch.multiple(AutomaticBackups, run=mock.DEFAULT, wait_for_first_look=mock.DEFAULT):
             nodes.start()  # without a backup thread of its own
             self.node = nodes.leader()
@@ -45,9 +47,13 @@ class World:
         self.forget()
 
     def forget(self) -> None:
-        node = self.node
+        application = assembly_of(self.node).application
         self.backups = AutomaticBackups(
-            node.parts, node.machine, self.settings, node.submit, lambda: self.now_s
+            application.raft,
+            application.machine,
+            self.settings,
+            application.published_status,
+            lambda: self.now_s,
         )
 
     def settings(self) -> Settings:
@@ -226,7 +232,7 @@ def test_a_reconciliation_is_a_change_without_an_audit_entry() -> None:
 def test_a_superseded_cluster_adds_no_backup_and_deletes_none(world: World) -> None:
     world.step()
     before = world.files()
-    world.node.parts.machine.ledger.lineage = Lineage(successor=Successor("new", 0, IN_MONGODB))
+    loop_of(world.node).machine.ledger.lineage = Lineage(successor=Successor("new", 0, IN_MONGODB))
     for _ in range(3):
         world.step(DAY_S)
     assert world.files() == before
@@ -277,7 +283,7 @@ def test_a_backup_ahead_of_the_log_is_a_later_history_until_it_is_overruled(worl
     assert world.step(DAY_S) == "De"
     assert world.backups.later.successor.cluster_id == f"node-1/{later.name}"
 
-    ledger = world.node.parts.machine.ledger
+    ledger = loop_of(world.node).machine.ledger
     ledger.lineage = Lineage(restored_at=int(world.now_s * 1000), overruled=("another node's backup",))
     assert world.backups.later.successor is None
     world.step()
@@ -328,7 +334,7 @@ def test_a_directory_that_had_backups_is_not_created_again(world: World) -> None
 def test_only_the_backup_of_a_cluster_that_was_restored_later_is_a_successors(
     world: World, later_ms: int
 ) -> None:
-    ledger = world.node.parts.machine.ledger
+    ledger = loop_of(world.node).machine.ledger
     eventually(lambda: ledger.lineage.secret, "the secret", 10)
     ledger.lineage = replace(ledger.lineage, restored_at=1000)
     world.step()

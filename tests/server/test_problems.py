@@ -15,6 +15,7 @@ from super_node.settings import DatabaseSettings, Settings
 from super_node.status import Figures
 from super_node.status.problems import Code, Problem
 from tests.conftest import ROOT
+from tests.support.loop import loop_of
 from tests.support.services import page, service
 from tests.support.waiting import eventually
 from tests.web.browsing import network
@@ -91,7 +92,10 @@ def test_all_interfaces_show_what_single_nodes_have_found(
         return {(each["code"], each["subject"]) for each in problems}
 
     def all_nodes_list(wanted: set[tuple[str, str]]) -> bool:
-        return all({each.key for each in node.meter.problems} == wanted for node in net.nodes.by_id.values())
+        return all(
+            {each.key for each in loop_of(node).application.meter.problems} == wanted
+            for node in net.nodes.by_id.values()
+        )
 
     for name in ("CHECK_S", "MAX_GAP_S"):
         monkeypatch.setattr(f"super_node.server.backups.{name}", 0.2)

@@ -17,6 +17,7 @@ from super_node.raft.security.certificates import client_name, node_name
 from super_node.raft.worker.clock import SystemClock
 from super_node.settings import load_settings
 from tests.support.cluster import NAME, Cluster
+from tests.support.loop import loop_of
 
 DAY_MS = 86_400_000
 
@@ -63,34 +64,39 @@ def test_the_node_and_notify_warn_of_the_ca_and_of_client_certificates(
     problems = expiring_certificates(node.settings, later.timestamp())
     details = [each.sentence() for each in problems]
     assert [each.subject for each in problems] == expiring
-    assert [each.text for each in node.meter.alerts][:-1] == details  # the last is the node's own
+    assert [each.text for each in loop_of(node).application.meter.alerts][
+        :-1
+    ] == details  # the last is the node's own
 
 
 def test_a_certificate_that_ends_soon_is_told_of_once_a_day(node: RaftNode, tmp_path: Path) -> None:
     for _ in range(3):
         assembly_of(node).refresh()
-    (alert,) = node.meter.alerts
+    (alert,) = loop_of(node).application.meter.alerts
     assert alert.text.startswith("this node's certificate expires in 20 days: ")
     assert "certs node 1" in alert.text
-    node.clock.ahead_ms = DAY_MS  # type: ignore[attr-defined]
+    loop_of(node).clock.ahead_ms = DAY_MS  # type: ignore[attr-defined]
     assembly_of(node).refresh()
-    assert len(node.meter.alerts) == 2
+    assert len(loop_of(node).application.meter.alerts) == 2
     renew(tmp_path)
-    node.clock.ahead_ms = 2 * DAY_MS  # type: ignore[attr-defined]
+    loop_of(node).clock.ahead_ms = 2 * DAY_MS  # type: ignore[attr-defined]
     assembly_of(node).refresh()
-    assert len(node.meter.alerts) == 2, "the new one is in force"
+    assert len(loop_of(node).application.meter.alerts) == 2, "the new one is in force"
 
 
 def test_the_users_file_is_read_again_and_a_wrong_one_changes_nothing(
     node: RaftNode, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    file, digest = tmp_path / "users.acl", node.parts.application.users.digest
+    file, digest = tmp_path / "users.acl", loop_of(node).application.users.digest
     right = file.read_text()
     file.write_text(right + "user new on ~new:* +@nothing\n")
     assembly_of(node).reload()
     assert "users.acl:6: " in caplog.text
-    assert (node.parts.application.users.digest, node.parts.application.users.named("new")) == (digest, None)
+    assert (loop_of(node).application.users.digest, loop_of(node).application.users.named("new")) == (
+        digest,
+        None,
+    )
     file.write_text(right + "user new on ~new:* +@read\n")
     assembly_of(node).reload()
-    assert node.parts.application.users.digest != digest
-    assert node.parts.application.users.named("new") is not None
+    assert loop_of(node).application.users.digest != digest
+    assert loop_of(node).application.users.named("new") is not None

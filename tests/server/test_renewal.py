@@ -15,6 +15,7 @@ import pytest
 import time_machine
 
 from super_node import RaftNode
+from super_node.node import assembly_of
 from super_node.raft.security.authority import DAYS, is_for_host, make_ca, make_certificate
 from super_node.raft.security.certificates import client_name, node_name
 from super_node.raft.security.pem import read_certificates
@@ -26,6 +27,7 @@ from super_node.server.reload import CertificateWatch
 from super_node.settings import load_settings
 from super_node.status.problems import Code
 from tests.support.cluster import NAME, Cluster
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
 DUE = DAYS - RENEWAL_DAYS
@@ -58,7 +60,7 @@ class Installation:
         return RaftNode(1, settings=load_settings(self.config))
 
     def watch(self) -> CertificateWatch:
-        return CertificateWatch(self.node())
+        return CertificateWatch(assembly_of(self.node()).application)
 
 
 @pytest.fixture
@@ -97,8 +99,9 @@ def test_a_node_loads_no_cryptography_until_a_renewal_is_due(files: Installation
     code = """
 import sys
 from super_node import RaftNode, load_settings
+from super_node.node import assembly_of
 from super_node.server.reload import CertificateWatch
-CertificateWatch(RaftNode(1, settings=load_settings(sys.argv[1]))).refresh()
+CertificateWatch(assembly_of(RaftNode(1, settings=load_settings(sys.argv[1]))).application).refresh()
 assert "cryptography" not in sys.modules
 """
     subprocess.run([sys.executable, "-c", code, files.config], cwd=ROOT, check=True)
@@ -155,8 +158,14 @@ def test_a_missing_ca_key_is_the_only_problem_of_the_expiring_certificates(files
     node = files.node()
     node.start()
     try:
-        eventually(lambda: any(each.code == Code.RENEWAL_FAILED for each in node.meter.problems))
-        fixes = {each.subject: each.fix for each in node.meter.problems if "certificate" in each.text}
+        eventually(
+            lambda: any(each.code == Code.RENEWAL_FAILED for each in loop_of(node).application.meter.problems)
+        )
+        fixes = {
+            each.subject: each.fix
+            for each in loop_of(node).application.meter.problems
+            if "certificate" in each.text
+        }
     finally:
         node.stop()
     assert fixes.keys() == {"1", "client-cashier.pem"}

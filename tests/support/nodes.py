@@ -12,6 +12,7 @@ from super_node.raft.core.election import on_election_timeout
 from super_node.settings import load_settings
 from tests.support.asking import pack, read_replies
 from tests.support.cluster import Cluster
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
 
@@ -38,11 +39,11 @@ class Nodes:
         node = self.by_id[1]
 
         def campaign(_now: float) -> None:
-            if node.core.state.term == 0:  # a pre-vote is lost until the nodes have connected
-                on_election_timeout(node.core.state)
+            if loop_of(node).core.state.term == 0:  # a pre-vote is lost until the nodes have connected
+                on_election_timeout(loop_of(node).core.state)
 
         def has_leader() -> bool:
-            node.post(campaign)
+            loop_of(node).post(campaign)
             return node.status().leader_id is not None
 
         eventually(has_leader, "a leader", 20)

@@ -21,6 +21,7 @@ from super_node.operations.people import STAFF_RULES
 from super_node.settings import PayoutSettings
 from tests.support.examples import sample
 from tests.support.local_network import LocalNetwork
+from tests.support.loop import loop_of
 from tests.support.visitors import Network, Visitor
 from tests.support.waiting import eventually
 from tests.web.browsing import assert_accessible, log_in, network
@@ -184,7 +185,7 @@ def test_undo_is_beside_what_the_user_can_still_undo(local: LocalNetwork) -> Non
 @pytest.mark.parametrize("enabled", [True, False])
 def test_older_entries_come_from_mongodb(tmp_path: Any, server: Any, name: str, enabled: bool) -> None:
     with network(tmp_path, database={"uri": server.uri, "name": name, "enabled": enabled}) as own:
-        auditor, ledger = own.visitor("auditor"), own.nodes.leader().parts.machine.ledger
+        auditor, ledger = own.visitor("auditor"), loop_of(own.nodes.leader()).machine.ledger
         own.cluster.ask_all([("OWNER", "SET", f"n{number}") for number in range(70)])
         index = ledger.audit_trail.entries[-1].applied_index
         eventually(lambda: ledger.outbox.projected_index >= index, "the projection")

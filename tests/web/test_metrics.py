@@ -20,6 +20,7 @@ from super_node.security.users import Users
 from super_node.status.meter import Meter
 from super_node.web.metrics import Metrics
 from super_node.web.site import Site
+from tests.support.loop import loop_of
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 from tests.web.served_ledger import scanned, small_fleet
@@ -94,7 +95,9 @@ def test_a_ban_is_counted_and_told(nodes: Nodes) -> None:
     eventually(lambda: samples(page(nodes)).get("supernode_bans_total{reason=misses}"), "a ban", 30)
     for node in nodes.by_id.values():
         told = eventually(
-            lambda node=node: [each.text for each in node.meter.alerts if "banned" in each.text],  # type: ignore[misc]
+            lambda node=node: [
+                each.text for each in loop_of(node).application.meter.alerts if "banned" in each.text
+            ],  # type: ignore[misc]
             "word of the ban",
             10,
         )
@@ -168,7 +171,7 @@ def test_each_alert_fires_when_it_should() -> None:
 @pytest.mark.process
 def test_a_restart_does_not_count_old_turns_again(tmp_path: Path) -> None:
     def closed(node: RaftNode) -> int:
-        return len(node.machine.ledger.intervals.closed)
+        return len(loop_of(node).machine.ledger.intervals.closed)
 
     (first,) = Nodes(tmp_path, count=1).by_id.values()
     try:

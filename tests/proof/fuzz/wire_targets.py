@@ -247,7 +247,7 @@ def _receive(node: PreparedNode, sender: int, decoded: PeerMessage) -> None:
     if not isinstance(decoded, Message) or (
         isinstance(decoded, AppendEntries | RequestVote) and named != sender
     ):
-        return  # raft/node.py drops it
+        return  # the loop drops it
     before = node.picture()
     try:
         node.core.receive(sender, decoded, node.now)

@@ -315,9 +315,8 @@ class Bench:
         self.waiters: list[Waiter] = []
         benches.append(self)
 
-    def own_settings(self, settings: Settings) -> Settings:
-        """Return the settings with the application's own sections."""
-        return settings
+    def new_node(self, settings: Settings, **options: Any) -> RaftNode:
+        return RaftNode(1, settings=settings, **options)
 
     def close(self) -> None:
         """The node ends. Each request has been answered, once, and counts no longer."""

@@ -1,7 +1,7 @@
 """RaftCore, the entry point of the Raft algorithm. It takes events and returns effects.
 
-The core uses no thread, clock, file or socket. The node (raft/node.py) calls it for each event. These are
-the main events:
+The core uses no thread, clock, file or socket. The loop (raft/worker/loop.py) calls it for each event.
+These are the main events:
 
     core.receive(sender, message, now)      A peer's message has arrived.
     core.tick(now)                          Time has passed.

@@ -182,7 +182,7 @@ class CoreState:
         self.node_id = node_id
         self.identity = identity  # the random id of this node's data directory (raft/core/election.py)
         # Whether a peer has shown that this cluster already exists. If so, this node must not create another.
-        # raft/housekeeping.py sets this flag.
+        # raft/worker/housekeeping.py sets this flag.
         self.founded = False
 
         # The configurations with the indexes of their entries, oldest first. The first is known to be

@@ -54,7 +54,7 @@ assert threading.active_count() == 1, threading.enumerate()
 
 assert not {"flask", "pymongo"} & sys.modules.keys()
 packages = {name.split(".")[1] for name in sys.modules if name.startswith("super_node.")}
-assert packages == {"raft", "runtime", "security", "settings"}, packages
+assert packages == {"node", "raft", "runtime", "settings", "status"}, packages
 """
 
 

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
+from super_node import RaftNode, raft_node_worker
 from super_node.node import assembly_of
-from super_node.raft import RaftNode, raft_node_worker
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVote
 from super_node.server.successor_watch import SuccessorWatch
 from super_node.settings import load_settings
@@ -142,10 +142,10 @@ def test_has_responded_follows_the_pings(nodes: Nodes) -> None:
 
 def test_send_ping_request_sends_a_ping(nodes: Nodes) -> None:
     one, two = nodes.by_id[1], nodes.by_id[2]
-    before = one.parts.pings._peers[2].nonce
+    before = loop_of(one).parts.pings._peers[2].nonce
     one.send_ping_request(2)
-    eventually(lambda: one.parts.pings._peers[2].nonce > before, "the ping leaving", 5)
-    eventually(lambda: one.parts.pings._peers[2].missed == 0, "its answer", 5)
+    eventually(lambda: loop_of(one).parts.pings._peers[2].nonce > before, "the ping leaving", 5)
+    eventually(lambda: loop_of(one).parts.pings._peers[2].missed == 0, "its answer", 5)
     assert two.has_responded(1)
 
 

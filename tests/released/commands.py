@@ -17,6 +17,8 @@ import yaml
 import super_node.server.assembly  # noqa: F401  # registers all commands
 from super_node.commands import COMMANDS, INTERNAL, READ, WRITE
 from super_node.machine.script_table import KNOWN
+from super_node.raft.replicated import DIGEST, ONCE
+from super_node.raft.version import FIRST_RULES
 from super_node.runtime.rules import NEWEST, OLDEST_RUNNING
 
 FILE = Path(__file__).with_name("commands.yaml")
@@ -26,7 +28,8 @@ def claimed() -> dict[str, int]:
     """Return the version that each command and script claims. Reads count: MULTI and ONCE log them."""
     commands = [each for each in (*COMMANDS.values(), *INTERNAL.values()) if each.kind in (READ, WRITE)]
     scripts = {f"script {sha.decode()}": int(rules) for sha, (_, rules) in KNOWN.items()}
-    return {each.name.decode(): int(each.rules) for each in commands} | scripts
+    of_the_raft = dict.fromkeys((ONCE.decode(), DIGEST.decode()), FIRST_RULES)
+    return {each.name.decode(): int(each.rules) for each in commands} | scripts | of_the_raft
 
 
 def recorded() -> list[str]:

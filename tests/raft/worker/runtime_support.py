@@ -291,13 +291,7 @@ class Bench:
             limits=LimitSettings(max_pending_requests=max_pending),
             storage=StorageSettings(snapshot_every_entries=every_entries),
         )
-        self.node = RaftNode(
-            1,
-            application=application,
-            settings=self.own_settings(settings),
-            clock=self.clock,
-            rng=random.Random(1),
-        )
+        self.node = self.new_node(settings, application=application, clock=self.clock, rng=random.Random(1))
         self.application: Any = loop_of(self.node).application
         self.application.is_managed = managed
         self.founding = founding or Configuration(tuple(range(1, voters + 1)), servers=servers_of(members))

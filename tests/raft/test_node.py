@@ -1,4 +1,4 @@
-"""RaftNode with a user's machine: its public names, its threads, and the methods that subclasses override."""
+"""The library's RaftNode: its arguments, its public names, its threads, and overrides in a subclass."""
 
 from __future__ import annotations
 
@@ -7,14 +7,17 @@ import socket
 import threading
 from collections.abc import Callable
 from pathlib import Path
+from queue import SimpleQueue
 from typing import Any
 
 import pytest
 
 from super_node.raft import RaftNode
+from super_node.raft.access import Raft
 from super_node.raft.core.messages import AppendEntries, RequestVote
 from tests.raft.adapter.conftest import nodes as nodes
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
+from tests.raft.tiny import TinyApplication, TinyRequest
 from tests.support.waiting import eventually
 
 REFERENCE = Path(__file__).resolve().parents[2] / "docs/reference/python.md"
@@ -44,6 +47,31 @@ def test_a_node_has_only_the_documented_public_names(nodes: Nodes) -> None:
     node = nodes.start_alone()
     write(node, "a")
     assert {name for name in dir(node) if not name.startswith("_")} == METHODS | ATTRIBUTES
+
+
+def test_a_node_requires_either_a_machine_or_an_application(nodes: Nodes) -> None:
+    with pytest.raises(TypeError, match=r"machine=.*application"):
+        RaftNode(1, settings=nodes.settings())
+    with pytest.raises(TypeError, match="not both"):
+        RaftNode(1, settings=nodes.settings(), machine=Notes(), application=TinyApplication)
+
+
+def test_a_node_runs_the_application_that_a_function_returns(nodes: Nodes) -> None:
+    applications = []
+
+    def new_application(raft: Raft) -> TinyApplication:
+        applications.append(TinyApplication(raft))
+        return applications[-1]
+
+    nodes.size = 1
+    nodes.running[1] = RaftNode(1, settings=nodes.settings(), application=new_application)
+    nodes[1].start()
+    nodes.leader()
+
+    (application,) = applications
+    replies: SimpleQueue[list[bytes]] = SimpleQueue()
+    assert application.raft.submit(TinyRequest([[b"INCR", b"a"], [b"GET", b"a"]], on_done=replies.put))
+    assert replies.get(timeout=PATIENT_S) == [b":1\r\n", b"$1\r\n1\r\n"]
 
 
 def test_a_cluster_calls_every_step_that_a_subclass_overrides(nodes: Nodes) -> None:

@@ -17,6 +17,7 @@ import msgspec
 from super_node.raft.access import Raft
 from super_node.raft.application import Application
 from super_node.raft.core.configuration import Server
+from super_node.raft.modes import Mode
 from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.replies import OK, Error, RefusedError, Reply, Simple
 from super_node.raft.request import OnDone, Request, Target, ignore_replies
@@ -34,6 +35,22 @@ TARGETS = {
     b"SNAPSHOT": Target.NODE,
 }
 CHUNK_BYTES = 64 << 10
+# Each advice is different, so that a test can tell which one a message contains.
+TINY = Mode(
+    prefix="",
+    newest_rules=FIRST_RULES,
+    add="`tiny add`",
+    add_node="`tiny add {id}`",
+    remove="`tiny remove`",
+    members="`tiny members`",
+    replace="`tiny replace {id}`",
+    rejoin="`tiny rejoin`",
+    copy_hint=": `tiny copy`",
+    lost_majority="`tiny rescue`",
+    other_cluster="`tiny leave`",
+    diverged="`tiny repair {id}`",
+    no_verdict="`tiny restore`",
+)
 
 
 class _State(msgspec.Struct, array_like=True):
@@ -169,6 +186,7 @@ class TinyApplication(Application):
     def __init__(self, raft: Raft) -> None:
         super().__init__()
         self.raft = raft
+        self.mode = TINY
 
     def new_machine(self) -> TinyMachine:
         return TinyMachine()

@@ -14,8 +14,8 @@ MUTANTS = (
     ),
     Mutant(
         3,
-        "raft/node.py",
-        "        if get_ident() == self._owner:\n            event(",
+        "raft/worker/loop.py",
+        "        if get_ident() == self.worker_id:\n            event(",
         "        if True:\n            event(",
         "term and log are changed by whichever thread calls",
     ),
@@ -28,28 +28,28 @@ MUTANTS = (
     ),
     Mutant(
         45,
-        "raft/node.py",
-        "            if hang_error is not None:\n",
-        "            if False:\n",
+        "raft/worker/disk_watch.py",
+        "        if hang_error is not None:\n",
+        "        if False:\n",
         "nobody notices that the disk hangs",
     ),
     Mutant(
         0,
-        "raft/node.py",
+        "raft/worker/loop.py",
         "in effects.early_messages:",
         "in effects.early_messages + effects.messages:",
         "votes and acknowledgements leave before the log is written",
     ),
     Mutant(
         0,
-        "raft/node.py",
+        "raft/worker/loop.py",
         "parts.disk.save_hard_state(effects.hard_state)",
         "pass",
         "term and vote are not stored",
     ),
     Mutant(
         0,
-        "raft/node.py",
+        "raft/worker/loop.py",
         "                parts.disk.write_log(effects.log)  # returns after the fsync\n",
         "                last = effects.log[-1]\n"
         "                if hasattr(last, 'entries'):\n"
@@ -107,7 +107,7 @@ MUTANTS = (
     Mutant(
         53,
         "raft/worker/forwarding.py",
-        '        if error.startswith("INDETERMINATE"):\n            return\n',
+        "        if isinstance(error, Indeterminate):\n            return\n",
         "",
         "a copy whose fate is unknown counts as refused",
     ),

@@ -30,23 +30,29 @@ from tests.proof.mutants.catalogue import Mutant
 
 ROOT = Path(__file__).resolve().parents[3]
 MUTANTS = (*core.MUTANTS, *storage.MUTANTS, *node.MUTANTS, *machine.MUTANTS)
-# Where a bug of these files should show, quickest first.
+# Where a bug of these files should show, quickest first. The first path that matches counts.
 STAGES = {
     "raft/core": ("tests/raft/core/test_scripts.py", "tests/raft/core", "tests/raft/worker"),
     "raft/storage": ("tests/raft/storage",),
+    "raft/worker/loop.py": (
+        "tests/raft/worker/test_loop.py",
+        "tests/raft/test_node.py",
+        "tests/cluster/test_node.py",
+    ),
+    "raft/worker/disk_watch.py": ("tests/raft/adapter/test_guest.py", "tests/proof/nodes/test_hung_disk.py"),
     "raft/worker": ("tests/raft/worker", "tests/server", "tests/fleet", "tests/cluster/test_followers.py"),
-    "raft/sessions.py": ("tests/machine/test_sessions.py", "tests/raft/worker"),
+    "raft/sessions.py": (
+        "tests/raft/test_replicated.py",
+        "tests/machine/test_sessions.py",
+        "tests/raft/worker",
+    ),
     "fleet": ("tests/fleet", "tests/cluster/test_followers.py"),
     "machine": ("tests/machine", "tests/server"),
     "clients": ("tests/clients", "tests/server"),
     "raft/peers": ("tests/raft/peers",),
     "raft/opening.py": ("tests/raft/adapter/test_one_history.py",),
     "raft/settings/paths.py": ("tests/raft/adapter/test_one_history.py",),
-    "raft/node.py": (
-        "tests/raft/worker/test_loop.py",
-        "tests/cluster/test_node.py",
-        "tests/proof/nodes/test_hung_disk.py",
-    ),
+    "raft/node.py": ("tests/raft/test_node.py", "tests/cluster/test_node.py"),
     "ledger/money": ("tests/cli/payouts/test_books.py", "tests/ledger", "tests/operations"),
     "ledger": ("tests/ledger", "tests/machine"),
     "database": ("tests/database",),

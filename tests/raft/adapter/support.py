@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from super_node.raft import RaftNode, Settings, StateMachine, load_settings
+from tests.support.loop import loop_of
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
 
@@ -78,7 +79,7 @@ class Nodes:
         eventually(self._are_all_recorded, "the leader has recorded every data directory")
 
     def _are_all_recorded(self) -> bool:
-        configurations = [node.core.state.committed_configuration for node in self.running.values()]
+        configurations = [loop_of(node).core.state.committed_configuration for node in self.running.values()]
         return all(server.identity for each in configurations for server in each.servers)
 
     def stop(self, *node_ids: int) -> None:

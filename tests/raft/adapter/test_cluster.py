@@ -22,6 +22,7 @@ from super_node.raft.adapter.frozen import SMALL_BYTES
 from super_node.raft.sessions import Limits
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.certificates import Authority
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.slow
@@ -88,7 +89,9 @@ def test_a_deposed_leader_gets_its_own_writes_applied_once(nodes: Nodes) -> None
     futures: list[Future[Any]] = []
     try:
         # On the worker, so that one iteration takes all of them.
-        leader.post(lambda _now: futures.extend(leader.propose(n, timeout=PATIENT_S) for n in range(500)))
+        loop_of(leader).post(
+            lambda _now: futures.extend(leader.propose(n, timeout=PATIENT_S) for n in range(500))
+        )
         eventually(lambda: other.status().leader_id not in (None, leader.node_id), "another leader")
     finally:
         resumed.set()
@@ -158,7 +161,7 @@ def test_a_node_that_was_down_gets_a_snapshot_without_a_fork(
         write(nodes.leader(), b"x" * 10_000)
         return all(node.status().first_log_index > last_index + 1 for node in nodes.running.values())
 
-    last_index = absent.core.state.log.last_index
+    last_index = loop_of(absent).core.state.log.last_index
     eventually(write_and_check, "compaction")
     faulty = nodes.start(absent.node_id, notes_with(restore=lambda _state: 1 / 0))
     assert faulty.wait(PATIENT_S) and faulty.exit_code == 1
@@ -284,7 +287,7 @@ def test_a_restarted_node_is_compared_in_an_idle_cluster(nodes: Nodes) -> None:
     nodes.sections["raft"] = QUICK_DIGESTS | {"ping_interval_ms": 100}
     nodes.start_all()
     write(nodes[1], "a")
-    index = nodes.leader().core.state.log.last_index
+    index = loop_of(nodes.leader()).core.state.log.last_index
     eventually(lambda: all(node.status().last_digest_index > index for node in nodes.running.values()))
     node_id = nodes.follower().node_id
     nodes.stop(node_id)
@@ -301,11 +304,11 @@ def test_a_snapshot_from_the_leader_keeps_a_shared_object(nodes: Nodes) -> None:
     nodes.sections["storage"] = {"snapshot_every_entries": 5}
     nodes.start_all(Sharing)
     nodes.stop(3)
-    missed = nodes.leader().core.state.log.last_index + 2
+    missed = loop_of(nodes.leader()).core.state.log.last_index + 2
 
     def is_compacted() -> bool:
         write(nodes[1], bytes(30_000))
-        return all(node.core.state.log.first_index > missed for node in nodes.running.values())
+        return all(loop_of(node).core.state.log.first_index > missed for node in nodes.running.values())
 
     eventually(is_compacted, "the compaction")
     read(nodes.start(3, Sharing()))
@@ -360,7 +363,7 @@ def test_equal_states_are_not_reported(nodes: Nodes, caplog: pytest.LogCaptureFi
     nodes.sections["raft"] = QUICK_DIGESTS
     nodes.start_all(Shuffling)
     nodes[1].propose("raise", timeout=PATIENT_S).exception()
-    index = nodes[1].core.state.log.last_index
+    index = loop_of(nodes[1]).core.state.log.last_index
     write_until(
         nodes, lambda: all(node.status().last_digest_index > index for node in nodes.running.values())
     )
@@ -373,7 +376,7 @@ def test_writes_continue_after_their_session_has_expired(
     monkeypatch.setattr("super_node.raft.adapter.machine.SESSION_LIMITS", Limits(idle_ms=0))
     node = nodes.start_alone()
     assert [write(node, number) for number in range(5)] == [1, 2, 3, 4, 5]
-    assert node.machine.sessions.tombstones
+    assert loop_of(node).machine.sessions.tombstones
 
 
 def test_many_large_results_all_arrive(nodes: Nodes) -> None:
@@ -389,7 +392,7 @@ def test_slow_commands_get_entries_of_their_own(nodes: Nodes) -> None:
     node = nodes.start_alone(notes_with(apply=time.sleep))
     futures = [node.propose(0.02, timeout=PATIENT_S) for _ in range(20)]
     assert [future.result() for future in futures] == [None] * 20
-    assert node.core.state.log.last_index > 20
+    assert loop_of(node).core.state.log.last_index > 20
 
 
 def test_nodes_use_tls_and_watch_their_certificates(

@@ -16,6 +16,7 @@ from super_node.raft import IndeterminateError, NotAppliedError, RaftNode, Stora
 from super_node.raft.storage.disk import Disk
 from super_node.raft.system.sockets import listen
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
 # --- child processes ----------------------------------------------------------------------------------
@@ -160,7 +161,7 @@ def test_the_worker_waits_for_the_hook_when_the_disk_returns(nodes: Nodes, fault
 
     def hook(leads: bool) -> None:
         if not leads and faults.entered.is_set() and not outcomes:
-            node.post(lambda _now: resumed.set())
+            loop_of(node).post(lambda _now: resumed.set())
             faults.ended.set()
             with pytest.raises(RuntimeError):
                 node.query(None).result()

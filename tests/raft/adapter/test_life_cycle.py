@@ -13,6 +13,7 @@ from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.diverged import mark_diverged
 from super_node.raft.storage.errors import DivergedError
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
 
@@ -44,7 +45,7 @@ def test_a_failed_node_does_not_lead_and_stop_releases_it(nodes: Nodes) -> None:
     hook: list[bool] = []
     node = nodes.start_alone(on_leadership=hook.append)
     write(node, "a")
-    node.post(lambda _now: print(1 / 0))
+    loop_of(node).post(lambda _now: print(1 / 0))
     assert node.wait(PATIENT_S)
     assert summary(node.status()) == ("failed", "follower", None, False)
     assert hook == [True, False]
@@ -100,7 +101,10 @@ def test_stop_saves_the_final_committed_index(nodes: Nodes) -> None:
     for number in range(10):
         write(node, number)
     node.stop()
-    assert ConfirmedFile(node.settings.storage.node_dir(1)).committed_index == node.core.state.commit_index
+    assert (
+        ConfirmedFile(node.settings.storage.node_dir(1)).committed_index
+        == loop_of(node).core.state.commit_index
+    )
 
 
 def test_replay_reads_a_directory_that_start_refuses(nodes: Nodes) -> None:

@@ -21,6 +21,8 @@ from super_node.raft import (
 )
 from super_node.raft.storage.errors import StorageError
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
+from tests.raft.tiny import TinyApplication
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
 
@@ -77,7 +79,7 @@ def test_the_constructor_names_a_wrong_machine_or_hook(nodes: Nodes) -> None:
 
 def test_a_call_requires_a_machine_and_a_start(nodes: Nodes) -> None:
     with pytest.raises(RuntimeError, match="machine"):
-        RaftNode(1, settings=Settings()).propose(1)
+        RaftNode(1, settings=Settings(), application=TinyApplication).propose(1)
     node = RaftNode(1, settings=nodes.settings(), machine=Notes())
     with pytest.raises(RuntimeError, match=r"start\(\)"):
         node.propose(1)
@@ -334,7 +336,7 @@ def test_restore_may_convert_the_state_while_digests_are_off(nodes: Nodes) -> No
     nodes.sections["storage"] = {"snapshot_every_entries": 1}
     node = nodes.start_alone()
     write(node, "a")
-    index = node.core.state.log.last_index
+    index = loop_of(node).core.state.log.last_index
     eventually(lambda: node.status().snapshot_index >= index, "a snapshot")
     nodes.stop(1)
 

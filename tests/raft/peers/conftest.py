@@ -14,6 +14,7 @@ from super_node.raft.peers.acceptor import Acceptor
 from super_node.raft.peers.handshake import PeerAddress, introduce
 from super_node.raft.peers.network import PeerNetwork
 from tests.raft.peers.transport_helpers import CLUSTER, HOST, drive
+from tests.raft.tiny import TINY
 from tests.support.ports import free_port
 
 
@@ -27,6 +28,7 @@ def net() -> Iterator[SimpleNamespace]:
         members = extra.pop("members", None) or {
             peer_id: PeerAddress(HOST, port) for peer_id, port in ports.items()
         }
+        extra.setdefault("mode", TINY)
         network = PeerNetwork(
             node_id, CLUSTER, members, HOST, ports[node_id], lambda *fault: fatal.append(fault), **extra
         )

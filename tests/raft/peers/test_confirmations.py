@@ -24,7 +24,7 @@ def test_who_is_told_of_more_than_it_has_talks_to_nobody(net: SimpleNamespace, c
     one = net.make(1, {n: free_port() for n in (1, 2, 3)}, identity="mine", confirmations=having((3, 10)))
     with dial_raw(one.address, 3, 1, to_identity="mine", confirmed=(3, 10)) as unaware:
         drive([one], lambda: one.newest_rules(3))
-        with pytest.raises(RefusedByPeerError, match="replace --id 1"):
+        with pytest.raises(RefusedByPeerError, match="`tiny replace 1`"):
             dial_raw(one.address, 2, 1, to_identity="mine", confirmed=confirmed)
         poll(one, 0)
         assert closed_by_peer(unaware)

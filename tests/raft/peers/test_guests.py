@@ -54,7 +54,7 @@ def test_a_stranger_is_refused_while_the_door_is_closed_and_told_the_way_in(net:
     one, three = net.make(1, {1: ports[1]}), net.make(3, ports)
 
     def told() -> list[str]:
-        says = ("node 3 is not a member in the configuration of node 1", "RAFT ADD 3")
+        says = ("node 3 is not a member in the configuration of node 1", "`tiny add 3`")
         return [text for text in caplog.messages if all(each in text for each in says)]
 
     drive([one, three], lambda: len(told()) == 2)
@@ -76,7 +76,7 @@ def test_a_guest_stays_and_may_come_again_when_the_door_closes(net: Any, listene
         assert 3 in one._incoming
     with dial_as_guest(one, 3, listener):
         drive([one], lambda: one.peers.statistics()[3].connects_in == 2)
-    with pytest.raises(RefusedByPeerError, match="RAFT ADD 4"):
+    with pytest.raises(RefusedByPeerError, match="`tiny add 4`"):
         dial_as_guest(one, 4, listener)
 
 
@@ -84,7 +84,7 @@ def test_the_seventeenth_guest_is_refused(net: Any, listener: socket.socket) -> 
     one = lone(net)
     socks = [dial_as_guest(one, 100 + number, listener) for number in range(MAX_GUESTS)]
     with pytest.raises(
-        RefusedByPeerError, match=r"node 200 is not a member .*16 guests.*RAFT ADD 200"
+        RefusedByPeerError, match=r"node 200 is not a member .*16 guests.*`tiny add 200`"
     ) as got:
         dial_as_guest(one, 200, listener)
     assert got.value.cause == "guests"

@@ -21,7 +21,6 @@ from super_node.raft.peers.handshake import (
 )
 from super_node.raft.peers.members import check_hello
 from super_node.raft.peers.messages import Ping
-from super_node.runtime.rules import NEWEST
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
     HOST,
@@ -36,10 +35,11 @@ from tests.raft.peers.transport_helpers import (
     read_refusal,
     taken,
 )
+from tests.raft.tiny import TINY
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
-NEXT_STEP = "super_node.py replace --id 2"
+NEXT_STEP = "`tiny replace 2`"
 
 
 def lines(caplog: Any, level: int, *parts: str) -> list[str]:
@@ -124,7 +124,7 @@ def test_another_or_no_identity_is_refused_where_one_is_recorded(net: Any, ident
 
 def test_a_node_with_another_directory_than_the_dialer_looks_for_says_so(net: Any) -> None:
     one = net.make(1, {1: 0, 2: free_port()}, identity="mine")
-    with pytest.raises(RefusedByPeerError, match=r"replace --id 1") as caught:
+    with pytest.raises(RefusedByPeerError, match="`tiny replace 1`") as caught:
         dial_raw(one.address, 2, 1, to_identity="another")
     assert caught.value.cause == "identity"
     dial_raw(one.address, 2, 1, to_identity="mine").close()
@@ -225,7 +225,7 @@ def test_a_member_removed_and_added_again_is_asked_anew_who_it_is(net: Any, list
 
 def test_a_restored_cluster_and_the_one_it_comes_from_do_not_mix(net: Any, caplog: Any) -> None:
     one, two = pair(net, {"cluster_id": "x"}, {"cluster_id": "y"})
-    says = ("another cluster of the same name, perhaps one restored from a backup", "RAFT ADD")
+    says = ("another cluster of the same name, perhaps one restored from a backup", TINY.other_cluster)
     drive([one, two], lambda: len(lines(caplog, logging.WARNING, *says)) == 4)
     assert not one._by_fd
     assert not two._by_fd
@@ -283,11 +283,11 @@ class heard_hello:
 
 def test_the_hello_says_everything(net: Any, listener: socket.socket) -> None:
     ports = {1: 0, 2: listener.getsockname()[1]}
-    extra = {"identity": "a", "cluster_id": "x", "run_id": "run"}
+    extra = {"identity": "a", "cluster_id": "x", "run_id": "run", "mode": TINY._replace(newest_rules=7)}
     one = net.make(1, ports, members=members(ports, n2="b"), **extra)
     with heard_hello(listener) as (_, hello):
         port = one.address[1]
-        said = "run", "a", "x", HOST, port, "b", NEWEST, (0, 0), listener.getsockname()
+        said = "run", "a", "x", HOST, port, "b", 7, (0, 0), listener.getsockname()
         assert hello == Hello(CLUSTER, PROTOCOL_VERSION, 1, 2, *said)
 
 
@@ -366,10 +366,10 @@ def test_what_was_counted_and_heard_of_a_removed_member_is_forgotten(net: Any) -
 def test_every_refusal_names_both_nodes_and_fits_its_frame() -> None:
     own = Hello("x" * 300, PROTOCOL_VERSION, 1, 0, "run", "a" * 32, "c" * 32, HOST, 1)
     good = Hello(own.cluster, PROTOCOL_VERSION, 2, 1, "run", "b" * 32, own.cluster_id, HOST, 2)
-    check_hello(good, own)
+    check_hello(good, own, TINY)
     for changes in ({"cluster": "y" * 300}, {"cluster_id": "d"}, {"to_id": 3}, {"to_identity": "d"}):
         with pytest.raises(HandshakeError) as caught:
-            check_hello(msgspec.structs.replace(good, **changes), own)
+            check_hello(msgspec.structs.replace(good, **changes), own, TINY)
         assert caught.value.peer_id == 2
         assert "node 1" in str(caught.value)
         assert len(str(caught.value)) < 400
@@ -396,4 +396,4 @@ def test_a_record_that_may_be_out_of_date_calls_for_no_replace(
     one.peers.follow(leader, accepts_guests=False)
     with pytest.raises(RefusedByPeerError) as refused:
         dial_raw(one.address, 2, 1, **says)
-    assert ("replace --id" in str(refused.value)) == replace
+    assert ("tiny replace" in str(refused.value)) == replace

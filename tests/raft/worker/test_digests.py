@@ -14,6 +14,7 @@ from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.invariants import InvariantError
 from super_node.raft.core.state import Role
 from super_node.raft.failures import DISPUTED
+from super_node.raft.modes import Mode
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, Ping
 from super_node.raft.storage.errors import DivergedError
@@ -27,7 +28,7 @@ from super_node.raft.worker.digests import (
     Digester,
     fork,
 )
-from tests.raft.tiny import TinyMachine
+from tests.raft.tiny import TINY, TinyMachine
 from tests.raft.worker.runtime_support import Bench, following, leading
 
 A, B, C = "a" * 64, "b" * 64, "c" * 64
@@ -69,6 +70,7 @@ class One:
         learners: tuple[int, ...] = (),
         leader: int | None = 2,
         interval_s: float = 60,
+        mode: Mode = TINY,
     ) -> None:
         self.state = SimpleNamespace(
             node_id=ME, configuration=Configuration(voters, learners), leader_id=leader, term=7, now=0.0
@@ -83,7 +85,9 @@ class One:
         core: Any = SimpleNamespace(state=self.state)
         machine: Any = self.machine
         network: Any = SimpleNamespace(send=self._send, flush=self._flush)
-        self.digests = DigestComparison(core, machine, network, interval_s=interval_s, digester=self.stub)
+        self.digests = DigestComparison(
+            core, machine, network, interval_s=interval_s, digester=self.stub, mode=mode
+        )
 
     def _send(self, peer: int, message: Any) -> bool:
         MessageCodec().encode(message)
@@ -137,7 +141,7 @@ def test_who_differs_from_a_majority_ends_and_says_all() -> None:
     one.poll()
     one.hear(3, 10, B)
     said = one.diverged()
-    for part in ("node 1", "index 10", A, B, "[2, 3]", "replace --id 1", "analysis"):
+    for part in ("node 1", "index 10", A, B, "[2, 3]", "`tiny repair 1`"):
         assert part in said
 
 
@@ -216,7 +220,7 @@ def test_if_no_majority_can_agree_everybody_ends(leader: int, others: tuple[str,
         one.hear(peer, 10, digest)
     one.apply(10, A)
     said = one.diverged()
-    for part in ("index 10", "no majority", "term 7, index 12", "restore"):
+    for part in ("index 10", "no majority", "term 7, index 12", TINY.no_verdict):
         assert part in said
     assert one.flushed == len(others), "the others need this node's digest to end too"
 

@@ -723,7 +723,7 @@ def test_news_beside_a_heartbeat_ends_the_rest(news: str, monkeypatch: pytest.Mo
     if news == "client":
         bench.submit([b"GET", b"k"])
     elif news == "another thread":
-        bench.node.wake()
+        bench.application.raft.wake()
     bench.node.iterate([(leader, bench.heartbeat(leader, term, *entries))])
     assert kept
 
@@ -805,7 +805,7 @@ def test_stalled_is_called_after_a_pause_longer_than_an_election_timeout() -> No
 def test_the_cost_from_after_apply_limits_the_entries_of_an_iteration(cost: int, applied: int) -> None:
     bench, seen = following(), []
 
-    def after_apply() -> int:
+    def after_apply(took_ms: float) -> int:
         seen.append(bench.machine.applied_index)
         return cost
 
@@ -816,7 +816,7 @@ def test_the_cost_from_after_apply_limits_the_entries_of_an_iteration(cost: int,
 
 def test_slow_entries_alternate_with_housekeeping() -> None:
     bench = following()
-    bench.application.after_apply = lambda: COMMANDS_PER_ITERATION
+    bench.application.after_apply = lambda _took_ms: COMMANDS_PER_ITERATION
     bench.turn((2, bench.heartbeat(2, None, *[bench.entry(index, SET) for index in (1, 2, 3)])))
     for index in (1, 2, 3):
         assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index - 1)
@@ -862,11 +862,3 @@ def test_disconnected_is_called_once_for_each_broken_connection() -> None:
     bench.turn()
     bench.turn()
     assert calls == [(3,), (2,)]
-
-
-def test_a_change_of_the_status_fields_alone_is_published() -> None:
-    bench = following()
-    for lag in (7, 8):
-        bench.application.status_fields = {"database_lag": lag}.copy
-        bench.turn()
-        assert bench.node.status().database_lag == lag

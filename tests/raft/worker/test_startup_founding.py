@@ -87,7 +87,7 @@ def test_an_edited_settings_file_does_not_change_the_members_of_an_existing_dire
     (record,) = caplog.records
     assert "config.yaml lists 1, 2, 4, the cluster's log has 1, 2, 3" in record.message
     assert "node 4 at 127.0.0.1 ports 7104, 7204, 7304 is only in config.yaml" in record.message
-    assert "the log decides; change members with RAFT ADD / RAFT REMOVE" in record.message
+    assert "the log decides; change members with `tiny add` / `tiny remove`" in record.message
 
 
 def test_while_the_log_is_empty_the_addresses_of_the_settings_count(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from super_node.clients import costs, subscriptions
 from super_node.clients.bulk_queue import BulkQueue
 from super_node.clients.request import ClientRequest
 from super_node.commands import COMMANDS, MOST_EFFORT, OK, Error
-from super_node.raft.failures import INDETERMINATE
+from super_node.raft.failures import INDETERMINATE, NO_LEADER
 from super_node.security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
 from tests.support.examples import sample
@@ -175,7 +175,10 @@ def test_without_a_leader_all_waiting_bulk_requests_are_refused_together() -> No
     for reply in (OK, INDETERMINATE, Error("CLUSTERDOWN no leader")):
         (request,) = queue.take()
         assert queue.take() == []
-        request.reply([reply])
+        if isinstance(reply, Error):
+            request.fail(reply)
+        else:
+            request.reply([reply])
     assert [answer[:4] for (answer,) in answers] == [b"+OK\r", b"-IND", b"-CLU", b"-CLU", b"-CLU"]
 
 

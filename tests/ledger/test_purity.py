@@ -32,7 +32,7 @@ ALLOWED = {
     "copy",
     "enum",
     "re",
-    "runtime.invariants",
+    "raft.core.invariants",
     "runtime.rules",
     "struct",
     "typing",

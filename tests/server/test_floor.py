@@ -127,7 +127,7 @@ def test_a_read_waits_for_the_floor_although_its_read_index_is_applied() -> None
     bench.ack(upto=no_op)
     bench.ack(upto=no_op)
     assert (bench.machine.applied_index, read.answer) == (no_op, None)
-    assert why_not_ready(bench.loop.parts.board.current)
+    assert why_not_ready(bench.application.published_status())
 
     bench.settle()
     assert read.answer == b"$-1\r\n"
@@ -142,7 +142,7 @@ def test_during_the_pause_every_message_names_the_upgrade() -> None:
     assert [client.answer for client in clients] == [f"-{PAUSED}\r\n".encode()] * 2
     assert not bench.network.take(Forward)
 
-    status = bench.loop.parts.board.current
+    status = bench.application.published_status()
     assert "upgrade nodes 2 and 3" in str(why_not_ready(status))
     (problem,) = ProblemList(lambda: status, lambda: bench.node.settings).current()
     assert problem.code == Code.NO_LEADER and "Upgrade nodes 2 and 3" in problem.sentence()
@@ -151,7 +151,7 @@ def test_during_the_pause_every_message_names_the_upgrade() -> None:
 def test_after_the_pause_the_last_old_node_is_to_be_upgraded_and_not_replaced() -> None:
     bench = upgraded_node()
     bench.lead()
-    status = bench.loop.parts.board.current
+    status = bench.application.published_status()
     (problem,) = ProblemList(lambda: status, lambda: bench.node.settings).current()
     assert (problem.code, problem.subject) == (Code.NODE_REJECTED, "3")
     assert bench.network.rules == OLDEST_RUNNING

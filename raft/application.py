@@ -2,7 +2,7 @@
 
 An application supplies the *machine* (raft/replicated.py) and serves the clients. In the other direction, it
 calls the Raft through the interface in raft/access.py. raft/adapter/ is the application for a user's
-StateMachine. A subclass must implement the methods that raise NotImplementedError, and the rest is optional.
+StateMachine.
 
 The *worker* is the one thread that runs the Raft loop, and an *iteration* is one pass of that loop. Times are
 in milliseconds. `now` is monotonic. `at_ms` is *log time*: the wall clock that the leader stamps into each
@@ -12,27 +12,23 @@ entry.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from contextlib import ExitStack
-from typing import Protocol
 
 from .meter import RaftMeter
 from .modes import LIBRARY
 from .peers.messages import ApplicationMessage, MessageTypes, Pong
 from .replicated import ReplicatedMachine
 from .request import NEVER, Request
-from .security.certificates import Certificates
+from .services import Services
 from .system.compiling import mypyc_attr
-from .system.sockets import Poller, Stream
-from .threads import NodeThreads
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)
+@mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, but not every subclass
 class Application:
     """The hooks that the worker's loop calls. No method may block."""
 
     def __init__(self, meter: RaftMeter | None = None) -> None:
         self.meter = meter or RaftMeter()
-        self.services = Services()
+        self.services = Services()  # its own files, ports and threads
         self.mode = LIBRARY  # tells this application's clusters from those of others: see raft/modes.py
         # If True, the application adds the members itself, so config.yaml need not list them. A learner then
         # becomes a voter only when that makes the number of voters odd.
@@ -48,6 +44,8 @@ class Application:
         # sleeps, it cannot detect that its process was suspended. See stalled().
         self.stall_tolerance_ms = NEVER
 
+    # --- required: the machine, and the requests --------------------------------------------------------
+
     def new_machine(self) -> ReplicatedMachine:
         """Return the machine as it is before the first entry."""
         raise NotImplementedError
@@ -59,9 +57,6 @@ class Application:
 
         Raise SnapshotFormatError if the chunks are invalid. `source` names the snapshot in messages."""
         raise NotImplementedError
-
-    def built(self) -> None:
-        """React to the loaded machine. The Raft interface is usable from now on, before the loop runs."""
 
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
         """Return a request for the commands that another node has forwarded, or None if they are invalid.
@@ -80,12 +75,10 @@ class Application:
         """Execute a request whose target is not Target.MACHINE (raft/request.py). It may reply later."""
         raise NotImplementedError
 
-    def read_clients(self, events: list[tuple[int, int]]) -> list[Request]:
-        """Read the sockets that the application has registered with the worker's poller."""
-        return []
+    # --- optional: the machine's progress ---------------------------------------------------------------
 
-    def disconnect_clients(self) -> None:
-        """Close the clients' sockets, because the worker is stopping."""
+    def built(self) -> None:
+        """React to the loaded machine. The Raft interface is usable from now on, before the loop runs."""
 
     def after_apply(self, took_ms: float) -> int:
         """React to an applied entry or snapshot. Return its extra cost, counted in ordinary commands.
@@ -94,9 +87,20 @@ class Application:
         applying for this iteration once the entries' costs reach a limit (raft/worker/applier.py)."""
         return 0
 
+    # --- optional: sockets on the worker ----------------------------------------------------------------
+
+    def read_clients(self, events: list[tuple[int, int]]) -> list[Request]:
+        """Read the sockets that the application has registered with the worker's poller."""
+        return []
+
     def flush(self, now: float) -> float:
         """Send the queued output. Return the time at which there is more to send. Runs in every iteration."""
         return NEVER
+
+    def disconnect_clients(self) -> None:
+        """Close the clients' sockets, because the worker is stopping."""
+
+    # --- optional: periodic work ------------------------------------------------------------------------
 
     def leader_tick(self, now: float, at_ms: int) -> bool:
         """Propose the leader's periodic commands.
@@ -111,6 +115,8 @@ class Application:
     def next_deadline(self, now: float, at_ms: int) -> float:
         """Return the time at which leader_tick() or tick() has work, if nothing arrives before."""
         return NEVER
+
+    # --- optional: the cluster's events -----------------------------------------------------------------
 
     def leader_elected(self, now: float, at_ms: int) -> None:
         """React to the election of this node or another node, before any request is routed to the winner."""
@@ -135,49 +141,3 @@ class Application:
 
     def disconnected(self, peer: int) -> None:
         """React to a broken connection. Messages to or from this peer may have been lost."""
-
-
-class PeerPort(Protocol):
-    """The node's port for its peers, and the poller on which the worker waits for all sockets."""
-
-    address: tuple[str, int]  # the address that the port listens on
-    poller: Poller
-
-    def traffic(self) -> dict[int, tuple[int, int]]:
-        """Return the bytes received and the bytes sent, by the peer's id. Any thread."""
-
-
-@mypyc_attr(allow_interpreted_subclasses=True)
-class Services:
-    """The application's own files, ports and threads. The methods are listed in order, from start to stop."""
-
-    def prepare(self) -> Certificates | None:
-        """Prepare the start, before the data directory is opened.
-
-        Return the certificates for TLS between the nodes, or None if TLS is not used."""
-        return None
-
-    def open(self, port: PeerPort, opened: ExitStack) -> None:
-        """Set up the services once the machine is loaded. `opened` is closed after the worker has ended."""
-
-    def listen(self) -> None:
-        """Open the application's ports. The port for peers is open, but the worker does not run yet."""
-
-    def start(self, threads: NodeThreads) -> None:
-        """Start the application's threads. The worker and the node's other threads are running."""
-
-    def wait_before_election(self) -> None:
-        """Block the election thread until this node may campaign for the first time."""
-
-    def measure(self) -> None:
-        """Sample the node's metrics. The meter thread calls it once a second."""
-
-    def serve_client(self, client_socket: Stream, address: object) -> None:
-        """Take over a client's socket from RaftNode.handle_client."""
-        client_socket.close()
-
-    def prepare_stop(self) -> None:
-        """Finish the work that needs a leader. The leadership is transferred next."""
-
-    def stop(self, timeout_s: float, *, disk_hangs: bool) -> None:
-        """Stop the threads and the ports. Unless the disk hangs, the worker still replies to requests."""

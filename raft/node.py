@@ -379,7 +379,8 @@ class RaftNode:
     def handle_client(self, client_socket: Stream, addr: object) -> None:
         """Serve a connected client until it disconnects. Returns at once; call it from any thread.
 
-        The worker executes the client's reads and writes, and the client-handler thread everything else."""
+        The application serves it. In the super node program, the worker executes the client's reads and
+        writes, and the client-handler thread everything else. A node with a `machine` closes the socket."""
         self._services.serve_client(client_socket, addr)
 
     # --- starting -------------------------------------------------------------------------------------
@@ -509,8 +510,7 @@ class RaftNode:
 
     def _on_fatal(self, thread: str, error: BaseException) -> None:
         """Report a fatal error from any thread. wait() returns, and `exit_code` is not 0."""
-        # If an incompatible release has written the data, a restart does not help. The systemd unit does not
-        # restart after exit code 2.
+        # Exit code 2 tells a supervisor that a restart does not help, because the data needs another release.
         if not self._life.fail(2 if isinstance(error, OtherReleaseError) else 1):
             return
 

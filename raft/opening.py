@@ -21,6 +21,7 @@ from .storage.diverged import mark_diverged, refuse_if_diverged
 from .storage.errors import DivergedError
 from .storage.identity import Identity
 from .storage.node_storage import NodeStorage
+from .version import PACKAGE
 from .worker.loop import Loop
 from .worker.startup import founding_configuration, servers_of
 
@@ -34,7 +35,7 @@ def check_arguments(
     if not isinstance(node_id, int):
         raise TypeError(f"node_id must be an int, got {node_id!r}")
     if settings is not None and not isinstance(settings, Settings):
-        raise TypeError(f"settings must be the result of {__package__}.load_settings(), got {settings!r}")
+        raise TypeError(f"settings must be the result of {PACKAGE}.load_settings(), got {settings!r}")
     if on_leadership is not None and machine is None:
         raise TypeError("on_leadership requires a machine: RaftNode(…, machine=…)")
     if machine is not None and application is not None:

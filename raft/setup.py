@@ -26,7 +26,7 @@ from setuptools.command.build_py import build_py
 # All of the Python modules are compiled, or none. A module that defines a msgspec.Struct cannot be among
 # them: mypyc drops the options of such a class.
 COMPILED = (
-    "access.py", "application.py", "meter.py", "node.py", "replicated.py", "request.py",
+    "access.py", "application.py", "meter.py", "node.py", "replicated.py", "request.py", "services.py",
     "adapter/application.py", "adapter/calls.py", "adapter/machine.py", "adapter/plain.py",
     "adapter/replies.py",
     "core/core.py", "core/effects.py", "core/election.py", "core/log.py", "core/reads.py",

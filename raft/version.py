@@ -1,8 +1,9 @@
-"""The version of this release, and the first version of a state machine's rules."""
+"""The name and the version of this release, and the error for data that needs another release."""
 
 from __future__ import annotations
 
 VERSION = "0.13.0"
+PACKAGE = __name__.partition(".")[0]  # what a program imports from: the library has several names
 FIRST_RULES = 1  # the rules version of an empty log: see raft/worker/versions.py
 
 

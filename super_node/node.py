@@ -7,13 +7,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from super_node.raft import node as raft
-from super_node.raft import settings as raft_settings
 from super_node.raft.access import Raft
 from super_node.raft.application import Application
 from super_node.raft.state_machine import StateMachine
 from super_node.raft.worker.clock import Clock
 from super_node.runtime.figures import Figures
-from super_node.settings import load_settings
+from super_node.settings import Settings, load_settings
 from super_node.status.node_status import NodeStatus, extended
 
 if TYPE_CHECKING:
@@ -23,11 +22,13 @@ if TYPE_CHECKING:
 class RaftNode(raft.RaftNode):
     """The library's RaftNode, which runs the super node program unless it gets a `machine`."""
 
+    settings: Settings
+
     def __init__(
         self,
         node_id: int,
         *,
-        settings: raft_settings.Settings | None = None,
+        settings: Settings | None = None,
         clock: Clock | None = None,
         rng: random.Random | None = None,
         machine: StateMachine | None = None,

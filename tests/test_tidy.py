@@ -174,7 +174,7 @@ RAFT_LAYERS = (
     ("raft.storage", "raft.peers"),
     ("raft.batch", "raft.failures", "raft.meter", "raft.status"),
     ("raft.request", "raft.sessions", "raft.threads"),
-    ("raft.replicated", "raft.life_cycle"),
+    ("raft.replicated", "raft.services", "raft.life_cycle"),
     ("raft.application",),
     ("raft.worker",),
     ("raft.access", "raft.opening"),

@@ -23,6 +23,7 @@ from ..replies import OK, Error
 from ..request import Request
 from ..settings.keys import RaftMember
 from ..state_machine import StateMachine
+from ..version import PACKAGE
 from ..worker.applier import COMMANDS_PER_ITERATION
 from ..worker.startup import servers_of
 from ..worker.writes import MAX_ENTRY_COMMANDS
@@ -165,7 +166,9 @@ class Adapter(Application):
 
 def _check_arguments(machine: object, on_leadership: object) -> None:
     if not isinstance(machine, StateMachine):
-        raise TypeError(f"machine must be an instance of a subclass of StateMachine, got {machine!r}")
+        raise TypeError(
+            f"machine must be an instance of a subclass of {PACKAGE}.StateMachine, got {machine!r}"
+        )
     if on_leadership is not None and not callable(on_leadership):
         raise TypeError(f"on_leadership must be a function, got {on_leadership!r}")
     for function in (machine.apply, machine.query, machine.snapshot, machine.restore, on_leadership):

@@ -17,11 +17,11 @@ from typing import Final
 
 from ..replies import Error, Reply
 from ..state_machine import CommandError, IndeterminateError, NotAppliedError, ResultLostError
+from ..version import PACKAGE
 from . import plain
 
 FAILED: Final = b"\xc1"  # no msgpack value begins with this byte
 MAX_TEXT: Final = 2000  # each string of a failure is cut to this many characters
-_OWN_MODULES: Final = __name__.partition(".")[0] + "."  # the library is installed under several names
 NONE: Final = plain.encode(None, "result")
 
 
@@ -57,7 +57,7 @@ def place_of(error: BaseException) -> str:
     """Return the exception's innermost frame in the user's code, or "" if there is none."""
     place = ""
     for frame, line in traceback.walk_tb(error.__traceback__):
-        if not frame.f_globals.get("__name__", "").startswith(_OWN_MODULES):
+        if not frame.f_globals.get("__name__", "").startswith(f"{PACKAGE}."):
             # The directory may differ between nodes, and the replies' sizes decide which session expires.
             file_name = os.path.basename(frame.f_code.co_filename)  # noqa: PTH119 - Path is much slower
             place = f"{file_name}, line {line}, in {frame.f_code.co_name}"

@@ -12,10 +12,10 @@ from contextlib import ExitStack
 from functools import partial
 from weakref import WeakValueDictionary
 
-from ..application import PeerPort, Services
 from ..peers.reachability import why_unreachable
 from ..request import NEVER
 from ..security.certificates import Certificates, certificates_of
+from ..services import PeerPort, Services
 from ..settings import Settings
 from ..state_machine import StateMachine
 from ..system.quiet_log import QuietLog
@@ -37,7 +37,7 @@ _used_machines: WeakValueDictionary[int, StateMachine] = WeakValueDictionary()
 
 
 class AdapterServices(Services):
-    """The Services for a user's StateMachine. raft/application.py documents the overridden methods."""
+    """The Services for a user's StateMachine. raft/services.py documents the overridden methods."""
 
     def __init__(
         self, node_id: int, settings: Settings, clock: Clock, machine: StateMachine, calls: Calls

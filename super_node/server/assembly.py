@@ -46,9 +46,9 @@ from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
 from super_node.operations.sender import mail_problems
 from super_node.raft.access import Raft
-from super_node.raft.application import PeerPort, Services
 from super_node.raft.peers.reachability import why_unreachable
 from super_node.raft.security.certificates import Certificates
+from super_node.raft.services import PeerPort, Services
 from super_node.raft.storage.disk import Disk
 from super_node.raft.system.sockets import Stream
 from super_node.raft.threads import NodeThreads
@@ -89,7 +89,7 @@ MAX_COLLECTED_ROWS = 250_000
 class Assembly(Services):
     """The product's implementation of the Raft library's Services interface.
 
-    raft/application.py describes when the node calls each method. The constructor opens no port and starts no
+    raft/services.py describes when the node calls each method. The constructor opens no port and starts no
     thread."""
 
     def __init__(self, raft: Raft) -> None:

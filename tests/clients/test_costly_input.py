@@ -172,7 +172,7 @@ def test_without_a_leader_all_waiting_bulk_requests_are_refused_together() -> No
     queue = BulkQueue(lambda: None)
     answers: list[list[bytes]] = []
     queue.waiting.extend((ClientRequest([[b"~EXEC"]], True, 2, answers.append), None) for _ in range(5))
-    for reply in (OK, INDETERMINATE, Error("CLUSTERDOWN no leader")):
+    for reply in (OK, INDETERMINATE, NO_LEADER):
         (request,) = queue.take()
         assert queue.take() == []
         if isinstance(reply, Error):

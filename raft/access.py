@@ -1,4 +1,4 @@
-"""Raft: the one interface through which an application (raft/application.py) uses its node.
+"""The class Raft is the interface through which an Application (raft/application.py) calls its node.
 
 The *worker* is the one thread that runs the Raft loop. `now` is monotonic time in ms, and `at_ms` is the
 leader's wall clock as it is stamped into log entries. A *rules version* is a version of the state machine's
@@ -107,7 +107,7 @@ class Raft:
         """Let a read that Application.read has not answered wait for a new read index."""
         self._loop.router.reads.repeat(request)
 
-    def propose(self, command: list[bytes]) -> None:
+    def propose_internal(self, command: list[bytes]) -> None:
         """Add a command of the leader itself to its next entry. No client waits for it."""
         self._loop.router.proposals.add_system(command)
 

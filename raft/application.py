@@ -1,4 +1,4 @@
-"""Application: what the Raft calls in the program whose state it replicates.
+"""Application is the base class through which a node calls the program that it replicates.
 
 An application supplies the *machine* (raft/replicated.py) and serves the clients. In the other direction, it
 calls the Raft through the interface in raft/access.py. raft/adapter/ is the application for a user's
@@ -61,8 +61,7 @@ class Application:
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
         """Return a request for the commands that another node has forwarded, or None if they are invalid.
 
-        `protocol` selects the encoding of the replies, such as a RESP version. Return None for an unknown
-        protocol too."""
+        `protocol` selects the application's encoding of the replies. Return None for an unknown one too."""
         raise NotImplementedError
 
     def read(self, request: Request, at_ms: int) -> None:

@@ -1,4 +1,4 @@
-"""A *mode* tells one application's clusters from another's, and has its advice for operators.
+"""A *mode* names the kind of program that runs a cluster, and holds its advice for error messages.
 
 Nodes of different modes must never share data or connect to each other. A node with a user's StateMachine
 therefore puts the prefix "machine:" before the cluster's name in identity.json, in snapshots and in

@@ -138,11 +138,13 @@ class RaftNode:
     def propose(self, command: object, *, timeout: float = 5.0) -> Future[Any]:
         """Have every node apply the command once, and return a future of the result. Any thread.
 
-        The result arrives when a majority has the command on disk. Otherwise the future ends with
-        CommandError, or within `timeout` seconds with NotAppliedError or IndeterminateError.
+        The result arrives once a majority has the command on disk, and the leader has applied it. This node's
+        machine may apply it later, so read with query(). Otherwise the future ends with CommandError or
+        ResultLostError, or within `timeout` seconds with NotAppliedError or IndeterminateError.
 
         Raises TypeError if the command is not plain data, ValueError if it exceeds
-        `limits.max_request_bytes`, and NotAppliedError if `limits.max_pending_requests` calls are pending."""
+        `limits.max_request_bytes`, and NotAppliedError if `limits.max_pending_requests` calls are pending.
+        Raises RuntimeError before start()."""
         return self._require_adapter().calls.propose(command, timeout)
 
     def query(self, question: object, *, timeout: float = 5.0) -> Future[Any]:

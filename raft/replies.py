@@ -1,4 +1,4 @@
-"""The values that a command returns, before a protocol encodes them. A returned value never changes."""
+"""Defines the replies to commands before they are encoded for a client. A returned reply never changes."""
 
 from __future__ import annotations
 

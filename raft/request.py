@@ -39,7 +39,7 @@ class Request:
     """Commands that wait for their replies.
 
     An application's subclass must implement encode(). It may override weight(), is_slow(),
-    may_forward_reads() and may_be_logged()."""
+    may_forward_reads() and may_be_logged(), and end() in place of passing `on_done`."""
 
     def __init__(
         self, commands: list[list[bytes]], writes: bool, protocol: int, on_done: OnDone = ignore_replies
@@ -48,12 +48,11 @@ class Request:
         # For Target.MACHINE: whether any command changes the state. A request for another target must pass
         # True even if it changes nothing, because False would route it as a read of the state machine.
         self.writes = writes
-        self.protocol = protocol  # the encoding of the replies, for example the client's RESP version
+        self.protocol = protocol  # selects the application's encoding of the replies
         self.on_done = on_done  # called with the encoded replies when the request ends
         self.target = Target.MACHINE
-        # True for a read that should fail quickly, because its sender can do without it. INFO, for example,
-        # then reports possibly stale key counts. Such a read gets a quarter of the request timeout, and fails
-        # at once if there is no leader.
+        # True for a read that should fail quickly, because its sender can do without it. Such a read gets a
+        # quarter of the request timeout, and fails at once if there is no leader.
         self.is_brief = False
         # A deadline in monotonic ms that the caller has chosen. If it is 0, raft/worker/requests.py derives
         # the deadline from the request timeout.

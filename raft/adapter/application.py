@@ -1,4 +1,4 @@
-"""The Application (raft/application.py) of a node that replicates a user's StateMachine.
+"""Adapter connects a user's StateMachine to a node, by implementing Application (raft/application.py).
 
 RaftNode.propose and the other calls become requests (calls.py). The worker, the one thread that runs the Raft
 loop, routes them like any other request. It applies them to the user's state machine (machine.py), and

@@ -55,6 +55,7 @@ class Call(MachineRequest):
     """One command from the program that runs this node."""
 
     def end(self, encoded_replies: list[bytes]) -> None:
+        """Complete the call's future. A Call does not use `on_done`."""
         if not self.done:
             self.done = True
             self.calls.finish(self, encoded_replies[0])

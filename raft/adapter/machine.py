@@ -74,6 +74,7 @@ class AdaptedMachine(ReplicatedMachine):
         raise self._unknown_command_error(command)  # a user's command is always inside ~ONCE
 
     def apply_forwarded(self, commands: list[list[bytes]]) -> list[Reply]:
+        """Apply the commands inside ~ONCE. Every proposed command arrives here, even the leader's own."""
         replies: list[Reply] = []
         thread = get_ident()
         _threads_in_machine.add(thread)

@@ -1,4 +1,4 @@
-"""Plain data, and its encoding in msgpack.
+"""Encodes *plain data* (None, bool, numbers, str, bytes, lists and dicts) in msgpack.
 
 *Plain data* is None, bool, int, float, str, bytes, and lists and dicts of these. Only the exact built-in
 types are accepted. Any other type would change in decoding: a tuple would become a list, for example. A node

@@ -150,7 +150,7 @@ class RaftCore:
         """Append one entry of commands per payload, and return the index of the first entry.
 
         Return None if this node is not the leader, if it is transferring leadership, or if `payloads` is
-        empty."""
+        empty. take_effects() creates the AppendEntries."""
         state = self._state_at(now)
         if state.role is not Role.LEADER or state.transfer_target is not None or not payloads:
             return None
@@ -235,7 +235,9 @@ class RaftCore:
     # --- effects --------------------------------------------------------------------------------------
 
     def take_effects(self) -> Effects:
-        """Return the effects of all events since the last call. Execute them in the order of their fields."""
+        """Return the effects of all events since the last call. Execute them in the order of their fields.
+
+        A leader first creates the AppendEntries for its new entries."""
         state = self.state
         if state.role is Role.LEADER:
             if state.broadcast_index < state.log.last_index:

@@ -116,7 +116,7 @@ class TimeoutNow(msgspec.Struct, frozen=True, array_like=True, tag="tn", gc=Fals
     """The leader's request that a follower start an election at once, without PreVote (thesis 3.10)."""
 
     term: int
-    # Whether a user requested this leadership transfer with RAFT TRANSFER. Only code outside raft/core sets
+    # Whether a user requested this leadership transfer. Only code outside raft/core sets
     # and reads this field.
     manual: bool = False
 

@@ -246,7 +246,7 @@ class IncomingConnection(NamedTuple):
     sock: Stream
     identity: str = ""  # the random id of the peer's data directory
     cluster_id: str = ""  # the peer's cluster id, or "" if the peer has none yet
-    # The newest version of the state machine's behavior that the peer supports (runtime/rules.py).
+    # The newest version of the state machine's behavior that the peer supports (worker/versions.py).
     newest_rules: int = FIRST_RULES
 
 

@@ -82,7 +82,7 @@ class Hello(msgspec.Struct, frozen=True):
     # The identity that the dialer has recorded for the accepting node, or "". With this field, a node that
     # has lost its disk detects the loss when it is dialed, and not only when its own dial is refused.
     to_identity: str = ""
-    # A *rules version* numbers the state machine's behavior (runtime/rules.py). This is the newest version
+    # A *rules version* numbers the state machine's behavior (worker/versions.py). This is the newest version
     # that the dialer supports.
     newest_rules: int = FIRST_RULES
     confirmed: Mark = NO_MARK  # the mark that the dialer has recorded for `to_identity`

@@ -1,4 +1,4 @@
-"""The nodes that this node connects to: the cluster's members, and guests.
+"""Tracks and admits this node's peers: the members, and nodes outside its configuration (*guests*).
 
 For each of them, a *dialer* thread keeps an outgoing connection open. A connection begins with a handshake,
 in which the dialing node sends a Hello. The connection then belongs to the worker, the one thread that runs
@@ -326,9 +326,9 @@ class Peers:
     def _check_identity(self, peer_id: int, recorded: str, presented: str) -> None:
         """Raise HandshakeError if the peer presents a different identity than the recorded identity.
 
-        The error normally advises the command `super-node replace`, which gives a member a new identity. That
-        may have happened already, without a follower's log having the new identity yet. A follower therefore
-        reports only that its record may be outdated."""
+        The error normally advises to replace the node (Mode.replace), which gives a member a new identity.
+        That may have happened already, without a follower's log having the new identity yet. A follower
+        therefore reports only that its record may be outdated."""
         if recorded in ("", presented):
             return
         if self._has_leader() and self._leader_id != self._own.from_id:

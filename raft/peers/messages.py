@@ -61,7 +61,7 @@ class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):
     """
 
     request_id: int  # unique until the sender restarts
-    protocol: int  # selects the encoding of the replies, for example the client's RESP version
+    protocol: int  # selects the application's encoding of the replies
     commands: list[list[bytes]]
     # The name of one of the sender's sessions, and a sequence number within that session (thesis 6.3). The
     # cluster executes each number only once, so the message can safely be sent again (raft/sessions.py).

@@ -86,7 +86,7 @@ class PeerNetwork:
         outbox_bytes    The limit for the bytes that wait to be sent to one peer.
         run_id          Identifies this process to its peers. The default is a new random id.
         identity        The random id of this node's data directory.
-        restored        Whether the `restore` command has created this node's data directory from a backup.
+        restored        Whether this node's data directory was created from a backup.
         on_second_cluster   Called if this node has no peers, and another cluster dials it as its member.
         listen_on       The address to listen on, if it differs from `host`, which the peers dial.
         certificates    The certificates for TLS, or None to run without TLS.
@@ -193,7 +193,7 @@ class PeerNetwork:
         """Return the newest rules version that the peer supports, or 0 if the peer has not dialed this node.
 
         The result can thus be 0 although connected() is true, which tests the other direction. A *rules
-        version* numbers the state machine's behavior (runtime/rules.py)."""
+        version* numbers the state machine's behavior (worker/versions.py)."""
         link = self._incoming.get(peer_id)
         return 0 if link is None else link.newest_rules
 

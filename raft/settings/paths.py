@@ -1,4 +1,4 @@
-"""Keeps a node with its files, wherever its process is started and however the working directory changes.
+"""Makes the settings' relative paths absolute, and refuses an empty start in the wrong working directory.
 
 A relative path in config.yaml means a path below the working directory in which the file was loaded.
 """

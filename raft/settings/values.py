@@ -1,4 +1,4 @@
-"""What a typed value means for its key, and what to say if it does not fit."""
+"""Converts a setting's value to the type of its key, and describes the mistake if that fails."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ class DamageError(StorageError):
     """Data that was durable on this node's disk is lost or unreadable.
 
     The node must not continue, because it could contradict its earlier votes and acknowledgements.
-    The command `super-node replace` lets the node receive all data again from the other members."""
+    Replace the node, so that it receives all data again from the other members."""
 
 
 class CorruptFileError(DamageError):

@@ -1,8 +1,8 @@
-"""What the three ports have in common: how they accept, and how many file descriptors each may take.
+"""Accepts connections on listening sockets, and divides the process's file descriptors among them.
 
 A node that cannot open its next log file ends. So the limit of the process is divided: OWN for the node, one
-share() each for HTTP connections, handshakes on the raft port and TLS handshakes of clients, and the rest for
-clients. The limit is read each time, so that `prlimit` helps a running node. Any thread.
+share() for handshakes on the raft port, two more for an application's ports, and the rest for its clients.
+The limit is read each time, so that `prlimit` helps a running node. Any thread.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from contextlib import suppress
 from .forks import keep_from_children, no_fork
 from .quiet_log import QuietLog
 
-OWN = 64  # log, snapshots, peers, MongoDB, listeners
+OWN = 64  # log, snapshots, peers, listeners, an application's database
 FULL_SHARE = 128
 _LEAST_SHARE = 8  # a browser opens six connections
 _SHARES = 3
@@ -43,7 +43,7 @@ def raise_limit(max_clients: int) -> None:
 
 
 def share() -> int:
-    """How many descriptors HTTP may take; likewise each of the two kinds of handshakes."""
+    """How many descriptors the handshakes on the raft port may take; likewise each other share."""
     return max(_LEAST_SHARE, min(FULL_SHARE, limit() // _PARTS))
 
 

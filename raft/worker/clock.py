@@ -228,9 +228,8 @@ class LogClock:
         if leads or self._applied_ms or members.log_has_time():  # there is a log time to continue from
             # A member whose clock is within AGREEMENT_MS of the continued time is not held, and uses its own
             # clock. Follow the latest such clock, so that the leader's entries do not look old to that
-            # member. For example, an entry may open a 10 s interval for health checks
-            # (fleet/health_checks.py). A member that is 40 s ahead of log time would consider the interval
-            # over, and leave it unmeasured.
+            # member. For example, an entry may begin a task that has 10 s. A member that is 40 s ahead of log
+            # time would consider that time over.
             return max((ms for ms in clocks if abs(ms - continued_ms) <= AGREEMENT_MS), default=continued_ms)
         return min(clocks)  # a new cluster begins at the earliest clock, because log time cannot decrease
 

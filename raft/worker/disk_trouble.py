@@ -1,4 +1,4 @@
-"""Handles a disk that hangs (DiskWatch) and a disk that is full (FullDisk).
+"""Decides what a node does when its disk hangs or is full. disk_watch.py has the watching thread.
 
 A thread cannot be interrupted in a system call that never returns. While the worker, the one thread that runs
 the Raft loop, hangs in such a call, it sends no messages, so the other nodes elect a new leader. But this

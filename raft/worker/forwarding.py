@@ -107,7 +107,7 @@ class Forwarding:
         self._state = state
         self._application = application
         self._requests = requests
-        self._proposals = proposals  # receives the Forwards in flight if this node becomes the leader
+        self._proposals = proposals  # receives this node's own Forwards while it is the leader
         self._network = network
         self._ids = itertools.count(first_request_id)
         self._controls: dict[int, tuple[int, Request]] = {}  # by request id: the leader and the request

@@ -6,15 +6,19 @@ machine and the clients (raft/application.py). Start reading at Loop.iterate.
 
 The path of a write
 -------------------
-1. Another thread submits a Request, as RaftNode.propose does. Or run() reads one from a client's socket.
-2. _route_requests: a Raft follower sends the write to the leader in a Forward, which arrives in _receive. The
-   leader appends all writes of an iteration to its log as one entry. For a user's StateMachine, even the
-   leader's own writes become a Forward first, to itself, so that they can be resent after a failover.
+1. RaftNode.propose calls Calls.propose (raft/adapter/calls.py), which queues a Request with Requests.submit.
+   An application may instead read its clients' requests from their sockets, in run().
+2. _route_requests takes the Request, and sends its commands to the leader in a Forward (forwarding.py), which
+   arrives in _receive. The leader passes its own Forward to itself, so that it can be resent after a
+   failover too. The leader gathers writes into as few log entries as their size allows (writes.py).
 3. _execute_effects: the leader sends AppendEntries, and meanwhile writes and syncs its own log.
 4. _receive: each Raft follower appends the entry. Its _execute_effects syncs it, and then responds.
 5. _receive: the leader's core counts the responses, and commits the entry once a majority has it.
-6. _apply_and_reply: every node applies the entry. The leader then replies to the entry's requests. The reply
-   to a Forward is a ForwardReply, with which the forwarding node ends the Request.
+6. _apply_and_reply: every node applies the entry (applier.py). The leader replies to the entry's requests.
+7. OnceRequest.reply (forwarded.py) sends a ForwardReply. It reaches Forwarding.on_reply through
+   Inbox.receive, or by a direct call on the leader. Call.end (raft/adapter/calls.py) completes the future.
+
+An application can spare the leader's own writes the Forward: see router.py.
 """
 
 from __future__ import annotations
@@ -240,9 +244,9 @@ class Loop:
             router.route(request)  # without a leader, the request waits until one is elected
 
         if router.forwarding.has_work():
-            router.forwarding.flush(self.now)  # a follower's writes: one Forward to the leader
+            router.forwarding.flush(self.now)  # one Forward to the leader, which may be this node
         if router.proposals.gathered:
-            # The leader's writes: core.propose appends one entry, unless they wait briefly for more writes.
+            # On the leader, core.propose appends the writes to the log, unless they wait briefly for more.
             router.proposals.flush(self.now, self._log_time())
         if router.reads.gathered:
             router.reads.flush(self.now)  # reads: one ReadIndex (thesis 6.4)

@@ -54,7 +54,7 @@ class Membership:
     Call add(), promote() and remove() on the leader. Their request gets OK once the change is committed.
 
     `new_cluster_id` becomes the cluster's id if this node is the cluster's first leader. `is_managed` is the
-    setting `cluster.managed`. If it is true, the leader promotes learners automatically, once enough of them
+    Application.is_managed. If it is true, the leader promotes learners automatically, once enough of them
     are ready to reach the next odd number of voters. With 3 voters, it waits for 2 learners.
     """
 

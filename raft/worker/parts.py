@@ -1,4 +1,4 @@
-"""Builds the parts of a node, on a data directory and a network that are already open.
+"""Parts constructs and connects the Raft loop's components, such as the core, the router and the applier.
 
 The parts are owned by the worker, the one thread that runs the Raft loop.
 """

@@ -1,4 +1,4 @@
-"""Moves the leadership to the best healthy node.
+"""Transfers the leadership to the healthy node with the highest priority, then the shortest round trip.
 
 The best node has the highest `priority`. Among equal priorities, the best node is the *nearest*: it has the
 shortest round trip to a majority. A leader with a slow disk also yields to a node with a clearly faster disk.
@@ -13,7 +13,7 @@ alike, even if their config.yaml files differ. These rules prevent the leadershi
   leadership to a nearer node, regardless of priorities.
 - A node must have been better, and healthy, for SETTLE_MS without interruption.
 - After a transfer or an attempted transfer, the leadership stays for HOLD_MS. If all voters have the default
-  priority 0, a leader that an operator has chosen with RAFT TRANSFER stays for its whole term.
+  priority 0, a leader that an operator has chosen by a transfer stays for its whole term.
 - A node that has failed as the leader, or has failed to take over, is skipped for BACKOFF_MS. The backoff
   triples with each further failure, up to MAX_BACKOFF_MS. Every node counts the failures that it sees,
   because any node may be the next leader.
@@ -74,7 +74,7 @@ class Placement:
         self._fsync_ms: dict[int, float] = {}
         self._better_since_ms: dict[int, float] = {}  # since when each peer has been a better leader
         self._held_until_ms = -inf  # check() starts no transfer before this time
-        self._manual_term = 0  # the last term that RAFT TRANSFER gave to this node
+        self._manual_term = 0  # the last term that a requested transfer gave to this node
         self._transferred_term = 0  # the last term that began with a transfer
         self._leader: int | None = None  # the last known leader
         self._target: int | None = None  # the target of this node's transfer, until the outcome is known

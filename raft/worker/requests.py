@@ -8,7 +8,7 @@ Without a leader the request is *held*: it waits in a queue, so that clients see
 not as an error. A request is *given up*, which means that it gets an error reply, when its deadline passes or
 the node stops. A queue that still contains such a request drops it later, on seeing that it is `done`.
 
-The *rules version* is the version of the state machine's behavior that all members apply (runtime/rules.py).
+The *rules version* is the version of the state machine's behavior that all members apply.
 """
 
 from __future__ import annotations

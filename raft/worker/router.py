@@ -9,11 +9,10 @@ A request's target says what executes it:
 
 A follower forwards writes to the leader with a *session* and a sequence number, by which the state machine
 recognizes a write that it has executed already. If the leader is lost, the follower can therefore send the
-write again to the next leader (raft/worker/forwarding.py). The leader's own writes normally have no session,
-so they cannot be sent again. If the leadership ends before their commit, they fail with INDETERMINATE: they
-may or may not be executed. If the application sets `uses_sessions_on_leader`, the leader passes its own
-writes through the forwarding queue too. They then get a session, and can be sent again like a follower's
-writes.
+write again to the next leader (raft/worker/forwarding.py). With `uses_sessions_on_leader`, which every node
+with a user's StateMachine sets, the leader passes its own writes through the forwarding queue too. Without
+it, the leader's own writes have no session, so they cannot be sent again. If the leadership ends before their
+commit, they fail with INDETERMINATE: they may or may not be executed.
 
 To *hold* a request is to let it wait in a queue, from which it is routed again until its deadline.
 raft/worker/requests.py has that queue, and ensures that every request gets a reply.
@@ -115,7 +114,7 @@ class RequestRouter:
             request.fail(self.refusal)
         elif rules != self._machine.newest_rules and not request.may_be_logged(rules):
             self.requests.hold_for_rules(request)
-        elif self._application.uses_sessions_on_leader:
+        elif self._application.uses_sessions_on_leader:  # as for RaftNode.propose
             self.requests.extend_deadline(request)
             self.forwarding.queue.append(request)
         else:

@@ -1,4 +1,4 @@
-"""Decides which *rules version* a peer must support, and finds the newest one that all members support.
+"""Decides which version of the state machine's behavior (*rules version*) each peer must support.
 
 The rules version is the version of the state machine's behavior that all members apply. In its handshakes,
 each node announces the newest version that it supports. The *application*, which is the program whose state

@@ -94,9 +94,9 @@ class IntervalKeeper:
         self._propose_rules()
         leader = b"%d" % self._raft.node_id
         members = _members_json(self._raft.configuration.servers)
-        self._raft.propose([b"~TERM", leader, self._policy.encode(), members])
+        self._raft.propose_internal([b"~TERM", leader, self._policy.encode(), members])
         for command in more:
-            self._raft.propose(command)
+            self._raft.propose_internal(command)
         self._flush(now, at_ms)
 
         self._opened_ms = now
@@ -135,19 +135,19 @@ class IntervalKeeper:
         expiry = self._machine.next_expiry_ms()
         proposed = expiry is not None and expiry <= at_ms
         if proposed:
-            self._raft.propose([b"~EXPIRE"])
+            self._raft.propose_internal([b"~EXPIRE"])
 
         proposed |= self._propose_budget()
         if self._members != self._proposed_members:
-            self._raft.propose([b"~MEMBERS", self._members])
+            self._raft.propose_internal([b"~MEMBERS", self._members])
             self._proposed_members = self._members
             proposed = True
 
         for command in self._config_files.take_commands(at_ms):
-            self._raft.propose(command)
+            self._raft.propose_internal(command)
             proposed = True
         if self._machine.ledger.books.queue:  # payouts are waiting to be entered into the books
-            self._raft.propose([b"MONEY", b"BOOK"])
+            self._raft.propose_internal([b"MONEY", b"BOOK"])
             proposed = True
 
         if self._due_ms is None:
@@ -157,7 +157,7 @@ class IntervalKeeper:
         # ~FINISH completes the figures of a pay period that has ended. It must not wait until no interval is
         # due: if scoring takes longer than an interval lasts, the next interval is always due.
         if closing := due_closing(self._machine.ledger, at_ms):
-            self._raft.propose([b"~FINISH", b"%d" % closing.number])
+            self._raft.propose_internal([b"~FINISH", b"%d" % closing.number])
             proposed = True
         # Scoring waits for the first pay period. Only a period records excused downtime, so an earlier excuse
         # could not be withdrawn.
@@ -183,7 +183,7 @@ class IntervalKeeper:
             return False
 
         log.info("activating version %d of the rules, unless the log has a newer version", rules)
-        self._raft.propose([b"~RULES", b"%d" % rules])
+        self._raft.propose_internal([b"~RULES", b"%d" % rules])
         self._propose_budget()
         return True
 
@@ -191,7 +191,7 @@ class IntervalKeeper:
         """Propose this leader's maintenance limits if they differ from the ledger's. Return True if so."""
         if self._machine.ledger.terms.away_rules == self._away_rules:
             return False
-        self._raft.propose([b"~BUDGET", msgspec.json.encode(self._away_rules)])
+        self._raft.propose_internal([b"~BUDGET", msgspec.json.encode(self._away_rules)])
         return True
 
     def _flush(self, now: float, at_ms: int) -> None:
@@ -223,7 +223,7 @@ class IntervalKeeper:
         if command[0] == b"~OPEN":
             self._propose_open(command, now, at_ms)
         else:
-            self._raft.propose(command)
+            self._raft.propose_internal(command)
 
     def _propose_open(self, command: list[bytes], now: float, at_ms: int) -> None:
         seed = b"%032x" % self._raft.rng.getrandbits(
@@ -231,8 +231,8 @@ class IntervalKeeper:
         )  # all nodes derive the moments of the probes from it
         command.append(seed)
         for repeat in islice(due_repeats(self._machine.ledger.terms.windows.values(), at_ms), MAX_REPEATS):
-            self._raft.propose(repeat)
-        self._raft.propose(command)
+            self._raft.propose_internal(repeat)
+        self._raft.propose_internal(command)
 
         self._opened_ms = now
         self._due_ms = now + self._policy.interval_ms

@@ -239,7 +239,7 @@ class ServerApplication(Application):
         )
         # ~PROJECTED records that MongoDB has every change up to this log index.
         if projected_index is not None:
-            self.raft.propose([b"~PROJECTED", b"%d" % projected_index])
+            self.raft.propose_internal([b"~PROJECTED", b"%d" % projected_index])
         return was_established
 
     def tick(self, now: float, at_ms: int) -> bool:

@@ -298,7 +298,7 @@ BROKEN = {
     "raft-worker": broken_worker,
     "heartbeat": broken_method("send_heartbeat"),
     "ping": broken_method("is_raft_leader"),
-    "status": broken_method("parts.board.publish"),
+    "status": broken_method("_raft_loop.parts.board.publish"),
 }
 
 

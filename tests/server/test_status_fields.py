@@ -26,3 +26,11 @@ def test_the_threshold_for_a_slow_command_follows_the_farthest_member() -> None:
         one_second(bench, round_trips)
     assert bench.node.status().timing.round_trip_ms == 160
     assert SLOW_S * bench.application.server_meter.slow_factor == pytest.approx(0.9)
+
+
+def test_a_change_of_the_database_lag_alone_is_published(monkeypatch: pytest.MonkeyPatch) -> None:
+    bench = following()
+    for lag in (7, 8):
+        monkeypatch.setattr(type(bench.machine.ledger.outbox), "lag", lambda _outbox, lag=lag: lag)
+        bench.turn()
+        assert bench.node.status().database_lag == lag

@@ -144,8 +144,11 @@ def test_a_single_node_answers_after_its_fsync() -> None:
     seen: list[bytes | None] = []
     waiter = bench.submit(SET)
     bench.storage.log.on_append = lambda: seen.append(waiter.answer)
+    committed: list[int] = []
+    bench.storage.log.on_sync = lambda: committed.append(bench.state.commit_index)
     bench.turn()
     assert seen == [None]
+    assert committed == [bench.state.log.last_index - 1]
     assert waiter.answer == b"+OK\r\n"
 
 

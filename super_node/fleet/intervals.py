@@ -226,9 +226,8 @@ class IntervalKeeper:
             self._raft.propose_internal(command)
 
     def _propose_open(self, command: list[bytes], now: float, at_ms: int) -> None:
-        seed = b"%032x" % self._raft.rng.getrandbits(
-            128
-        )  # all nodes derive the moments of the probes from it
+        # All nodes derive the moments of the probes from the seed.
+        seed = b"%032x" % self._raft.rng.getrandbits(128)
         command.append(seed)
         for repeat in islice(due_repeats(self._machine.ledger.terms.windows.values(), at_ms), MAX_REPEATS):
             self._raft.propose_internal(repeat)

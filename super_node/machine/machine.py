@@ -113,12 +113,10 @@ _SMALL_REPLIES_BYTES = 1 << 20
 _LEFT_OUT = Error("ERR the command was carried out, but with its answer that of all would be too large")
 
 
-class MachineError(Exception):
-    """The machine was given an entry or a read that it cannot execute. This is fatal: the node must stop."""
+class UnknownCommandError(Exception):
+    """A command is unknown, perhaps because it is from a newer release, or is not allowed in its context.
 
-
-class UnknownCommandError(MachineError):
-    """A command is unknown, perhaps because it is from a newer release, or is not allowed in its context."""
+    This is fatal: the node must stop."""
 
 
 class Machine(ReplicatedMachine):

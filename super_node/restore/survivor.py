@@ -12,10 +12,11 @@ from pathlib import Path
 import msgspec
 
 from super_node.ledger.outbox import Outbox
-from super_node.machine.machine import Machine, MachineError
+from super_node.machine.machine import Machine, UnknownCommandError
 from super_node.raft.batch import BatchFormatError
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.messages import EntryKind
+from super_node.raft.replicated import OutOfOrderError
 from super_node.raft.storage.disk import ReadOnlyDisk
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.log_store import LogStore
@@ -78,7 +79,7 @@ def load_directory(
         stage("applying the log", last - first)
         try:
             configuration = _replay(machine, log, last, advance) or configuration
-        except (MachineError, BatchFormatError, UnknownEntryError) as error:
+        except (UnknownCommandError, OutOfOrderError, BatchFormatError, UnknownEntryError) as error:
             raise StorageError(
                 f"{directory}: its log cannot be applied: {error}. Install the release that wrote it"
             ) from error

@@ -211,9 +211,8 @@ class Assembly(Services):
 
         The pause grows with the number of objects. So the state must be small, and no slow HTTP request may
         be running, because such a request holds several objects for each service."""
-        return (
-            self.application.machine.rows <= MAX_COLLECTED_ROWS and not self.web.site.lanes.has_slow_request
-        )
+        is_small = self.application.machine.rows <= MAX_COLLECTED_ROWS
+        return is_small and not self.web.site.lanes.has_slow_request
 
     def _check_address(self) -> None:
         """Log a warning if other nodes cannot reach this node's address. This method queries DNS."""

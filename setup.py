@@ -28,7 +28,7 @@ COMPILED = (
     "ledger/measurement/response_times.py", "ledger/points/scoring.py", "ledger/turns/pipeline.py",
     "machine/keys.py", "machine/keyspace.py", "machine/machine.py", "machine/script_table.py",
     "machine/scripts.py", "machine/strings.py",
-    "server/application.py", "server/key_reads.py",
+    "node.py", "server/application.py", "server/key_reads.py",
     "status/meter.py",
     *(f"raft/{name}" for name in raft_setup.COMPILED),
 )  # fmt: skip

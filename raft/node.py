@@ -70,6 +70,7 @@ from .version import OtherReleaseError
 from .worker.clock import Clock, SystemClock
 from .worker.disk_watch import watch_disk
 from .worker.loop import QUICK_DRAIN_S, Loop
+from .worker.node_methods import NodeMethods
 
 log = logging.getLogger(__name__)
 
@@ -79,7 +80,7 @@ DRAIN_AFTER_ERROR_S = 0.5  # after a fatal error
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, and users subclass RaftNode
-class RaftNode:
+class RaftNode(NodeMethods):
     """One node of a cluster. Construct it, then call start(), wait() and stop().
 
     `node_id` selects an entry of `cluster.nodes`. `settings` defaults to config.yaml in the working

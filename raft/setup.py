@@ -36,7 +36,7 @@ COMPILED = (
     "system/_speedups.c", "system/alarm.py",
     "worker/applier.py", "worker/clock.py", "worker/digests.py", "worker/disk_trouble.py",
     "worker/disk_writer.py", "worker/forwarded.py", "worker/forwarding.py", "worker/housekeeping.py",
-    "worker/inbox.py", "worker/loop.py", "worker/parts.py",
+    "worker/inbox.py", "worker/loop.py", "worker/node_methods.py", "worker/parts.py",
     "worker/pings.py", "worker/reads.py", "worker/requests.py", "worker/router.py", "worker/snapshots.py",
     "worker/status_board.py", "worker/versions.py", "worker/writes.py",
 )  # fmt: skip

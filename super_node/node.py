@@ -10,6 +10,7 @@ from super_node.raft import node as raft
 from super_node.raft.access import Raft
 from super_node.raft.application import Application
 from super_node.raft.state_machine import StateMachine
+from super_node.raft.system.compiling import mypyc_attr
 from super_node.raft.worker.clock import Clock
 from super_node.runtime.figures import Figures
 from super_node.settings import Settings, load_settings
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from super_node.server.assembly import Assembly
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, and users subclass RaftNode
 class RaftNode(raft.RaftNode):
     """The library's RaftNode, which runs the super node program unless it gets a `machine`."""
 

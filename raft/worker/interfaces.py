@@ -1,23 +1,20 @@
-"""The interfaces through which the Raft loop uses the disk, the network and its RaftNode.
+"""The interfaces through which the Raft loop uses the disk and the network.
 
-The tests' simulation of a cluster has its own disk and network.
+The tests' simulation of a cluster implements them too.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from ..core.effects import HardState
 from ..core.log import LogReader
-from ..core.messages import AppendEntries, Entry, RequestVote
+from ..core.messages import Entry
 from ..peers.handshake import PeerAddress
 from ..peers.messages import PeerMessage
-from ..request import Request
-from ..status import NodeStatus
 from ..storage.identity import Identity
 from ..storage.snapshots import SnapshotStore
-from ..system.sockets import Stream
 
 
 class Log(LogReader, Protocol):
@@ -107,37 +104,3 @@ class Network(Protocol):
     def update_admission(self, leader_id: int | None, leaderless: bool, rules: int) -> None: ...
 
     def newest_rules(self, peer_id: int) -> int: ...
-
-
-class Node(Protocol):
-    """The methods of RaftNode that the loop and the application call. raft/node.py documents them."""
-
-    def turn(self, messages: Iterable[tuple[int, PeerMessage]], requests: Iterable[Request]) -> None: ...
-
-    def start_election(self) -> None: ...
-
-    def send_heartbeat(self) -> None: ...
-
-    def handle_append_entries(
-        self, leader_id: int, entries: Sequence[Entry], leader_commit: int, request: AppendEntries
-    ) -> None: ...
-
-    def handle_request_vote(self, term: int, candidate_id: int, request: RequestVote) -> None: ...
-
-    def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None: ...
-
-    def become_leader(self) -> None: ...
-
-    def reset_election(self) -> None: ...
-
-    def reset_election_timeout(self) -> None: ...
-
-    def send_ping_request(self, raft_member: int) -> None: ...
-
-    def has_responded(self, raft_member: int) -> bool: ...
-
-    def status(self) -> NodeStatus: ...
-
-    def publish_status(self) -> None: ...
-
-    def handle_client(self, client_socket: Stream, addr: object) -> None: ...

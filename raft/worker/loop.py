@@ -51,7 +51,8 @@ from ..system.quiet_log import QuietLog
 from .clock import Clock
 from .housekeeping import Housekeeping
 from .inbox import Inbox
-from .interfaces import Network, Node, Storage
+from .interfaces import Network, Storage
+from .node_methods import NodeMethods
 from .parts import Parts
 
 log = logging.getLogger(__name__)
@@ -71,7 +72,7 @@ class Loop:
     application: Application
 
     def __init__(
-        self, node: Node, node_id: int, settings: Settings, clock: Clock, rng: random.Random
+        self, node: NodeMethods, node_id: int, settings: Settings, clock: Clock, rng: random.Random
     ) -> None:
         self.node = node
         self.node_id = node_id

@@ -21,9 +21,10 @@ from .clock_check import ClockCheck
 from .digests import DigestComparison
 from .disk_trouble import FullDisk
 from .disk_writer import DiskWriter
-from .interfaces import Network, Node, Storage
+from .interfaces import Network, Storage
 from .member_clocks import MemberClocks
 from .membership import Membership
+from .node_methods import NodeMethods
 from .own_membership import OwnMembership
 from .pings import PingBoard
 from .placement import Placement
@@ -40,7 +41,7 @@ from .versions import Versions
 class OwningLoop(Protocol):
     """The attributes of the Loop that the parts use."""
 
-    node: Node
+    node: NodeMethods
     node_id: int
     run_id: str
     settings: Settings

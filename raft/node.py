@@ -183,7 +183,7 @@ class RaftNode(NodeMethods):
         directory = self.settings.storage.node_dir(self.node_id)
         if not directory.is_dir():
             raise StorageError(f"{directory}: there is no such data directory")
-        self._open()
+        self._open_loop()
         try:
             adapter.lifecycle.claim_machine()
             self._raft_loop.parts.applier.apply_whole_log()
@@ -396,7 +396,7 @@ class RaftNode(NodeMethods):
         start(), and after stop(), this method raises RuntimeError."""
         life = self._life
         with life.control:
-            self._open()
+            self._open_loop()
             try:
                 check_may_take_part(self.settings, self._raft_loop.core.state, self._network)
                 self._network.start()
@@ -415,7 +415,7 @@ class RaftNode(NodeMethods):
             life.threads.start("meter", self.measure)
             self._services.start(life.threads)
 
-    def _open(self) -> None:
+    def _open_loop(self) -> None:
         """Open the data directory and build the loop, without starting a thread. stop() closes them."""
         self._life.begin_start()
         try:

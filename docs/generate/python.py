@@ -23,7 +23,8 @@ _INTRODUCTION = """\
 
 The names on this page stay compatible across releases. All other modules are internal. The library
 `super_raft` has the same names as `super_node`, except `main` and `database.client`. There, `RaftNode`
-requires a `machine`, and `Settings` and `NodeStatus` have only the Raft's part.
+requires a `machine`, and `Settings` and `NodeStatus` have only the Raft's part. Its `load_settings` ignores
+other programs' sections.
 
 ```python
 from super_node import RaftNode, load_settings

@@ -29,7 +29,7 @@ def load_settings(
     """Read and validate a YAML file, or a mapping of the same shape, and return its immutable settings.
 
     The Raft's sections are `cluster`, `raft`, `storage`, `security` and `limits`. Any other section belongs
-    to your program and is ignored, unless its name is a misspelled section or a key of the Raft.
+    to your program and is ignored, unless it seems to be meant for the Raft.
 
     The `SUPER_NODE_SECTION__KEY` variables in `environ` (default: os.environ) override the file or mapping.
     `check_security=False` accepts an incomplete `security` section, for commands that complete it.
@@ -47,7 +47,7 @@ def load_settings(
         tree = read_yaml(file, if_missing="create it, or correct the path")
         reading = Reading(Settings, str(path), file.parent, find_files=find_files)
 
-    tree = {name: section for name, section in tree.items() if _is_for_the_raft(str(name))}
+    tree = _without_other_sections(tree, reading)
     add_environment(tree, _variables_for_the_raft(os.environ if environ is None else environ), reading)
     settings = read_tree(tree, reading)
     reading.finish(conflicts(settings, reading.wrong_keys(), check_security))
@@ -91,6 +91,28 @@ def _with_raft_members(tree: Mapping[str, Any], reading: Reading[Any]) -> Mappin
         return {**tree, "cluster": others}
     members = [Member(**node, client_port=0, http_port=0) for node in nodes]
     return {**tree, "cluster": {**others, "nodes": members}}
+
+
+def _without_other_sections(tree: Mapping[str, Any], reading: Reading[Settings]) -> dict[str, Any]:
+    """Return the tree without the program's own sections. What is no section stays, and is refused later.
+
+    A section with one of the Raft's keys is refused here, unless the Raft has its own value for that key.
+    Otherwise `store: {data_dir: …}` would leave the node with the default directory."""
+    own = {}
+    for name, section in tree.items():
+        if _is_for_the_raft(str(name)) or not isinstance(section, Mapping | None):
+            own[name] = section
+            continue
+
+        for key in section or ():
+            meant = meant_key(Settings, str(key), "", cutoff=1) or ""
+            raft_section, _, last = meant.partition(".")
+            is_specific = "_" in last or last in ("nodes", "fsync")  # unlike `name` or `tls`
+            given = tree.get(raft_section)
+            if is_specific and not (isinstance(given, Mapping) and last in given):
+                problem = f"did you mean {meant}? If this key is your program's own, also set {meant}"
+                reading.refuse(f"{name}.{key}", problem)
+    return own
 
 
 def _variables_for_the_raft(environ: Mapping[str, str]) -> dict[str, str]:

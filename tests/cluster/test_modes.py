@@ -99,7 +99,7 @@ def test_the_product_refuses_the_directory_of_a_users_machine(
 def test_a_users_machine_refuses_the_directory_of_the_product(nodes: Nodes) -> None:
     nodes.size = 1
     product = RaftNode(1, settings=settings_from(product_tree(nodes)))
-    product._open()
+    product._open_loop()
     product.stop()
     with pytest.raises(IdentityError, match="belongs to the super node program"):
         nodes.start_alone()

@@ -56,13 +56,22 @@ def test_the_environment_overrides_a_mapping_without_changing_it() -> None:
 @pytest.mark.parametrize("name", ["rewards", "store", "customer", "rate_limits", "secrets"])
 def test_a_section_of_the_program_is_ignored(name: str) -> None:
     environ = {f"SUPER_NODE_{name.upper()}__PENALTY": "[", "SUPER_NODE_CONFIG": "other.yaml"}
-    assert load_settings({name: {"penalty": -1}}, environ) == Settings()
+    assert load_settings({name: {"penalty": -1, "name": "mine"}}, environ) == Settings()
+
+
+def test_the_program_may_use_a_key_of_the_raft_if_the_raft_has_its_own() -> None:
+    settings = load_settings({"uploads": {"data_dir": "files"}, "storage": {"data_dir": "log"}}, {})
+    assert settings.storage.data_dir == "log"
 
 
 @pytest.mark.parametrize(
     ("tree", "key", "advice"),
     [
         ({"storge": {}}, "storge", "storage"),
+        ({"store": {"data_dir": "/srv/raft"}}, "store.data_dir", "storage.data_dir"),
+        ({"peers": {"nodes": []}}, "peers.nodes", "cluster.nodes"),
+        ({"members": [{"id": 1}]}, "members", "no such key"),
+        ({"datadir": "/srv/raft"}, "datadir", "no such key"),
         ({"rfat": {}}, "rfat", "raft"),
         ({"limets": {}}, "limets", "limits"),
         ({"clusters": {}}, "clusters", "cluster"),

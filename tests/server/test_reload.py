@@ -37,7 +37,7 @@ def node(tmp_path: Path) -> Iterator[RaftNode]:
     cluster = Cluster(tmp_path, 1, secure=True)
     renew(tmp_path, made=datetime.now(UTC) - timedelta(days=DAYS - 20, hours=-3))
     node = RaftNode(1, settings=load_settings(cluster.config, {}), clock=Clock())
-    node._open()
+    node._open_loop()
     yield node
     node.stop()
 

@@ -25,6 +25,7 @@ from super_node.raft.batch import (
     encode_batch,
     encode_commands,
 )
+from super_node.raft.replicated import DIGEST
 from super_node.raft.sessions import pack, unpack
 from super_node.raft.storage.errors import SnapshotFormatError
 from super_node.runtime.rules import OLDEST_RUNNING
@@ -88,7 +89,8 @@ VOCABULARY = (
 )
 _NAMES: tuple[list[bytes], ...] = tuple(spec.name.split() for spec in samples.LOGGED)
 _VALID = (*samples.COMMAND_LINES, *samples.SYSTEM)
-_SYSTEM = [words[:1] for words in samples.SYSTEM if words[0] != b"~RULES"]  # an unknown version is fatal
+# An unknown version is fatal. So is a malformed ~DIGEST, which only the Raft itself writes.
+_SYSTEM = [words[:1] for words in samples.SYSTEM if words[0] not in (b"~RULES", DIGEST)]
 
 
 def _words(feed: Feed) -> list[bytes]:
@@ -96,6 +98,8 @@ def _words(feed: Feed) -> list[bytes]:
     first = feed.byte()
     if first < 100:
         words = list(_VALID[first % len(_VALID)])
+        if words == [DIGEST]:
+            return words
     else:
         names = (*_NAMES, *_SYSTEM)
         words = list(names[(feed.byte() << 8 | first) % len(names)])  # one byte cannot reach all

@@ -164,7 +164,7 @@ def _site_seeds() -> Iterator[bytes]:
 class _ReadableMembership:
     """Checks that every node can read the configuration which a RAFT ADD would lead to."""
 
-    def add(self, server: Server, _request: Request, _now: float, *, promote: bool) -> None:
+    def add_member(self, server: Server, _request: Request, _now: float, *, promote: bool) -> None:
         if server.id not in (1, 2, 3):  # the real Membership refuses a member
             changed = CONFIGURATION.with_learner(server, promote=promote)
             check(decode_configuration(encode_configuration(changed)) == changed, f"{server} cannot be read")

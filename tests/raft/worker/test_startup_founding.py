@@ -42,7 +42,7 @@ def servers(*ids: int, host: str = "127.0.0.1") -> tuple[Server, ...]:
 
 def start(settings: Settings) -> RaftNode:
     node = RaftNode(1, settings=settings, application=TinyApplication)
-    node._open()
+    node._open_loop()
     return node
 
 

@@ -11,8 +11,8 @@ from enum import StrEnum
 
 import msgspec
 
+from .figures import Figures
 from .formatting import numbered
-from .peers.messages import Figures
 from .settings import Member, Settings
 from .version import FIRST_RULES, VERSION
 

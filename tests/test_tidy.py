@@ -167,7 +167,7 @@ LAYERS = (
 )
 # The same inside raft/.
 RAFT_LAYERS = (
-    ("raft.formatting", "raft.quantities", "raft.replies", "raft.system", "raft.version"),
+    ("raft.figures", "raft.formatting", "raft.quantities", "raft.replies", "raft.system", "raft.version"),
     ("raft.settings",),
     ("raft.security",),
     ("raft.core", "raft.modes", "raft.state_machine"),

@@ -13,6 +13,7 @@ import msgspec
 
 from ..core.configuration import Server
 from ..core.messages import Message
+from ..figures import Figures
 
 
 class Ping(msgspec.Struct, frozen=True, array_like=True, tag="pi", gc=False):
@@ -28,16 +29,6 @@ class Standing(msgspec.Struct, frozen=True, array_like=True, gc=False):
     priority: int
     majority_ms: int  # the round trip to the nearest majority of the voters
     degraded: bool = False  # whether that round trip is much longer than usual
-
-
-class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A node's metrics, which its application samples and may extend. The Raft reads only fsync_p99_ms."""
-
-    version: str = ""
-    compiled: bool = False
-    commands_s: float = 0.0  # clients' commands a second
-    latency_p99_ms: float | None = None  # of their reads and writes; None: there were none
-    fsync_p99_ms: float | None = None  # of the log; None: there were none
 
 
 class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from super_node.raft.peers import messages
+from super_node.raft import figures
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,7 +46,7 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
         }
 
 
-class Figures(messages.Figures, frozen=True, kw_only=True):
+class Figures(figures.Figures, frozen=True, kw_only=True):
     """A node's own metrics and problems, which extend those of the Raft."""
 
     clients: int = 0
@@ -59,9 +59,3 @@ class Figures(messages.Figures, frozen=True, kw_only=True):
     backup_at: int = 0  # epoch s of its newest automatic backup; 0: none
     problems: tuple[Problem, ...] = ()  # those that only this node can find
     problem_starts: tuple[tuple[tuple[str, str], int], ...] = ()  # key and `since` of all that it lists
-
-
-class FiguresPong(messages.Pong, frozen=True, tag="po"):
-    """The type as which the product decodes a Pong, so that it gets all of the Figures."""
-
-    figures: Figures = Figures()

@@ -36,12 +36,12 @@ from super_node.raft.access import Raft
 from super_node.raft.application import Application
 from super_node.raft.peers.messages import ApplicationMessage, Pong
 from super_node.raft.request import NEVER, Request
-from super_node.runtime.figures import FiguresPong
 from super_node.security.users import Users
 from super_node.server import raft_commands  # noqa: F401  # defines the RAFT commands
 from super_node.server.key_reads import KeyReads
 from super_node.server.mode import PRODUCT
 from super_node.server.page_copier import PageCopier
+from super_node.server.pong import FiguresPong
 from super_node.server.relay import Delivered, Published, Relay
 from super_node.server.snapshot_streams import SnapshotStreams
 from super_node.settings import Settings

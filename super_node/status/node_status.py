@@ -8,7 +8,7 @@ from msgspec import field
 from msgspec.structs import asdict
 
 from super_node.raft import status as raft
-from super_node.raft.peers import messages
+from super_node.raft.figures import Figures as RaftFigures
 from super_node.raft.status import Heard
 from super_node.runtime.figures import Figures
 from super_node.runtime.node_names import node_label
@@ -44,5 +44,5 @@ def extended(status: raft.NodeStatus, **own_fields: Any) -> NodeStatus:
     return NodeStatus(**fields, **own_fields)
 
 
-def _extended_figures(figures: messages.Figures) -> Figures:
+def _extended_figures(figures: RaftFigures) -> Figures:
     return figures if isinstance(figures, Figures) else Figures(**asdict(figures))

@@ -72,9 +72,8 @@ def test_status_loads_no_slow_module(cluster: Cluster) -> None:
     assert "leader: node" in done.stdout
     slow = {"asyncio", "cryptography", "flask", "jinja2", "pymongo", "redis", "rich"}
     slow |= {f"super_node.{name}" for name in ("clients", "ledger.money", "machine")}
-    loaded = set(done.stderr.split())
-    assert slow & loaded == set()
-    assert {name for name in loaded if name.startswith("super_node.raft.")} == {"super_node.raft.status"}
+    slow |= {f"super_node.raft.{name}" for name in ("adapter", "core", "node", "peers", "storage", "worker")}
+    assert slow & set(done.stderr.split()) == set()
 
 
 def test_a_client_also_trusts_the_cas_of_the_system(

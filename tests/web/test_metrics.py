@@ -183,7 +183,7 @@ def test_a_restart_does_not_count_old_turns_again(tmp_path: Path) -> None:
     try:
         second.start()
         eventually(lambda: closed(second) > closed(first), "another interval", 20)
-        judged = second.machine.ledger.events.turns_judged.total()
+        judged = loop_of(second).machine.ledger.events.turns_judged.total()
         assert 1 <= judged <= closed(second) - closed(first)
     finally:
         second.stop()

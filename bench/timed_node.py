@@ -40,8 +40,8 @@ def steps_in(log: str) -> list[Step]:
 
 
 def _time_steps() -> None:
-    sockets = import_module("super_node.raft.system.sockets")
-    poller = sockets.Poller  # never compiled, so its method can be replaced
+    network = import_module("super_node.raft.peers.network")  # the previous release has this module too
+    poller = network.Poller  # never compiled, so its method can be replaced
     wait, began, cpu = poller.wait, float("inf"), 0.0
 
     def timed(self: Any, timeout_s: float) -> Any:

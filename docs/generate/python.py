@@ -102,7 +102,9 @@ def _member(heading: str, member: Any) -> Blocks:
     name = heading.rpartition(".")[2]
     yield f"### {heading}"
     if inspect.isclass(member):
-        yield code_block(f"class {name}({member.__bases__[0].__name__})", "python")
+        base = member.__bases__[0].__name__
+        shown = f"super_raft.{base}" if base == name else base  # the product extends the library's class
+        yield code_block(f"class {name}({shown})", "python")
     else:
         yield code_block(_signature(f"def {name}", member), "python")
     yield _docstring(member)

@@ -37,6 +37,7 @@ ARGUMENTS: dict[str, list[str | int]] = {
     "NOTICE WARN": ["2020-01", "w", 1000, 90],
     "FOLLOWER BACK": ["w"], "FOLLOWER NOTIFY": ["w", "OFF"], "FLEET APPLY": ["run", "OWNER", "SET", "o"],
     "FLEET EDIT": ["form", "OWNER", "SET", "o"], "FLEET UNDO": ["undo", "OWNER", "SET", "o"],
+    "LOGIN ROLE": ["u", "auditor", "+ping"],
     "FLEET ANNOUNCE": ["w", "now", 9, "why"], "FLEET EXCUSE": ["c", "-9s", "now", "why"],
     "REQUEST ACCOUNT": ["r", "o", "o@example.org", "holder"], "FOLLOWER PUSH": ["w", "OFF"],
     "EVAL": [Lock.LUA_RELEASE_SCRIPT, 1, "k", "v"], "SETTINGS SET": ["web.public", "true"],

@@ -81,7 +81,7 @@ def shorten_log(host: Host, rng: random.Random, members: Members) -> str:
     node_id = host.node.node_id
     disk = host.node.disk
     files = disk.platter.names
-    snapshot_index = max(snapshot_format.index_of(path.name) or 0 for path in files)
+    snapshot_index = max((snapshot_format.index_of(path.name) or 0 for path in files), default=0)
     if disk.confirmed_index <= snapshot_index:
         return ""
 

@@ -51,7 +51,10 @@ def pass_boundaries(
         else:
             _end_day_before_rules_9(ledger, context, follower)
 
-    has_a_period_ended = period_boundary != ledger.periods.points_from
+    if context.rules >= Rules.SHORTEST_PERIOD:
+        has_a_period_ended = bool(ledger.periods.ending(0, context.at_ms))
+    else:  # wrong if the first period was planned in its last millisecond
+        has_a_period_ended = period_boundary != ledger.periods.points_from
     if has_a_period_ended and follower.updated_at < period_boundary:
         counting.note_gap(ledger, context)
         count_until(ledger, context, follower, period_boundary, measured)

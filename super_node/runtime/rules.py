@@ -186,6 +186,7 @@ class Rules(IntEnum):
     ACTS = 14  # an audit entry names its sheet, form or undo; FLEET EDIT, FLEET UNDO and OWNER REMOVE
 
     ALL_NOTICE_KINDS = 14  # a notice is kept whichever release has sent the last notices
+    SHORTEST_PERIOD = 14  # a first period that was planned in its last millisecond ends like any other
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

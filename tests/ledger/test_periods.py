@@ -96,6 +96,21 @@ def test_a_weight_counts_for_its_own_time(fleet: Driver) -> None:
     assert [figures(fleet, n, "weight_ms") for n in (0, 1)] == [[(2000 + 3 * 3000,)], [(3 * 1000,)]]
 
 
+@pytest.mark.parametrize(("book", "expected"), [(13, []), (14, [(401, 401)])], indirect=["book"])
+def test_a_period_that_is_planned_in_its_last_millisecond_ends(book: Driver, expected: list[Any]) -> None:
+    """Under rules 13, its time stays uncounted until later, and a log must still replay in that way."""
+    check(book, "a")
+    book.at_ms += 400
+    planned = [
+        {"name": str(n), "until": book.at_ms + 1 + n * 5000, "zone": "UTC", "length_ms": 5000} for n in (0, 1)
+    ]
+    book.ok("~PERIODS", 0, json.dumps(planned))
+    book.at_ms += 100
+    book.ok("FOLLOWER WEIGHT", "a", 7)
+    finish(book)
+    assert figures(book, 0, "weight_ms", "unmeasured_ms") == expected
+
+
 def test_each_owner_has_one_share_with_its_own_time_and_points(fleet: Driver) -> None:
     fleet.ok("FOLLOWER SET", "a", "OWNER", "ann")
     turns(fleet, 1)

@@ -58,7 +58,7 @@ def parse_whole(text: str, unit: str = "") -> int:
     parts = _PART.findall(typed)
     if not parts or len(typed) > _MAX_LENGTH or _PART.sub("", typed) or any(u not in sizes for _, u in parts):
         raise ValueError(f"is not a number of {name}: type one, or add a unit, as in {examples}")
-    amount = sum(parse_number(number, thousands="") * sizes[each] for number, each in parts)
+    amount = sum(parse_number(number, thousands="") * sizes[suffix] for number, suffix in parts)
     whole, rest = divmod(amount, sizes[name])
     if rest:
         raise ValueError(f"is not a whole number of {name}: type {whole} or {whole + 1}")

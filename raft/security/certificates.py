@@ -74,8 +74,7 @@ def out_of_date(certificate: CertificateFields) -> str | None:
 
 
 class Files(NamedTuple):
-    """Where a node's certificate, its key and the CAs are, all in PEM. Two CAs may stand in one file: so a CA
-    can be changed."""
+    """The paths of a node's PEM files. `ca` may contain two CAs, so that the CA can be rotated."""
 
     cert: Path
     key: Path
@@ -128,7 +127,7 @@ class Certificates:
         return self.current.expires.timestamp()
 
     def refresh(self) -> None:
-        """Take the files anew if they have changed. Files that cannot be used leave everything as it is."""
+        """Reload the files if they have changed. If they are invalid, keep the previous certificate."""
         stamp = self.files.stamp()
         if stamp == self._seen:
             return

@@ -11,7 +11,9 @@ OR_INSECURE = "On a fully trusted network, you can set insecure: true instead"
 
 
 def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) -> Iterator[ConfigError]:
-    """wrong: keys that were refused. Their defaults stand in `settings`, so nothing is compared with them."""
+    """Yield an error for each conflict between keys.
+
+    `wrong` has the invalid keys. `settings` has their defaults, so they are not compared."""
     of_the_cluster = list(check_cluster(settings, wrong))
     yield from of_the_cluster
     if check_security and can_check_security(wrong, of_the_cluster):

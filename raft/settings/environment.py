@@ -52,8 +52,10 @@ def add_environment(
 
 
 def parse_value(settings_type: type[Settings], text: str, key: str) -> Any:
-    """Values are YAML. Where a key wants text, the text counts as it is, unless it is quoted, or is null or a
-    list and the key takes that too. Raises UnicodeEncodeError, yaml.YAMLError."""
+    """Parse a variable's value as YAML, unless the key requires a string.
+
+    A string is used literally. It is parsed only if it is quoted, or if it is null or a list and the key
+    accepts that type too. Raises UnicodeEncodeError, yaml.YAMLError."""
     text.encode()
     kind = all_keys(settings_type).get(key)
     takes = set() if kind is None else {type(bare(each)) for each in choices(kind)}

@@ -6,7 +6,7 @@ import re
 
 from super_node.raft.quantities import GROUPED, PLAIN, TWO_READINGS, parse_number
 
-# Of an amount, before and after its point. Together they are below the length that parse_number accepts.
+# An amount's maximum digits before and after the decimal point. Their sum is within parse_number's limit.
 _MOST_DIGITS, _MOST_DECIMALS = 22, 36
 
 

@@ -32,7 +32,9 @@ _PROTECT = f"{_MAKE_CERTS}. {OR_INSECURE}"
 
 
 def conflicts(settings: Settings, wrong: Sequence[str], check_security: bool) -> Iterator[ConfigError]:
-    """wrong: keys that were refused. Their defaults stand in `settings`, so nothing is compared with them."""
+    """Yield an error for each conflict between keys.
+
+    `wrong` has the invalid keys. `settings` has their defaults, so they are not compared."""
     of_the_cluster = list(check_cluster(settings, wrong))
     yield from of_the_cluster
     yield from _check_networks(settings)

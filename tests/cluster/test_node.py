@@ -344,7 +344,7 @@ def test_stop_ends_every_thread_and_twice_is_harmless(tmp_path: Path) -> None:
 def test_rules_that_the_release_does_not_know_end_the_node_for_good(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """With the cure and exit code 2: a service manager need not start it again."""
+    """The message names the fix, and exit code 2 tells a service manager not to restart the node."""
     made = Nodes(tmp_path, count=1)
     node = made.by_id[1]
     made.start()

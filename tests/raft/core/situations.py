@@ -69,7 +69,7 @@ class MemoryLog:
 
 
 class PreparedNode:
-    """Node 1 of 3 in one of several situations, with term 3; what it wants done is done in memory."""
+    """Node 1 of 3 in one of several situations, with term 3. Its effects are executed in memory."""
 
     SITUATIONS = 6
 

@@ -1,0 +1,83 @@
+"""The conversions for the types of one machine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from .classes import MISSING
+from .flatten import NO_LIMIT, Flattener
+from .rebuild import Rebuilder, UnreadableError
+from .schema import Schema
+from .shapes import Check
+
+
+class Types:
+    """The arguments of StateMachine[...], and `others`: more types that results and errors may contain.
+
+    Raise TypeError if two classes have one name, or if a type is unsupported and is not in `others`. An
+    instance never changes, so any thread may use it."""
+
+    def __init__(
+        self, command: object, question: object, state: object, others: Iterable[object] = ()
+    ) -> None:
+        schema = Schema()
+        self._shapes = {"command": schema.read(command, "command")}
+        schema.read(state, "state")
+        self.names = frozenset(schema.names)
+
+        self._shapes["question"] = schema.read(question, "question")
+        schema.skips_unsupported = True
+        for other in others:
+            schema.read(other, "result")
+        self._classes = schema.classes
+        self._records = schema.records
+
+    def flatten_call(self, value: object, role: str, max_bytes: int) -> object:
+        """Check a "command" or a "question" against its type, and return it as plain data.
+
+        Raise TypeError for a wrong type, ValueError for a violated constraint, and plain.TooLargeError once
+        a lower bound of the size exceeds `max_bytes`."""
+        Check(self._records, role, None).run(self._shapes[role], value)
+        return Flattener(self._classes, role, max_bytes, marks_defaults=True, keeps_shared=False).flatten(
+            value
+        )
+
+    def check_call(self, data: object, role: str, names: frozenset[str] | None = None) -> Any:
+        """Return the "command" or "question" that an untrusted caller has sent, or raise UnreadableError.
+
+        With `names`, the call may use only those names, except in a marked field."""
+        value = Rebuilder(self._classes, names, is_strict=True, keeps_shared=False).rebuild(data)
+        try:
+            Check(self._records, role, names).run(self._shapes[role], value)
+        except (TypeError, ValueError, RecursionError) as error:
+            raise UnreadableError(str(error)) from None
+        return value
+
+    def flatten(
+        self, value: object, name: str, *, keeps_shared: bool = False, max_bytes: int = NO_LIMIT
+    ) -> object:
+        """Return any value as plain data, or raise TypeError. Error messages call the value `name`.
+
+        With `keeps_shared`, a mutable object that occurs several times becomes one list or dict."""
+        flattener = Flattener(self._classes, name, max_bytes, marks_defaults=False, keeps_shared=keeps_shared)
+        return flattener.flatten(value)
+
+    def rebuild(
+        self, data: object, names: frozenset[str] | None = None, *, keeps_shared: bool = False
+    ) -> Any:
+        """Return the value of stored data without checking its types, or raise UnreadableError.
+
+        A field that the data lacks gets its default. So does a field outside `names` whose class is in
+        `names`. With `keeps_shared`, a list or dict that occurs several times becomes one object."""
+        return Rebuilder(self._classes, names, is_strict=False, keeps_shared=keeps_shared).rebuild(data)
+
+    def fields_without_default(self, names: frozenset[str]) -> list[str]:
+        """Return the fields that this code adds to the classes in `names` without a constant default."""
+        added = self.names - names
+        fields: list[str] = []
+        for record in self._classes.records.values():
+            for field in record.fields:
+                if record.name in names and field.name in added and field.default is MISSING:
+                    fields.append(field.name)  # noqa: PERF401
+        return sorted(fields)

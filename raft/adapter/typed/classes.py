@@ -56,9 +56,12 @@ class Field:
 
 
 def _constant_result(factory: Callable[[], object]) -> object:
-    first = factory()
-    time.sleep(1e-6)  # so that datetime.now returns another value
-    return first if first == factory() else MISSING
+    try:
+        first = factory()
+        time.sleep(1e-6)  # so that datetime.now returns another value
+        return first if first == factory() else MISSING
+    except Exception:  # noqa: BLE001 - a factory may need a context, such as a request
+        return MISSING
 
 
 class Record:

@@ -112,13 +112,21 @@ class Rebuilder:
         bits = 0
         for part in parts:
             if type(part) is int:
+                if self._is_strict:
+                    self._check_bits(enum, part)
                 bits |= part
-                for member in enum:
-                    if member.value & part:
-                        self._member(enum, member.name)
             else:
                 bits |= self._member(enum, part).value
         return enum(bits)
+
+    def _check_bits(self, enum: Any, bits: int) -> None:
+        """Refuse bits outside all members. A Flag class caches each distinct value for ever."""
+        for name, member in enum.__members__.items():
+            if member.value & bits:
+                self._require(f"{enum.__name__}.{name}")
+                bits &= ~member.value
+        if bits:
+            raise UnreadableError(f"{enum.__name__} has bits that no member has: declare a member for them")
 
     def _require(self, name: str) -> None:
         if self._is_strict and self._names is not None and name not in self._names:

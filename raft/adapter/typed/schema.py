@@ -176,7 +176,10 @@ def _constrained(shape: Shape, annotations: tuple[object, ...]) -> Shape:
             try:
                 msgspec.inspect.type_info(constraint)
             except TypeError as error:
-                raise _UnsupportedError(f"msgspec cannot check that on {shape.text}: {error}") from None
+                raise _UnsupportedError(
+                    f"msgspec cannot check that on {shape.text} ({error}): put the Meta on a type that "
+                    "supports it, and not on a whole union"
+                ) from None
             shape = shapes.ConstrainedShape(shape, constraint)
     return shape
 
@@ -194,6 +197,8 @@ def _field_hints(hint: Any, cls: type) -> dict[str, Any]:
         hints = typing.get_type_hints(cls, include_extras=True)
     except NameError:  # a class in a function may refer to itself
         hints = typing.get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
+    except (AttributeError, SyntaxError, TypeError) as error:
+        raise _UnsupportedError(f"an annotation of {cls.__name__} is invalid: {error}") from None
 
     # Each field takes the arguments of the class that declares it, so the bases come last.
     filled: dict[str, Any] = {}
@@ -216,13 +221,14 @@ def _has_fields(base: object) -> bool:
 
 
 def _bindings(hint: Any) -> dict[object, object]:
-    parameters: tuple[object, ...] = getattr(get_origin(hint), "__parameters__", ())
+    parameters = getattr(get_origin(hint), "__parameters__", ())
     return dict(zip(parameters, get_args(hint), strict=False))
 
 
 def _substitute(hint: Any, bindings: dict[object, object]) -> Any:
     if isinstance(hint, typing.TypeVar):
         return bindings.get(hint, hint)
-    if bindings and get_origin(hint) is not None and getattr(hint, "__parameters__", ()):
-        return hint[tuple(bindings.get(parameter, parameter) for parameter in hint.__parameters__)]
+    parameters = getattr(hint, "__parameters__", ())
+    if bindings and parameters and get_origin(hint) is not None:
+        return hint[tuple(bindings.get(parameter, parameter) for parameter in parameters)]
     return hint

@@ -4,16 +4,34 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from typing import Any
+from uuid import UUID
+
+import msgspec
 
 from super_node.raft.adapter import plain
 from super_node.raft.adapter.machine import APPLY, AdaptedMachine
 from super_node.raft.adapter.replies import FAILED, decode_failure
+from super_node.raft.adapter.typed import Types, UnreadableError
 from super_node.raft.batch import encode_commands
 from super_node.raft.storage.errors import NoSnapshotError, SnapshotFormatError
-from tests.proof.fuzz.target import Target, check
+from tests.proof.fuzz.target import FuzzFailure, Target, check
 from tests.raft.adapter.support import Notes, notes_with
+from tests.raft.adapter.test_typed import BERLIN, LIMIT, Box, Color, Json, Mode, Options, Order, Point, Take
 
 VALUES = (None, 2**70, [1.5, "é", b"b"], {"a": {1: [True]}})
+TYPES = Types(Take | Order | Point | Box[Json] | Options | dict[UUID, Color | Mode] | list[Any], None, None)
+TYPED_VALUES = (
+    Take("x"),
+    Order(Decimal("1.10"), ["a"]),
+    Point({(1, "a"), frozenset([2])}),
+    Box({"a": [1]}),
+    {"depth": 1, "more": {"depth": 2}},
+    {UUID(int=1): Color.RED, UUID(int=2): Mode(11)},
+    [datetime(2026, 1, 31, tzinfo=BERLIN), time(1, tzinfo=UTC), date.min, timedelta(1), bytearray(b"a")],
+)
 
 
 def _apply(machine: AdaptedMachine, data: bytes) -> bytes:
@@ -42,6 +60,28 @@ def state(data: bytes) -> None:
         machine.freeze().digest()
 
 
+def typed_command(data: bytes) -> None:
+    """A command that passes the node's check is replayed from the log."""
+    try:
+        decoded = plain.decode(data)
+    except msgspec.DecodeError, ValueError, TypeError, RecursionError:
+        return
+    with suppress(UnreadableError):
+        TYPES.rebuild(decoded, keeps_shared=True)
+
+    checked = TYPES.check_call(decoded, "command", TYPES.names)
+    try:
+        replayed = TYPES.rebuild(decoded, TYPES.names)
+    except UnreadableError as error:
+        raise FuzzFailure("an accepted command cannot be replayed") from error
+    check(type(replayed) is type(checked), "another value came back")
+
+
+def _typed_seeds() -> Iterator[bytes]:
+    for value in TYPED_VALUES:
+        yield plain.encode(TYPES.flatten_call(value, "command", LIMIT), "seed")
+
+
 def _command_seeds() -> Iterator[bytes]:
     for value in VALUES:
         yield plain.encode(value, "seed")
@@ -58,5 +98,6 @@ def _state_seeds() -> Iterator[bytes]:
 
 TARGETS = (
     Target("user-command", command, (), _command_seeds, packed=True),
+    Target("user-typed-command", typed_command, (UnreadableError,), _typed_seeds, packed=True),
     Target("user-state", state, (SnapshotFormatError,), _state_seeds),
 )

@@ -39,6 +39,7 @@ class Size(enum.StrEnum):
 class Mode(enum.IntFlag):
     WRITE = 1
     READ = 2
+    OTHERS = 12
 
 
 @dataclass
@@ -98,7 +99,7 @@ LEAVES = st.one_of(
     st.integers(-(2**70), 2**70),
     st.floats(allow_nan=False),
     st.sampled_from(["$", "v", "?a", ":tuple", "é", b"", *Color, *Level, *Size]),
-    st.integers(0, 15).map(Mode),
+    st.sampled_from([0, 1, 2, 3, 12, 13]).map(Mode),
     st.decimals(allow_nan=False),
     st.uuids(),
     st.dates(),

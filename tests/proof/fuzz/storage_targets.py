@@ -9,6 +9,8 @@ from pathlib import Path
 
 import google_crc32c
 
+from super_node.raft.backup.errors import BackupError
+from super_node.raft.backup.file import BackupFile, Contents, encode_backup
 from super_node.raft.core.configuration import (
     ConfigurationFormatError,
     decode_configuration,
@@ -35,6 +37,7 @@ from super_node.raft.storage.snapshot_format import (
 )
 from super_node.raft.storage.snapshots import SnapshotFile
 from tests.proof.fuzz.target import Feed, Target, check
+from tests.raft.backup.support import contents_with
 from tests.raft.core.situations import CONFIGURATION, SERVERS
 from tests.raft.storage.faulty_disk import FaultyDisk
 
@@ -235,6 +238,38 @@ def _snapshot_seeds() -> Iterator[bytes]:
         yield bytes([flags]) + snapshot_bytes([b"one", b"two" * 30])
 
 
+# --- the library's backups ------------------------------------------------------------------------------
+
+
+def _read_backup(content: bytes) -> Contents:
+    disk = _disk()
+    disk.put(DIRECTORY / "x.backup", content)
+    file = BackupFile(DIRECTORY / "x.backup", disk)
+    file.verify()
+    entries = list(file.entries())
+    return Contents(file.cluster, file.index, file.term, file.manifest, entries, list(file.snapshot_chunks()))
+
+
+def raft_backup(data: bytes) -> None:
+    """A backup file: refused, or a snapshot with a log that continues it, which can be written again."""
+    feed = Feed(data)
+    flags = feed.byte()
+    contents = _read_backup(seal_snapshot(feed.rest()) if flags & 0x80 else feed.rest())
+
+    manifest = contents.manifest
+    indexes = [manifest.snapshot_index, *(entry.index for entry in contents.entries)]
+    terms = [manifest.snapshot_term, *(entry.term for entry in contents.entries)]
+    check(indexes == list(range(indexes[0], contents.index + 1)), "indexes are not in a row")
+    check(terms == sorted(terms) and terms[-1] == contents.term, f"wrong terms: {terms}")
+    check(_read_backup(b"".join(encode_backup(contents))) == contents, "reads back as another backup")
+
+
+def _raft_backup_seeds() -> Iterator[bytes]:
+    for flags in (b"\x00", b"\x80"):
+        for contents in (contents_with(), contents_with(entries=()), contents_with(ENTRIES[:4], chunks=())):
+            yield flags + b"".join(encode_backup(contents))
+
+
 TARGETS = (
     Target("log", log, (CorruptLogError, FormatVersionError), _log_seeds, max_bytes=1024, bytes_per_byte=500),
     Target("hard-state", hard_state, (StorageError,), _hard_state_seeds, max_bytes=128),
@@ -246,5 +281,8 @@ TARGETS = (
         _snapshot_seeds,
         max_bytes=1024,
         bytes_per_byte=500,
+    ),
+    Target(
+        "raft-backup", raft_backup, (BackupError,), _raft_backup_seeds, max_bytes=1024, bytes_per_byte=500
     ),
 )

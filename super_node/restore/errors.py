@@ -1,5 +1,5 @@
-"""The error with which a restore ends."""
+"""The error with which a restore ends. The Raft's part of a restore raises it too."""
 
+from super_node.raft.backup.errors import RestoreError
 
-class RestoreError(Exception):
-    """Nothing was restored and nothing has changed. The message names the file."""
+__all__ = ["RestoreError"]

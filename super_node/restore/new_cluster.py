@@ -23,7 +23,8 @@ from super_node.ledger.measurement import lockouts
 from super_node.ledger.state import Actor, Context, Ledger
 from super_node.machine.machine import Machine, activate_rules
 from super_node.machine.revocations import after_restore
-from super_node.raft.storage.errors import CorruptLogError, DiskFullError, StorageError
+from super_node.raft.backup.directories import check_free, find_leftovers
+from super_node.raft.storage.errors import CorruptLogError
 from super_node.restore import directories
 from super_node.restore.errors import RestoreError
 from super_node.restore.from_mongodb.reading import OtherContinuationError
@@ -73,7 +74,7 @@ def restore(
     has_new_ca: the self-reporting services cannot connect until they get new files."""
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
-    leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{directories.TEMPORARY}*")))
+    leftovers = find_leftovers(data_dir)
     loaded, log, backup_at, later, reviewed, former_lineage, left_out = _recover(
         file, settings, paid, stage, advance, encoding=encoding, is_drill=is_drill, overrule=overrule
     )
@@ -104,17 +105,10 @@ def restore(
     push_tokens = tuple(sorted(machine.ledger.pushes.by_key.values()))
     locked_out = _lock_out(machine) if has_new_ca else ()
 
-    try:
-        with directories.scratch_directory(data_dir) as scratch:
-            built = {node_id: scratch / f"node-{node_id}" for node_id in targets}
-            directories.build(built, settings, configuration, machine, stage, advance)
-            del machine, loaded  # the check loads what was written, and memory may be short
-            directories.check_built(built, stage, advance)
-            directories.move_into_place(built, targets)
-    except DiskFullError as error:
-        raise RestoreError(f"{error}; nothing was restored") from error
-    except (StorageError, OSError) as error:
-        raise RestoreError(f"{error}") from error
+    with directories.building(targets) as built:
+        directories.build(built, settings, configuration, machine, stage, advance)
+        del machine, loaded  # the check loads what was written, and memory may be short
+        directories.check_built(built, stage, advance)
 
     nodes = (
         RestoredNode(server.id, str(targets[server.id]), server.identity) for server in configuration.servers
@@ -164,7 +158,7 @@ def _targets(file: Path, settings: Settings, *, is_drill: bool) -> dict[int, Pat
         )
     targets = {member.id: settings.storage.node_dir(member.id) for member in settings.cluster.nodes}
     for directory in targets.values():
-        directories.check_free(directory, file)
+        check_free(directory, file)
     return targets
 
 

@@ -70,6 +70,7 @@ class Applier:
         self._state = core.state
         self._machine = machine
         self._application = application
+        self._commits = application.meter.commits
         self._proposals = proposals
         self._digests = digests
         self._clock = clock
@@ -122,6 +123,7 @@ class Applier:
     def _apply_and_reply(self, entry: InFlight) -> int:
         """Apply an entry that this leader has proposed, which needs no decoding. Return its cost."""
         began_ms = self._clock.monotonic_ms()
+        self._commits.add((began_ms - entry.proposed_ms) / 1000)
         replies = self._machine.apply_commands(entry.index, entry.term, entry.at_ms, entry.commands)
         extra_cost = self._finish_entry(began_ms, entry.size)
 

@@ -42,6 +42,7 @@ class InFlight:
         index: int,
         term: int,
         at_ms: int,
+        proposed_ms: float,
         size: int,
         commands: list[list[bytes]],
         requests: list[Request],
@@ -49,6 +50,7 @@ class InFlight:
         self.index = index
         self.term = term
         self.at_ms = at_ms
+        self.proposed_ms = proposed_ms  # monotonic
         self.size = size  # bytes
         self.commands = commands
         self.requests = requests
@@ -134,7 +136,8 @@ class Proposals:
         self.gathered = self.gathered[count:]
         for request in requests:
             request.may_have_run = True
-        self.inflight.append(InFlight(index, self._core.state.term, at_ms, len(data), commands, requests))
+        term = self._core.state.term
+        self.inflight.append(InFlight(index, term, at_ms, now, len(data), commands, requests))
 
     def give_up(self) -> None:
         """Fail the requests in the log with INDETERMINATE, because they may yet be committed.

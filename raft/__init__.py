@@ -19,6 +19,8 @@ __all__ = [
     "IndeterminateError",
     "NodeStatus",
     "NotAppliedError",
+    "RaftClient",
+    "RaftCollector",
     "RaftNode",
     "ResultLostError",
     "Settings",
@@ -34,6 +36,8 @@ _MODULES = {
     "IndeterminateError": ".state_machine",
     "NodeStatus": ".status",
     "NotAppliedError": ".state_machine",
+    "RaftClient": ".client.handle",
+    "RaftCollector": ".metrics",
     "RaftNode": ".node",
     "ResultLostError": ".state_machine",
     "Settings": ".settings",
@@ -44,6 +48,8 @@ _MODULES = {
 }
 
 if TYPE_CHECKING:
+    from .client.handle import RaftClient
+    from .metrics import RaftCollector
     from .node import RaftNode, raft_node_worker
     from .settings import ConfigError, Settings, load_settings
     from .state_machine import (

@@ -7,16 +7,18 @@ behavior (raft/worker/versions.py).
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from .core.configuration import Configuration, Server
+from .core.messages import Entry
 from .core.state import CoreOptions, Role
-from .peers.messages import ApplicationMessage
+from .peers.messages import ApplicationMessage, DigestReport
 from .replicated import ReplicatedMachine
 from .request import Request
 from .status import NodeStatus
 from .storage.identity import Identity
 from .storage.snapshots import SnapshotStore
+from .worker.applier import BYTES_PER_READ
 from .worker.loop import Loop
 
 
@@ -99,6 +101,25 @@ class Raft:
     def machine(self) -> ReplicatedMachine:
         return self._loop.machine
 
+    @property
+    def digest(self) -> DigestReport:
+        """The latest hash of this node's state. Its index is 0 if there is none."""
+        return self._loop.parts.digests.latest
+
+    @property
+    def is_disputed(self) -> bool:
+        """Whether the members' states differ, so that no client may be served from this node's state."""
+        return self._loop.parts.digests.is_disputed
+
+    def unapplied_entries(self) -> Iterator[Entry]:
+        """Yield the log's entries that the machine has not applied, committed or not."""
+        log = self._loop.core.state.log
+        index = self.machine.applied_index + 1
+        while index <= log.last_index:
+            entries = log.entries(index, log.last_index + 1, BYTES_PER_READ)
+            index += len(entries)
+            yield from entries
+
     def submit(self, request: Request) -> bool:
         """Pass a client's request to the next iteration. Return False if there is no room. Any thread."""
         return self._loop.router.requests.submit(request)
@@ -118,7 +139,7 @@ class Raft:
 
     def has_quorum(self) -> bool:
         """Return whether a majority has recently replied to this leader, and does not dispute its state."""
-        return self._loop.core.state.has_recent_quorum() and not self._loop.parts.digests.is_disputed
+        return self._loop.core.state.has_recent_quorum() and not self.is_disputed
 
     def lacks_space(self) -> bool:
         """Return whether full disks, its own or a majority's, keep this leader from committing."""

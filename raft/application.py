@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 
 from .meter import RaftMeter
 from .modes import LIBRARY
-from .peers.messages import ApplicationMessage, MessageTypes, Pong
+from .peers.messages import FIRST_SCHEMA, ApplicationMessage, MessageTypes, Pong
 from .replicated import ReplicatedMachine
 from .request import NEVER, Request
 from .services import Services
@@ -40,6 +40,9 @@ class Application:
         self.uses_sessions_on_leader = False
         # The application's own peer messages. A subclass of Pong among them adds to the Figures in a Pong.
         self.message_types: MessageTypes = ()
+        self.schema = FIRST_SCHEMA  # sent in each Pong: see raft/adapter/upgrades.py
+        # If True, a RaftClient may connect to the raft port, and its socket is passed to handle_client.
+        self.serves_raft_clients = False
         # An idle leader without peers needs no heartbeats, but still wakes at least this often. While it
         # sleeps, it cannot detect that its process was suspended. See stalled().
         self.stall_tolerance_ms = NEVER

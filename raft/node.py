@@ -25,7 +25,8 @@ The threads
     unlink              Disk                  a deleted file, while its space is released
     release             LifeCycle             the files and sockets, if a blocked thread has outlived stop()
 
-An *application* (raft/application.py) may have client threads too, which pass their sockets to handle_client.
+A handshake thread passes the socket of a RaftClient to handle_client. An *application* (raft/application.py)
+may have client threads of its own, which do the same.
 """
 
 from __future__ import annotations
@@ -45,18 +46,19 @@ from msgspec.structs import replace
 
 from .access import Raft
 from .adapter.application import Adapter
-from .adapter.calls import REMOVE, TRANSFER
+from .adapter.client_messages import NodeReport
+from .adapter.requests import REMOVE, TRANSFER
 from .application import Application
 from .core.messages import AppendEntries, Entry, RequestVote
 from .core.state import Role
 from .life_cycle import LifeCycle
-from .meter import SAMPLE_INTERVAL_S
+from .meter import SAMPLE_INTERVAL_S, RaftMeter
 from .opening import check_arguments, check_may_take_part, open_node
 from .peers.messages import PeerMessage, Ping
 from .request import NEVER, Request
 from .settings import Member, Settings, load_settings
 from .settings.paths import check_data_dir, with_absolute_paths
-from .state_machine import StateMachine
+from .state_machine import Machine
 from .status import NodeState, NodeStatus, status_before_start, without_leader
 from .storage.disk import Disk
 from .storage.diverged import mark_diverged
@@ -80,7 +82,7 @@ DRAIN_AFTER_ERROR_S = 0.5  # after a fatal error
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, and users subclass RaftNode
-class RaftNode(NodeMethods):
+class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMethods):
     """One node of a cluster. Construct it, then call start(), wait() and stop().
 
     `node_id` selects an entry of `cluster.nodes`. `settings` defaults to config.yaml in the working
@@ -89,7 +91,8 @@ class RaftNode(NodeMethods):
 
     With a `machine`, the node replicates that StateMachine and nothing else. It then calls
     `on_leadership(True)` when it becomes the leader, and `on_leadership(False)` when that ends. The node does
-    nothing else while the hook runs, so the hook must return quickly.
+    nothing else while the hook runs, so the hook must return quickly. A type checker infers the four type
+    parameters from the machine's `apply` and `query`.
 
     A program with a protocol and ports of its own passes an `application` instead of a machine. That is a
     subclass of Application (raft/application.py), or a function that returns one. Unlike StateMachine, that
@@ -103,7 +106,7 @@ class RaftNode(NodeMethods):
         settings: Settings | None = None,
         clock: Clock | None = None,
         rng: random.Random | None = None,
-        machine: StateMachine | None = None,
+        machine: Machine[Command, Question, Result, Answer] | None = None,
         on_leadership: Callable[[bool], object] | None = None,
         application: Callable[[Raft], Application] | None = None,
     ) -> None:
@@ -136,24 +139,33 @@ class RaftNode(NodeMethods):
 
     # --- the calls of a program with its own machine: see raft/adapter/ --------------------------------
 
-    def propose(self, command: object, *, timeout: float = 5.0) -> Future[Any]:
+    def propose(self, command: Command, *, timeout: float = 5.0) -> Future[Result]:
         """Have every node apply the command once, and return a future of the result. Any thread.
 
         The result arrives once a majority has the command on disk, and the leader has applied it. This node's
-        machine may apply it later, so read with query(). Otherwise the future ends with CommandError or
-        ResultLostError, or within `timeout` seconds with NotAppliedError or IndeterminateError.
+        machine may apply it later, so read with query(). Otherwise the future ends with one of the machine's
+        `errors`, CommandError or ResultLostError, or within `timeout` seconds with NotAppliedError or
+        IndeterminateError.
 
-        Raises TypeError if the command is not plain data, ValueError if it exceeds
+        Raises TypeError if the command does not have the machine's type, ValueError if it exceeds
         `limits.max_request_bytes`, and NotAppliedError if `limits.max_pending_requests` calls are pending.
         Raises RuntimeError before start()."""
         return self._require_adapter().calls.propose(command, timeout)
 
-    def query(self, question: object, *, timeout: float = 5.0) -> Future[Any]:
+    def query(self, question: Question, *, timeout: float = 5.0) -> Future[Answer]:
         """Ask this node's machine, and return a future of the result. Any thread.
 
         The machine has applied every command whose result any node had before this call (linearizability).
         The errors are those of propose(), except IndeterminateError."""
         return self._require_adapter().calls.query(question, timeout)
+
+    def watch(self, question: Question, *, seen: object, timeout: float = 60.0) -> Future[Answer]:
+        """Return a future of the query's result, which ends once that result differs from `seen`. Any thread.
+
+        After `timeout` seconds, the future ends with the unchanged result. The result is never older than one
+        that any caller had before this call. A value that lasts only a moment may be skipped. The errors are
+        those of query(): NotAppliedError means that no majority was reached during the whole time."""
+        return self._require_adapter().calls.watch(question, seen, timeout)
 
     def add_member(self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0) -> Future[None]:
         """Add a node, which starts with an empty data directory and votes once it has caught up. Any thread.
@@ -382,8 +394,9 @@ class RaftNode(NodeMethods):
     def handle_client(self, client_socket: Stream, addr: object) -> None:
         """Serve a connected client until it disconnects. Returns at once; call it from any thread.
 
-        The application serves it. In the super node program, the worker executes the client's reads and
-        writes, and the client-handler thread everything else. A node with a `machine` closes the socket."""
+        With a `machine`, the client is a RaftClient that has passed its handshake, and the worker serves it.
+        In the super node program, it is a Redis client. The worker then executes its reads and writes, and
+        the client-handler thread everything else."""
         self._services.serve_client(client_socket, addr)
 
     # --- starting -------------------------------------------------------------------------------------
@@ -448,7 +461,7 @@ class RaftNode(NodeMethods):
             is_blocked = not self._stop_threads()
             life.release(self._finish_with_disk, in_background=is_blocked)
             if self._adapter is not None:
-                self._adapter.calls.abandon(NEVER)  # the calls that a blocked worker has left pending
+                self._adapter.lifecycle.abandon_calls()
 
     def _hand_over(self) -> None:
         """Transfer leadership before a planned stop, so that clients wait for no election (thesis 3.10)."""
@@ -525,6 +538,16 @@ class RaftNode(NodeMethods):
             self._adapter.lifecycle.on_fatal(error)
             self._raft_loop.end()
         self._life.end_waiting()
+
+
+def report_of(node: RaftNode) -> NodeReport:
+    """Return the state of a node with a machine, for an operator. Any thread, at any time."""
+    return node._require_adapter().report()
+
+
+def meter_of(node: RaftNode) -> RaftMeter:
+    """Return the metrics of a node with a machine. Any thread may read them."""
+    return node._require_adapter().meter
 
 
 def raft_node_worker(raft_node: RaftNode) -> None:

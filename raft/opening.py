@@ -143,6 +143,7 @@ def _new_network(
         confirmations=loop.confirmations,
         message_types=loop.application.message_types,
         mode=mode,
+        on_client=loop.node.handle_client if loop.application.serves_raft_clients else None,
     )
 
 

@@ -120,6 +120,10 @@ class ReplicatedMachine:
         """Return the state's SHA-256 in hex. Raise InvariantError if the state is inconsistent."""
         raise NotImplementedError
 
+    def is_comparable(self) -> bool:
+        """Return False while this node's digest may rightly differ from the others, as during an upgrade."""
+        return True
+
     def is_small(self) -> bool:
         """Return whether digest() is so quick that the worker may call it without a thread or a fork."""
         return False

@@ -27,8 +27,12 @@ from setuptools.command.build_py import build_py
 # them: mypyc drops the options of such a class.
 COMPILED = (
     "access.py", "application.py", "meter.py", "node.py", "replicated.py", "request.py", "services.py",
-    "adapter/application.py", "adapter/calls.py", "adapter/machine.py", "adapter/plain.py",
-    "adapter/replies.py",
+    "adapter/application.py", "adapter/calls.py", "adapter/channel.py", "adapter/client_port.py",
+    "adapter/clients.py", "adapter/codec.py", "adapter/machine.py", "adapter/plain.py", "adapter/replies.py",
+    "adapter/requests.py", "adapter/watches.py",
+    "adapter/typed/classes.py", "adapter/typed/flatten.py", "adapter/typed/machine_types.py",
+    "adapter/typed/rebuild.py", "adapter/typed/shapes.py",
+    "client/dispatcher.py",
     "core/core.py", "core/effects.py", "core/election.py", "core/log.py", "core/reads.py",
     "core/replication.py", "core/state.py",
     "peers/frames.py", "peers/links.py", "peers/network.py",

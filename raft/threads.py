@@ -12,6 +12,7 @@ log = logging.getLogger(__name__)
 JOIN_S = 5.0  # how long a stopping node waits for its threads
 WORKER = "raft-worker"  # the name of the thread that runs a node's loop
 DISK_WATCH = "disk-watch"  # the name of the thread that acts for the worker while the disk blocks it
+CLIENT = "raft-client"  # the name of the thread that completes the futures of a RaftClient
 
 
 class NodeThreads:

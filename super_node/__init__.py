@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from super_node.cli.main import main
     from super_node.node import RaftNode
+    from super_node.raft.client.handle import RaftClient
+    from super_node.raft.metrics import RaftCollector
     from super_node.raft.node import raft_node_worker
     from super_node.raft.settings import ConfigError
     from super_node.raft.state_machine import (
@@ -31,6 +33,8 @@ __all__ = [
     "IndeterminateError",
     "NodeStatus",
     "NotAppliedError",
+    "RaftClient",
+    "RaftCollector",
     "RaftNode",
     "ResultLostError",
     "Settings",
@@ -47,6 +51,8 @@ _MODULES = {
     "IndeterminateError": "raft.state_machine",
     "NodeStatus": "status.node_status",
     "NotAppliedError": "raft.state_machine",
+    "RaftClient": "raft.client.handle",
+    "RaftCollector": "raft.metrics",
     "RaftNode": "node",
     "ResultLostError": "raft.state_machine",
     "Settings": "settings",

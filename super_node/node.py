@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from super_node.raft import node as raft
 from super_node.raft.access import Raft
 from super_node.raft.application import Application
-from super_node.raft.state_machine import StateMachine
+from super_node.raft.state_machine import Machine
 from super_node.raft.system.compiling import mypyc_attr
 from super_node.raft.worker.clock import Clock
 from super_node.runtime.figures import Figures
@@ -21,7 +21,9 @@ if TYPE_CHECKING:
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, and users subclass RaftNode
-class RaftNode(raft.RaftNode):
+class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](
+    raft.RaftNode[Command, Question, Result, Answer]
+):
     """The library's RaftNode, which runs the super node program unless it gets a `machine`."""
 
     settings: Settings
@@ -33,7 +35,7 @@ class RaftNode(raft.RaftNode):
         settings: Settings | None = None,
         clock: Clock | None = None,
         rng: random.Random | None = None,
-        machine: StateMachine | None = None,
+        machine: Machine[Command, Question, Result, Answer] | None = None,
         on_leadership: Callable[[bool], object] | None = None,
     ) -> None:
         self._assembly: Assembly | None = None

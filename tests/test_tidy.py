@@ -179,7 +179,9 @@ RAFT_LAYERS = (
     ("raft.worker",),
     ("raft.access", "raft.opening"),
     ("raft.adapter",),
-    ("raft.node", "raft.cli"),
+    ("raft.client",),
+    ("raft.node", "raft.backup"),
+    ("raft.metrics", "raft.cli"),
     ("raft",),
 )
 

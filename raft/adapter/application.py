@@ -5,6 +5,8 @@ loop, routes them like any other request. It applies them to the user's state ma
 completes their futures. The user's code therefore normally runs on the worker: the machine's methods, the
 leadership hook and the futures' callbacks. While the disk blocks the worker, the disk-watch thread calls the
 hook, and keeps the worker from resuming meanwhile.
+
+The calls of a RaftClient become requests too (clients.py), and take the same path.
 """
 
 from __future__ import annotations
@@ -18,6 +20,9 @@ import msgspec
 
 from ..access import Raft
 from ..application import Application
+from ..failures import BUSY
+from ..peers.frames import DECODE_ERRORS
+from ..peers.messages import ApplicationMessage, Pong
 from ..replicated import ReplicatedMachine
 from ..replies import OK, Error
 from ..request import Request
@@ -28,53 +33,111 @@ from ..worker.applier import COMMANDS_PER_ITERATION
 from ..worker.startup import servers_of
 from ..worker.writes import MAX_ENTRY_COMMANDS
 from . import plain
-from .calls import ADD, PROTOCOL, REMOVE, TARGETS, Calls, MachineRequest
+from .calls import Calls
+from .client_messages import SNAPSHOT, NodeReport
+from .clients import ClientService
+from .codec import COMMAND, Codec
 from .machine import AdaptedMachine, is_user_command
+from .requests import ADD, PROTOCOL, QUERY, REMOVE, STEP_MS, TARGETS, WATCH, CommandWeight, MachineRequest
 from .services import AdapterServices
+from .upgrades import Upgrades
+from .watches import Watches
 
 log = logging.getLogger(__name__)
 
-STEP_MS: Final = 20.0  # how long the user's machine should run at a time, because heartbeats wait meanwhile
 ENTRY_RESULT_BYTES: Final = 1 << 20  # the target size of one entry's results; the hard limit is 8 MiB
 LOG_CACHE_BYTES: Final = 4 << 20  # small, because the memory belongs to the user's program
+
+
+class _Forwarded(MachineRequest):
+    """Commands as the leader receives them, from a peer, a client or its own process."""
+
+    def __init__(
+        self,
+        commands: list[list[bytes]],
+        command_weight: CommandWeight,
+        machine: AdaptedMachine,
+        codec: Codec,
+    ) -> None:
+        super().__init__(commands, True, command_weight)  # `writes` is True: queries are never forwarded
+        self._machine = machine
+        self._codec = codec
+
+    def may_be_logged(self, rules: int) -> bool:  # noqa: ARG002
+        """Return whether all members can read the commands. Their sender may have newer code."""
+        if not self._codec.has_types:
+            return True
+        schema = self._machine.schema
+        return not any(self._codec.problem_with(command[1], COMMAND, schema) for command in self.commands)
 
 
 class Adapter(Application):
     """Connects a user's StateMachine to the node. raft/application.py documents the overridden methods."""
 
-    def __init__(
-        self, raft: Raft, machine: StateMachine, on_leadership: Callable[[bool], object] | None
-    ) -> None:
-        _check_arguments(machine, on_leadership)
+    def __init__(self, raft: Raft, machine: object, on_leadership: Callable[[bool], object] | None) -> None:
+        user_machine = _checked_machine(machine, on_leadership)
         super().__init__()
+        self._codec = Codec(type(user_machine))
+        self.schema = self._codec.schema
         self.log_cache_bytes = LOG_CACHE_BYTES
         self.uses_sessions_on_leader = True  # the leader's own commands are resent after a failover too
-        self.calls = Calls(raft)
+        self.serves_raft_clients = True
+        self.calls = Calls(
+            f"node {raft.node_id}", self._codec, raft.settings.limits, raft.clock, raft.submit, is_local=True
+        )
         # The same object as `services`, under a name whose type has the adapter's additional methods.
-        self.lifecycle = AdapterServices(raft.node_id, raft.settings, raft.clock, machine, self.calls)
+        self.lifecycle = AdapterServices(raft, user_machine, self.calls)
         self.services = self.lifecycle
-        self._user_machine = machine
+        self._user_machine = user_machine
         self._compares_states = raft.settings.raft.digest_interval_s > 0
         self._on_leadership = on_leadership
         self._raft = raft
         self._leads = False  # the last value that was passed to on_leadership
+        self._is_built = False
 
     def built(self) -> None:
         """Restore the user's machine, and accept calls.
 
-        Raise StorageError if restore() fails. If the node has no snapshot yet, the user's snapshot() is
-        called once as a test, and its exception propagates."""
-        machine = self._raft.machine
+        Raise StorageError if restore() fails, or if the machine's code is too old for the data. If the node
+        has no snapshot yet, the user's snapshot() is called once as a test, and its exception propagates."""
+        raft = self._raft
+        machine = raft.machine
         assert isinstance(machine, AdaptedMachine)
         self._machine = machine
+        self._upgrades = Upgrades(raft, machine, self._codec)
+        self._watches = Watches(raft, machine)
+        self.clients = ClientService(
+            raft, self, machine, self._codec, self._watches, self.calls.command_weight, self.report
+        )
+        self.lifecycle.client_service = self.clients
 
+        self._upgrades.check_log()
         if machine.applied_index == 0:
             machine.encode_state()  # detects a faulty snapshot() now, and not at the first snapshot
         machine.restore_loaded()
         self.calls.open()
+        self._is_built = True
+
+    def report(self) -> NodeReport:
+        """Return the node's state for an operator. Any thread, at any time."""
+        status = self._raft.node.status()
+        if not self._is_built:
+            return NodeReport(status=status, machine_version=self.schema.version)
+
+        digest = self._raft.digest
+        return NodeReport(
+            status=status,
+            digest_index=digest.index,
+            digest=digest.digest,
+            machine_version=self.schema.version,
+            cluster_version=self._machine.schema.version,
+            is_ahead=self.schema != self._machine.schema,
+            clients=len(self.clients.clients),
+            watches=self._watches.count,
+        )
 
     def new_machine(self) -> AdaptedMachine:
-        return AdaptedMachine(self._user_machine, checks_restore=self._compares_states)
+        return AdaptedMachine(self._user_machine, self._codec, checks_restore=self._compares_states)
 
     def load_machine(
         self,
@@ -92,7 +155,7 @@ class Adapter(Application):
         if protocol != PROTOCOL:
             return None
 
-        request = MachineRequest(commands, True, self.calls)  # `writes` is True: queries are never forwarded
+        request = _Forwarded(commands, self.calls.command_weight, self._machine, self._codec)
         first = commands[0]
         if first[0] in TARGETS and len(first) == 2:  # ADD, REMOVE or TRANSFER, with its one argument
             request.target = TARGETS[first[0]]
@@ -101,12 +164,27 @@ class Adapter(Application):
 
     def read(self, request: Request, at_ms: int) -> None:  # noqa: ARG002
         assert isinstance(request, MachineRequest)
-        request.end([self._machine.query(request.commands[0][1])])  # the only command is `QUERY question`
+        if request.done:
+            return
+
+        command = request.commands[0]  # the only one
+        if not request.has_room():
+            request.fail(BUSY)
+        elif command[0] == QUERY:
+            request.end([self._machine.query(command[1])])
+        elif command[0] == WATCH:
+            self._watches.begin(request)
+        else:  # CONFIRM
+            request.reply([OK])
         # If this pass of the loop has run for more than STEP_MS, the remaining queries wait for the next.
         request.ends_iteration = self._raft.clock.monotonic_ms() - self._raft.now > STEP_MS
 
     def execute(self, request: Request, now: float) -> None:
         raft = self._raft
+        if request.commands[0][0] == SNAPSHOT:
+            raft.take_snapshot(request)
+            return
+
         name, data = request.commands[0]
         try:
             argument = plain.decode(data)
@@ -119,7 +197,7 @@ class Adapter(Application):
                 request.reply([OK])  # that node leads already
             else:
                 raft.transfer_leadership(msgspec.convert(argument, int | None), request, now)
-        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, TypeError) as error:
+        except (*DECODE_ERRORS, TypeError) as error:
             request.fail(Error(f"ERR {error}"))
 
     def after_apply(self, took_ms: float) -> int:
@@ -132,12 +210,36 @@ class Adapter(Application):
             # commands took 40 ms, that is 2. Each command then weighs 21 of an entry's 1024, so 48 fit into
             # one.
             entries = max(took_ms / STEP_MS, machine.entry_result_bytes / ENTRY_RESULT_BYTES)
-            self.calls.command_weight = 1 + int(entries * MAX_ENTRY_COMMANDS / machine.entry_commands)
+            self.calls.command_weight.value = 1 + int(entries * MAX_ENTRY_COMMANDS / machine.entry_commands)
         return int(took_ms / STEP_MS * COMMANDS_PER_ITERATION)
+
+    # --- clients, watches and upgrades ----------------------------------------------------------------
+
+    def read_clients(self, events: list[tuple[int, int]]) -> list[Request]:
+        port = self.lifecycle.client_port
+        return [] if port is None else port.read(events)
+
+    def flush(self, now: float) -> float:
+        due_ms = self._watches.advance(now)
+        if self.clients.clients:
+            self.clients.publish_view()
+            if self.lifecycle.client_port is not None:
+                self.lifecycle.client_port.flush(now)
+        return due_ms
+
+    def leader_tick(self, now: float, at_ms: int) -> bool:  # noqa: ARG002
+        self._upgrades.propose_if_due(now)
+        return True
+
+    def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:  # noqa: ARG002
+        if isinstance(message, Pong):
+            self._upgrades.note(sender, message.schema)
 
     # --- the leadership hook --------------------------------------------------------------------------
 
     def leader_elected(self, now: float, at_ms: int) -> None:  # noqa: ARG002
+        if self._raft.leads:
+            self._upgrades.propose_if_due(now)  # so that it precedes the first command of a new cluster
         self._notify(leads=self._raft.leads)
 
     def stepped_down(self) -> None:
@@ -148,6 +250,7 @@ class Adapter(Application):
 
     def disconnect_clients(self) -> None:
         self._notify(leads=False)  # the worker is stopping
+        self.lifecycle.close_client_port()
 
     def _notify(self, *, leads: bool) -> None:
         if leads != self._leads:
@@ -164,13 +267,24 @@ class Adapter(Application):
             log.exception("on_leadership(%s) has raised an exception", leads)
 
 
-def _check_arguments(machine: object, on_leadership: object) -> None:
+def _checked_machine(machine: object, on_leadership: object) -> StateMachine:
     if not isinstance(machine, StateMachine):
         raise TypeError(
             f"machine must be an instance of a subclass of {PACKAGE}.StateMachine, got {machine!r}"
         )
     if on_leadership is not None and not callable(on_leadership):
         raise TypeError(f"on_leadership must be a function, got {on_leadership!r}")
-    for function in (machine.apply, machine.query, machine.snapshot, machine.restore, on_leadership):
+
+    functions: list[object] = [machine.apply, machine.query, machine.snapshot, machine.restore, on_leadership]
+    if machine._raft_version > 1:
+        functions.append(machine.upgrade)
+    for function in functions:
         if inspect.iscoroutinefunction(function):
             raise TypeError(f"{function.__name__} cannot be async: the node calls it on its own thread")
+
+    if machine._raft_version == 1 and type(machine).upgrade is not StateMachine.upgrade:
+        name = type(machine).__name__
+        log.warning(
+            "the node calls %s.upgrade only with a version, as in `class %s(…, version=2)`", name, name
+        )
+    return machine

@@ -1,58 +1,43 @@
 """A user's calls, such as propose(). Each call becomes a Request, and completes its future exactly once.
 
-The worker, the one thread that runs the Raft loop, executes the requests. An iteration is one pass of that
-loop. The machine is the user's StateMachine.
+RaftNode and RaftClient share this code. A node passes the requests to its worker, the one thread that runs
+the Raft loop. A client passes them to its own thread, which sends them to the leader.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from concurrent.futures import Future
 from os import getpid
 from typing import Any, Final
 
 import msgspec
 
-from ..access import Raft
-from ..replies import Reply
-from ..request import NEVER, Request, Target
+from ..failures import UNKNOWN_COMMAND
+from ..request import NEVER
+from ..settings import LimitSettings
 from ..settings.keys import RaftMember
-from ..state_machine import IndeterminateError, NotAppliedError
-from ..worker.writes import MAX_ENTRY_COMMANDS
+from ..state_machine import CommandError, IndeterminateError, NotAppliedError, ResultLostError
+from ..worker.clock import Clock
 from . import plain
+from .codec import COMMAND, QUESTION, Codec
 from .future import CallFuture
 from .machine import APPLY, is_inside_machine
-from .replies import FAILED, decode_failure, encode_reply
+from .replies import FAILED, decode_failure
+from .requests import ADD, QUERY, TARGETS, WATCH, CommandWeight, MachineRequest, fingerprint_of
+from .typed import UnreadableError
 
-PROTOCOL: Final = 1  # the version of the replies' encoding: see raft/adapter/replies.py
-
-# The commands other than APPLY. They never enter the Raft log. Each has one argument, encoded by plain.py.
-QUERY: Final = b"QUERY"  # the question
-ADD: Final = b"ADD"  # the fields of a RaftMember
-REMOVE: Final = b"REMOVE"  # the id of the node to remove
-TRANSFER: Final = b"TRANSFER"  # the id of the next leader, or None for the most up-to-date voter
-TARGETS: Final = {ADD: Target.LEADER, REMOVE: Target.LEADER, TRANSFER: Target.TRANSFER}
-
-
-class MachineRequest(Request):
-    """Commands for the user's machine or for the leader. They come from this node or from a peer."""
-
-    def __init__(self, commands: list[list[bytes]], writes: bool, calls: Calls) -> None:
-        super().__init__(commands, writes, PROTOCOL)
-        self.calls = calls
-        self.ends_iteration = False  # set after a query if the remaining queries must wait an iteration
-
-    def encode(self, replies: list[Reply]) -> list[bytes]:
-        return [encode_reply(reply) for reply in replies]
-
-    def weight(self) -> int:
-        return len(self.commands) * self.calls.command_weight
-
-    def is_slow(self) -> bool:
-        return self.ends_iteration
+HOW_TO_UPGRADE: Final = (
+    "A new command or field can be used once all members run the new code: `super-raft status` shows them"
+)
 
 
 class Call(MachineRequest):
-    """One command from the program that runs this node."""
+    """One command from the program that runs this node or client."""
+
+    def __init__(self, command: list[bytes], writes: bool, calls: Calls) -> None:
+        super().__init__([command], writes, calls.command_weight)
+        self.calls = calls
 
     def end(self, encoded_replies: list[bytes]) -> None:
         """Complete the call's future. A Call does not use `on_done`."""
@@ -60,23 +45,45 @@ class Call(MachineRequest):
             self.done = True
             self.calls.finish(self, encoded_replies[0])
 
+    def deliver(self, reply: bytes) -> None:
+        self.calls.finish(self, reply)
+
+
+class Watch(Call):
+    """One step of a watch. The first step has no fingerprint, so it gets the current value at once."""
+
+    def __init__(self, question: bytes, fingerprint: bytes, seen: object, calls: Calls) -> None:
+        super().__init__([WATCH, question, fingerprint], False, calls)
+        self.seen = seen
+        self.is_confirmed = bool(fingerprint)  # `seen` is the result of an earlier step
+
 
 class Calls:
-    """The pending calls of a node. Any thread may use this class.
+    """The pending calls of a node or a client. Any thread may use this class.
 
-    The thread that removes a call from `_pending` completes the call's future."""
+    `owner` names that node or client in messages. submit(call) queues a call, or returns False. The thread
+    that removes a call from `_pending` completes the call's future."""
 
-    def __init__(self, raft: Raft) -> None:
-        # An entry has room for MAX_ENTRY_COMMANDS / command_weight commands. That is one command at first.
-        # Adapter.after_apply adjusts the weight once it has measured the commands' duration and results.
-        self.command_weight = MAX_ENTRY_COMMANDS
-        self._raft = raft
-        self._node_id = raft.node_id
-        self._max_bytes = raft.settings.limits.max_request_bytes
-        self._max_pending = raft.settings.limits.max_pending_requests
-        self._clock = raft.clock
+    def __init__(
+        self,
+        owner: str,
+        codec: Codec,
+        limits: LimitSettings,
+        clock: Clock,
+        submit: Callable[[Call], bool],
+        *,
+        is_local: bool,
+    ) -> None:
+        self.command_weight = CommandWeight()
+        self._owner = owner
+        self._codec = codec
+        self._max_bytes = limits.max_request_bytes
+        self._max_pending = limits.max_pending_requests
+        self._clock = clock
+        self._queue = submit
+        self._is_local = is_local  # questions stay in this process
         self._pending: dict[Call, CallFuture] = {}
-        self._pid = 0  # the id of the process that runs the worker; 0 until open()
+        self._pid = 0  # the id of the process that executes the calls; 0 until open()
         self._closed_because = ""
 
     def open(self) -> None:
@@ -85,26 +92,27 @@ class Calls:
         self._closed_because = ""
 
     def close(self, reason: str) -> None:
-        """Fail every later call with this reason. If already closed, keep the earlier reason."""
+        """Fail the watches and every later call with this reason. If already closed, keep the earlier one."""
         self._closed_because = self._closed_because or reason
+        for call in list(self._pending):
+            if isinstance(call, Watch):
+                self._fail(call, NotAppliedError(f"{self._owner} {self._closed_because}"))
 
     def has_pending(self) -> bool:
         """Return whether any call is still waiting for its result."""
         return bool(self._pending)
 
-    def iteration_ms(self) -> float:
-        """Return when the worker began its latest iteration."""
-        return self._raft.now
-
     # --- beginning ------------------------------------------------------------------------------------
 
     def propose(self, command: object, timeout_s: float) -> Future[Any]:
         _refuse_inside_machine()
-        return self._submit(Call([[APPLY, self._encode(command, "command")]], True, self), timeout_s)
+        return self._submit(Call([APPLY, self._encode(command, COMMAND)], True, self), timeout_s)
 
     def query(self, question: object, timeout_s: float) -> Future[Any]:
-        data = self._encode(question, "question", is_local=True)
-        return self._submit(Call([[QUERY, data]], False, self), timeout_s)
+        return self._submit(Call([QUERY, self._encode(question, QUESTION)], False, self), timeout_s)
+
+    def watch(self, question: object, seen: object, timeout_s: float) -> Future[Any]:
+        return self._submit(Watch(self._encode(question, QUESTION), b"", seen, self), timeout_s)
 
     def add_member(self, node_id: int, host: str, raft_port: int, timeout_s: float) -> Future[Any]:
         if host.count(":") == 1:  # host:port; an IPv6 address has at least two colons
@@ -119,65 +127,115 @@ class Calls:
     def ask_leader(self, name: bytes, argument: object, timeout_s: float) -> Future[Any]:
         """Send ADD, REMOVE or TRANSFER to the leader, and return a future of the result."""
         _refuse_inside_machine()
-        call = Call([[name, self._encode(argument, "node_id")]], True, self)
+        call = Call([name, plain.encode(argument, "node_id", self._max_bytes)], True, self)
         call.target = TARGETS[name]
         return self._submit(call, timeout_s)
 
-    def _encode(self, value: object, name: str, *, is_local: bool = False) -> bytes:
+    def _encode(self, value: object, role: str) -> bytes:
+        is_local = self._is_local and role == QUESTION
         try:
-            return plain.encode(value, name, self._max_bytes, is_local=is_local)
+            return self._codec.encode_call(value, role, self._max_bytes, is_local=is_local)
         except plain.TooLargeError as error:
             raise ValueError(f"the {error}: split it, or raise limits.max_request_bytes") from None
 
     def _submit(self, call: Call, timeout_s: float) -> Future[Any]:
         if not self._pid:
-            raise RuntimeError(f"node {self._node_id} is not running: call start() first")
+            raise RuntimeError(f"{self._owner} is not running: call start() first")
         if getpid() != self._pid:
-            raise RuntimeError(f"node {self._node_id} runs in the parent process: start it after the fork")
+            raise RuntimeError(
+                f"{self._owner} runs in the parent process: start it after the fork, or use a RaftClient"
+            )
         if not 0 < timeout_s < NEVER:
             raise ValueError(f"timeout must be a positive number of seconds, got {timeout_s}")
         if len(self._pending) >= self._max_pending:
             raise NotAppliedError(
-                f"{self._max_pending} calls are pending on node {self._node_id}: wait for some of their "
-                "results, or raise limits.max_pending_requests"
+                f"{self._max_pending} calls are pending on {self._owner}: wait for some of their results, or "
+                "raise limits.max_pending_requests"
             )
 
         future = CallFuture()
         call.own_deadline = self._clock.monotonic_ms() + timeout_s * 1000
-        self._pending[call] = future
-        if self._closed_because or not self._raft.submit(call):
-            reason = self._closed_because or "is stopping or blocked"
-            self._fail(call, NotAppliedError(f"node {self._node_id} {reason}"))
+        self._begin(call, future)
         return future
+
+    def _begin(self, call: Call, future: CallFuture) -> None:
+        self._pending[call] = future
+        if self._closed_because or not self._queue(call):
+            reason = self._closed_because or "is stopping or blocked"
+            self._fail(call, NotAppliedError(f"{self._owner} {reason}"))
 
     # --- ending ---------------------------------------------------------------------------------------
 
     def finish(self, call: Call, reply: bytes) -> None:
-        """End the call with the worker's reply."""
+        """End the call with its reply."""
         if reply.startswith(FAILED):
-            self._fail(call, decode_failure(reply, is_command=call.commands[0][0] == APPLY))
+            self._fail(call, self._error_in(reply, call))
             return
-        future = self._pending.pop(call, None)
-        if future is not None:
-            future.set_result(plain.decode(reply))
+        try:
+            result = self._codec.decode(reply)
+        except UnreadableError as error:
+            self._fail(call, _unreadable_result_error(call, error))
+            return
 
-    def abandon(self, until_ms: float) -> None:
-        """Fail the calls whose deadline is before `until_ms`, because the worker is blocked or has ended.
+        future = self._pending.pop(call, None)
+        if future is None:
+            return
+        if isinstance(call, Watch):
+            self._finish_watch(call, future, reply, result)
+        else:
+            future.set_result(result)
+
+    def _finish_watch(self, watch: Watch, future: CallFuture, reply: bytes, result: object) -> None:
+        """End the watch if the result differs from `seen`. Otherwise wait for a reply that differs."""
+        try:
+            is_unchanged = bool(result == watch.seen)
+        except Exception as error:  # noqa: BLE001 - the user's __eq__ must not stop this thread
+            future.set_exception(error)
+            return
+
+        if is_unchanged:
+            next_step = Watch(watch.commands[0][1], fingerprint_of(reply), result, self)
+            next_step.own_deadline = watch.own_deadline
+            self._begin(next_step, future)
+        else:
+            future.set_result(result)
+
+    def abandon(self, until_ms: float, reason: str) -> None:
+        """Fail the calls whose deadline is before `until_ms`, because their thread is blocked or has ended.
 
         With NEVER, fail all calls."""
-        reason = f"node {self._node_id} is blocked by its disk or by a slow method of its machine"
         for call in list(self._pending):
             if call.own_deadline >= until_ms:
                 continue
             if call.writes:
-                self._fail(call, IndeterminateError(f"{reason}; the call may still take effect"))
+                self._fail(
+                    call, IndeterminateError(f"{self._owner} {reason}; the call may still take effect")
+                )
             else:
-                self._fail(call, NotAppliedError(reason))
+                self._fail(call, NotAppliedError(f"{self._owner} {reason}"))
+
+    def _error_in(self, reply: bytes, call: Call) -> Exception:
+        if call.failure == UNKNOWN_COMMAND:
+            return NotAppliedError(f"the cluster does not know this command yet. {HOW_TO_UPGRADE}")
+        is_command = call.commands[0][0] == APPLY
+        return decode_failure(reply, is_command=is_command, rebuild=self._codec.decode_error)
 
     def _fail(self, call: Call, error: Exception) -> None:
         future = self._pending.pop(call, None)
-        if future is not None:
+        if future is None:
+            return
+        is_late = isinstance(error, NotAppliedError) and self._clock.monotonic_ms() >= call.own_deadline
+        if is_late and isinstance(call, Watch) and call.is_confirmed:
+            future.set_result(call.seen)
+        else:
             future.set_exception(error)
+
+
+def _unreadable_result_error(call: Call, error: UnreadableError) -> Exception:
+    problem = f"this process cannot read the result: {error}. Run it with the same code as the nodes"
+    if call.writes:
+        return ResultLostError(f"the command was applied, so do not repeat it, but {problem}")
+    return CommandError(problem, type(error).__name__)
 
 
 def _refuse_inside_machine() -> None:

@@ -9,7 +9,7 @@ The concatenated data of a snapshot's chunks (raft/storage/snapshot_format.py) h
        state   a tree or a table    the result of StateMachine.snapshot: see raft/adapter/plain.py
 
 A snapshot with a tree has format version 1, so that release 0.13.0 can load it. A snapshot with a table has
-version 2.
+version 2. Once the cluster has had an upgrade (upgrades.py), every snapshot has version 3.
 
 This module is not compiled with mypyc. Compiled code would keep the GIL for a whole digest, and so block the
 thread that runs the Raft loop.
@@ -24,6 +24,7 @@ from typing import Any
 
 import msgspec
 
+from ..peers.messages import FIRST_SCHEMA, Schema
 from ..replicated import ReplicatedMachine
 from ..sessions import SavedSessions
 from ..storage.errors import SnapshotFormatError
@@ -31,12 +32,13 @@ from ..storage.snapshot_format import MAX_CHUNK
 from . import plain
 
 TREE_VERSION = 1
-VERSION = 2
+TABLE_VERSION = 2
+VERSION = 3
 SMALL_BYTES = 16 << 10  # the digest of a state up to this size takes at most a few milliseconds
 _LENGTH_BYTES = 4
 
 
-class MachineHeader(msgspec.Struct, frozen=True):
+class MachineHeader(msgspec.Struct, frozen=True, omit_defaults=True):
     """The part of the replicated state that the library keeps beside the user's state."""
 
     version: int
@@ -44,6 +46,8 @@ class MachineHeader(msgspec.Struct, frozen=True):
     applied_term: int
     at_ms: int  # the leader's timestamp in the last applied entry
     sessions: SavedSessions  # the stored results with which resent commands are answered: raft/sessions.py
+    schema: Schema = FIRST_SCHEMA  # the schema in force
+    written_by: Schema = FIRST_SCHEMA  # the schema of the code that has taken the snapshot
 
 
 class _Versioned(msgspec.Struct):
@@ -55,13 +59,22 @@ class _Versioned(msgspec.Struct):
 class FrozenMachine(ReplicatedMachine):
     """A copy of the machine, with the encoded state of the user's class. Any thread may use it."""
 
-    def __init__(self, machine: ReplicatedMachine, state: bytes) -> None:
+    def __init__(self, machine: ReplicatedMachine, state: bytes, schema: Schema, written_by: Schema) -> None:
         super().__init__()
         self.applied_index = machine.applied_index
         self.applied_term = machine.applied_term
-        sessions = machine.sessions.save()
-        version = VERSION if state.startswith(plain.TABLE) else TREE_VERSION
-        header = MachineHeader(version, machine.applied_index, machine.applied_term, machine.at_ms, sessions)
+        version = VERSION
+        if schema == FIRST_SCHEMA:
+            version = TABLE_VERSION if state.startswith(plain.TABLE) else TREE_VERSION
+        header = MachineHeader(
+            version,
+            machine.applied_index,
+            machine.applied_term,
+            machine.at_ms,
+            machine.sessions.save(),
+            schema,
+            written_by,
+        )
         self._header = msgspec.msgpack.encode(header)
         self._state = state
 
@@ -90,7 +103,7 @@ def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, bytes]:
     encoded_header = data[_LENGTH_BYTES:end]
     try:
         version = msgspec.msgpack.decode(encoded_header, type=_Versioned).version
-        if version in (TREE_VERSION, VERSION):
+        if TREE_VERSION <= version <= VERSION:
             header = msgspec.msgpack.decode(encoded_header, type=MachineHeader)
             state = bytes(data[end:])
             return header, plain.decode_state(state)[-1], state

@@ -9,7 +9,7 @@ from functools import partial
 from threading import current_thread, main_thread
 from typing import Any
 
-from ..threads import DISK_WATCH, WORKER
+from ..threads import CLIENT, DISK_WATCH, WORKER
 
 log = logging.getLogger(__name__)
 
@@ -35,11 +35,11 @@ class CallFuture(Future[Any]):
         super().add_done_callback(partial(_call_back, fn))
 
     def _refuse_to_block_worker(self) -> None:
-        """Raise RuntimeError on the thread that runs the Raft loop, which would wait for itself forever."""
-        if current_thread().name in (WORKER, DISK_WATCH) and not self.done():
+        """Raise RuntimeError on a thread that completes futures, which would wait for itself forever."""
+        if current_thread().name in (WORKER, DISK_WATCH, CLIENT) and not self.done():
             raise RuntimeError(
                 "cannot wait for a result inside a StateMachine's method, on_leadership or a future's "
-                "callback: the node does nothing else until that returns. Wait on another thread"
+                "callback: no future ends until that returns. Wait on another thread"
             )
 
 

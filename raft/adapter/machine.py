@@ -1,8 +1,9 @@
 """Wraps a user's StateMachine in a ReplicatedMachine, and encodes its commands, results and state.
 
-A user's command enters the log as `APPLY data`, where raft/adapter/plain.py encodes the data. The internal
+A user's command enters the log as `APPLY data`, where raft/adapter/codec.py encodes the data. The internal
 command ~ONCE wraps it, and names a *session* (raft/sessions.py). The session stores the results, so that a
-command which is sent again is not executed twice.
+command which is sent again is not executed twice. The leader's own command `UPGRADE schema` puts a schema
+into force (raft/adapter/upgrades.py).
 """
 
 from __future__ import annotations
@@ -12,20 +13,36 @@ from collections.abc import Iterable
 from threading import current_thread, get_ident, main_thread
 from typing import Final
 
+import msgspec
+
 from ..batch import BatchFormatError
+from ..peers.frames import DECODE_ERRORS
+from ..peers.messages import FIRST_SCHEMA, Schema
 from ..replicated import ReplicatedMachine
-from ..replies import Reply
+from ..replies import OK, Reply
 from ..sessions import Limits, SessionTable
-from ..state_machine import StateMachine
-from ..storage.errors import NoSnapshotError, StorageError
+from ..state_machine import StateMachine, log_time_of
+from ..storage.errors import NoSnapshotError, OutdatedMachineError, StorageError
 from ..system.quiet_log import QuietLog
 from ..worker.forwarded import MAX_REPLY_BYTES
 from . import frozen, plain
-from .replies import NONE, encode_exception, encode_lost_result, escaped, place_of, text_of
+from .codec import Codec
+from .replies import (
+    NONE,
+    encode_declared_error,
+    encode_exception,
+    encode_lost_result,
+    escaped,
+    place_of,
+    text_of,
+)
+from .typed import UnreadableError
 
 log = logging.getLogger(__name__)
 
 APPLY: Final = b"APPLY"
+UPGRADE: Final = b"UPGRADE"
+_RESTART_FIX: Final = "Correct the machine, and start the node again; no data is lost"
 BYTES_PER_ROW: Final = 100  # snapshots are scheduled by the state's `rows`; this many bytes count as one row
 # A session stores up to MAX_REPLY_BYTES of results, which is also the limit for the leader's reply to a
 # forwarded command. A command that is sent again after a failover therefore gets every result that its first
@@ -42,17 +59,23 @@ class AdaptedMachine(ReplicatedMachine):
 
     If `checks_restore` is true, each restore() is verified: snapshot() must then return the same state."""
 
-    def __init__(self, user_machine: StateMachine, *, checks_restore: bool = True) -> None:
+    def __init__(
+        self, user_machine: StateMachine, codec: Codec | None = None, *, checks_restore: bool = True
+    ) -> None:
         super().__init__()
+        self.schema = FIRST_SCHEMA  # the schema in force, which is a part of the replicated state
         self.sessions = SessionTable(SESSION_LIMITS)
         self.entry_commands = 0  # how many commands the last entry has applied
         self.entry_result_bytes = 0  # the total size of those commands' results
         self._user_machine = user_machine
+        self._codec = codec or Codec(type(user_machine))
+        self._log_time = log_time_of(user_machine)
         self._checks_restore = checks_restore
         self._problems = QuietLog(log)
         self._at_ms = 0
         self._state_bytes = 0  # the size of the encoded state at the last snapshot or digest
-        self._loaded: tuple[object, bytes] | None = None  # a snapshot's state, until restore_loaded()
+        # A snapshot's header, its state as plain data, and its encoded state, until restore_loaded().
+        self._loaded: tuple[frozen.MachineHeader, object, bytes] | None = None
 
     @property
     def at_ms(self) -> int:
@@ -67,11 +90,39 @@ class AdaptedMachine(ReplicatedMachine):
 
     def begin_entry(self, index: int, at_ms: int, commands: list[list[bytes]]) -> None:  # noqa: ARG002
         self._at_ms = max(self._at_ms, at_ms)
+        self._log_time.at_ms = self._at_ms
         self.entry_commands = 0
         self.entry_result_bytes = 0
 
     def apply_command(self, command: list[bytes], wants_reply: bool) -> Reply:  # noqa: ARG002
-        raise self._unknown_command_error(command)  # a user's command is always inside ~ONCE
+        schema = schema_in(command)
+        if schema is None:
+            raise self._unknown_command_error(command)  # a user's command is always inside ~ONCE
+        if schema != self.schema and schema.covers(self.schema):  # two leaders may propose the same upgrade
+            self._upgrade(schema)
+        return OK
+
+    def _upgrade(self, schema: Schema) -> None:
+        """Put the schema into force. Raise StorageError if the user's code lacks it, or fails."""
+        self._codec.require(schema)
+        previous = self.schema
+        self.schema = schema
+        if schema.version > previous.version:
+            log.info("the machine has version %d from entry %d on", schema.version, self.applied_index)
+
+        _threads_in_machine.add(get_ident())
+        try:
+            if self._codec.has_new_fields(previous):
+                # Each node has filled the new fields since another entry, so all begin with the defaults now.
+                state = self._codec.flatten_state(self._user_machine.snapshot())
+                self._user_machine.restore(self._codec.rebuild_state(state, previous))
+            for version in range(previous.version + 1, schema.version + 1):
+                self._user_machine.upgrade(version)
+        except Exception as error:
+            problem = f"the upgrade to version {schema.version} has failed in entry {self.applied_index}"
+            raise StorageError(f"{problem}: {error!r} at {place_of(error)}. {_RESTART_FIX}") from error
+        finally:
+            _threads_in_machine.discard(get_ident())
 
     def apply_forwarded(self, commands: list[list[bytes]]) -> list[Reply]:
         """Apply the commands inside ~ONCE. Every proposed command arrives here, even the leader's own."""
@@ -98,21 +149,40 @@ class AdaptedMachine(ReplicatedMachine):
     def _apply_one(self, command: bytes) -> bytes:
         """Apply an encoded command, and return the encoded reply."""
         try:
-            result = self._user_machine.apply(plain.decode(command))
+            result = self._user_machine.apply(self._codec.decode(command))
+        except UnreadableError as error:  # the other nodes may be able to read it, so it must not be skipped
+            raise OutdatedMachineError(
+                f"{self._codec.name} cannot read a command in entry {self.applied_index}: {error}. "
+                f"{_RESTART_FIX}"
+            ) from error
         except MemoryError:
             raise  # the other nodes may apply the whole command, so this node's state must not be used
         except BaseException as error:  # even SystemExit, which would otherwise stop every node
             if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
                 raise  # Ctrl-C during RaftNode.replay
+            reply = self._declared_error_reply(error)
+            if reply is not None:
+                return reply
             name = type(error).__name__
             self._log_problem(name, f"has raised {name} at {place_of(error)}: {text_of(error)}")
             return encode_exception(error)
 
         try:
-            return plain.encode(result, "result", MAX_REPLY_BYTES, is_result=True)
+            return self._codec.encode_result(result, MAX_REPLY_BYTES)
         except (TypeError, ValueError, RuntimeError) as error:  # RuntimeError: another thread has changed it
             self._log_problem("result", f"has succeeded, but its {error}")
             return encode_lost_result(str(error))
+
+    def _declared_error_reply(self, error: BaseException) -> bytes | None:
+        """Return the reply for one of the machine's `errors`, or None for any other exception."""
+        if not isinstance(error, self._codec.errors):
+            return None
+        try:
+            return encode_declared_error(error, self._codec.encode_error(error))
+        except (TypeError, ValueError, RuntimeError) as problem:
+            name = type(error).__name__
+            self._problems.warning(name, name, escaped(f"reaches its caller as CommandError: its {problem}"))
+            return None
 
     def _log_problem(self, cause: str, text: str) -> None:
         line = escaped(f"in entry {self.applied_index}, it {text}")
@@ -125,10 +195,10 @@ class AdaptedMachine(ReplicatedMachine):
         """Return the encoded reply to an encoded question."""
         _threads_in_machine.add(get_ident())
         try:
-            result = self._user_machine.query(plain.decode(question))
-            return plain.encode(result, "result", is_result=True, is_local=True)
+            result = self._user_machine.query(self._codec.decode(question))
+            return self._codec.encode_result(result, plain.NO_LIMIT, is_local=True)
         except BaseException as error:  # noqa: BLE001 - the caller of query() receives the error
-            return encode_exception(error)
+            return self._declared_error_reply(error) or encode_exception(error)
         finally:
             _threads_in_machine.discard(get_ident())
 
@@ -137,10 +207,10 @@ class AdaptedMachine(ReplicatedMachine):
     def encode_state(self) -> bytes:
         """Return the user's encoded state.
 
-        Raise TypeError if the state is not plain data. An exception of snapshot() propagates."""
+        Raise TypeError if the state cannot be encoded. An exception of snapshot() propagates."""
         _threads_in_machine.add(get_ident())
         try:
-            state = plain.encode_state(self._user_machine.snapshot(), "snapshot()")
+            state = plain.encode_state(self._codec.flatten_state(self._user_machine.snapshot()), "snapshot()")
         finally:
             _threads_in_machine.discard(get_ident())
         self._state_bytes = len(state)
@@ -159,7 +229,11 @@ class AdaptedMachine(ReplicatedMachine):
             raise NoSnapshotError(
                 "snapshot() returns None: add a return statement, or wrap the None in a list"
             )
-        return frozen.FrozenMachine(self, state)
+        return frozen.FrozenMachine(self, state, self.schema, self._codec.schema)
+
+    def is_comparable(self) -> bool:
+        """Return whether the code has exactly the schema in force. Newer code may have more in its state."""
+        return self._codec.schema == self.schema
 
     def load(self, chunks: Iterable[bytes]) -> None:
         """Read a snapshot without calling the user's machine. Any thread may call this.
@@ -169,13 +243,15 @@ class AdaptedMachine(ReplicatedMachine):
         self.applied_index = header.applied_index
         self.applied_term = header.applied_term
         self._at_ms = header.at_ms
+        self.schema = header.schema
         self.sessions.restore(header.sessions)
         self._state_bytes = len(encoded_state)
-        self._loaded = (state, encoded_state)
+        self._loaded = (header, state, encoded_state)
 
     def become(self, other: ReplicatedMachine) -> None:
         assert isinstance(other, AdaptedMachine)
         super().become(other)
+        self.schema = other.schema
         self._at_ms = other._at_ms
         self._state_bytes = other._state_bytes
         self._loaded = other._loaded
@@ -184,27 +260,45 @@ class AdaptedMachine(ReplicatedMachine):
     def restore_loaded(self) -> None:
         """Pass the state that load() has read, if any, to the user's machine.
 
-        Raise StorageError if restore() fails or does not restore the whole state."""
+        Raise StorageError if the code is too old, or if restore() fails or is incomplete."""
         if self._loaded is None:
             return
-        state, encoded_state = self._loaded
+        header, state, encoded_state = self._loaded
         self._loaded = None
+        self._codec.require(header.schema)
+        self._log_time.at_ms = header.at_ms
 
+        # Code with another schema may rightly convert the state.
+        is_checked = self._checks_restore and header.written_by == self._codec.schema
         problem = f"the machine's restore() has failed for the snapshot of entry {self.applied_index}"
-        fix = "Correct the machine, and start the node again; no data is lost"
         _threads_in_machine.add(get_ident())
         try:
-            self._user_machine.restore(state)
-            is_complete = not self._checks_restore or frozen.are_equal(self.encode_state(), encoded_state)
+            self._user_machine.restore(self._codec.rebuild_state(state))
+            is_complete = not is_checked or frozen.are_equal(self.encode_state(), encoded_state)
         except Exception as error:
-            raise StorageError(f"{problem}: {error!r}. {fix}") from error
+            raise StorageError(f"{problem}: {error!r}. {_RESTART_FIX}") from error
         finally:
             _threads_in_machine.discard(get_ident())
         if not is_complete:
             raise StorageError(
-                f"{problem}: snapshot() returns another state afterwards. {fix}. If restore() converts the "
-                "state on purpose, set raft.digest_interval_s to 0 until every node has a new snapshot"
+                f"{problem}: snapshot() returns another state afterwards. {_RESTART_FIX}. If restore() "
+                "converts the state on purpose, raise the version, as in `class M(StateMachine, version=2)`"
             )
+
+
+def upgrade_command(schema: Schema) -> list[bytes]:
+    """Return the command that puts the schema into force."""
+    return [UPGRADE, msgspec.msgpack.encode(schema, order="deterministic")]
+
+
+def schema_in(command: list[bytes]) -> Schema | None:
+    """Return the schema of a valid UPGRADE command, or None for any other command."""
+    if len(command) != 2 or command[0] != UPGRADE:
+        return None
+    try:
+        return msgspec.msgpack.decode(command[1], type=Schema)
+    except DECODE_ERRORS:
+        return None
 
 
 def is_inside_machine() -> bool:

@@ -34,7 +34,7 @@ _SURROGATE_TEXT: Final = 2
 _REFERENCE: Final = 3
 _NO_PART: Final = -1
 _SCALARS: Final = frozenset((type(None), bool, int, float, str, bytes))
-_NO_LIMIT: Final = sys.maxsize >> 2  # small enough for mypyc's unboxed integers
+NO_LIMIT: Final = sys.maxsize >> 2  # small enough for mypyc's unboxed integers
 # What sys.getrefcount reports for an item of a list if exactly one other reference to the item exists.
 _SINGLE_REFERENCE: Final = max(map(sys.getrefcount, [[0]])) + 1
 _ADVICE: Final = "use None, bool, int, float, str, bytes, list or dict, and no subclass of these"
@@ -70,7 +70,7 @@ decode: Final = msgspec.msgpack.Decoder(ext_hook=_from_extension).decode
 
 
 def encode(
-    value: object, name: str, max_bytes: int = _NO_LIMIT, *, is_result: bool = False, is_local: bool = False
+    value: object, name: str, max_bytes: int = NO_LIMIT, *, is_result: bool = False, is_local: bool = False
 ) -> bytes:
     """Encode plain data as a tree. Error messages call the value `name`.
 
@@ -104,7 +104,7 @@ def encode_state(state: object, name: str) -> bytes:
     """Encode plain data for decode_state(). Raise TypeError for any other value."""
     shared = _find_shared(state)
     if shared is None:
-        flaw = _Check(_NO_LIMIT, False, set()).find_flaw(state, 0)
+        flaw = _Check(NO_LIMIT, False, set()).find_flaw(state, 0)
         raise TypeError(f"{name}{flaw or _TOO_DEEP}")
 
     if not shared:

@@ -1,19 +1,21 @@
 """The encoding of the replies to a user's calls. Nodes store these replies and send them to each other.
 
-A reply is an encoded result (raft/adapter/plain.py), or FAILED and then a list of strings in msgpack:
+A reply is an encoded result (raft/adapter/plain.py), or FAILED and then a list in msgpack:
 
     ["RAISED", class, text, place]    the user's StateMachine has raised an exception
+    ["RAISED", class, text, content]  the same for one of its `errors`; `content` is bytes: see codec.py
     ["ERR", "", problem]              a command was applied, but its result cannot be encoded
     [code, text]                      an error of the node: raft/failures.py
 
-Release 0.13.0 takes every ERR for a lost result, so it understands all three.
+Release 0.13.0 takes every ERR for a lost result, so it understands all of these.
 """
 
 from __future__ import annotations
 
 import os
 import traceback
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
 
 from ..replies import Error, Reply
 from ..state_machine import CommandError, IndeterminateError, NotAppliedError, ResultLostError
@@ -23,6 +25,9 @@ from . import plain
 FAILED: Final = b"\xc1"  # no msgpack value begins with this byte
 MAX_TEXT: Final = 2000  # each string of a failure is cut to this many characters
 NONE: Final = plain.encode(None, "result")
+
+# Takes a declared error's class name and content. Returns the exception, or None if the class is unknown.
+RebuildError = Callable[[str, bytes], Exception | None]
 
 
 def encode_reply(reply: Reply) -> bytes:
@@ -38,6 +43,12 @@ def encode_reply(reply: Reply) -> bytes:
 def encode_exception(error: BaseException) -> bytes:
     """Return the reply for an exception of the user's machine."""
     return _failure(["RAISED", type(error).__name__, text_of(error), place_of(error)])
+
+
+def encode_declared_error(error: BaseException, content: bytes) -> bytes:
+    """Return the reply for one of the machine's `errors`. `content` has the exception's arguments."""
+    fields = ["RAISED", escaped(type(error).__name__), escaped(text_of(error)), content]
+    return FAILED + plain.encode(fields, "failure")
 
 
 def encode_lost_result(problem: str) -> bytes:
@@ -74,20 +85,23 @@ def _failure(fields: list[str]) -> bytes:
     return FAILED + plain.encode(texts, "failure")
 
 
-def decode_failure(reply: bytes, *, is_command: bool) -> Exception:
+def decode_failure(reply: bytes, *, is_command: bool, rebuild: RebuildError | None = None) -> Exception:
     """Return the exception for a reply that begins with FAILED. `is_command` is true for propose()."""
-    fields: list[str] = plain.decode(reply[1:])
+    fields: list[Any] = plain.decode(reply[1:])
     code = fields[0]
     if code == "RAISED":
         _, type_name, text, place = fields
         error = CommandError(f"{type_name}: {text}" if text else type_name, type_name)
+        if isinstance(place, bytes):  # the content of a declared error
+            declared = None if rebuild is None else rebuild(type_name, place)
+            return error if declared is None else declared
         if place:
             error.add_note(f"raised at {place}")
         return error
 
     if code == "INDETERMINATE":
         return IndeterminateError(
-            "no leader confirmed the call before its timeout, a failover or the node's stop; it may or may "
+            "no leader confirmed the call before its timeout, a failover, stop() or close(); it may or may "
             "not take effect"
         )
     # For propose(), ERR means that the command ran, but its result could not be encoded, stored or sent.

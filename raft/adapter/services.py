@@ -1,4 +1,4 @@
-"""Starts, monitors and stops a node with a user's StateMachine. It opens no port.
+"""Starts, monitors and stops a node with a user's StateMachine.
 
 The worker is the one thread that runs the Raft loop, and an iteration is one pass of that loop.
 """
@@ -12,16 +12,18 @@ from contextlib import ExitStack
 from functools import partial
 from weakref import WeakValueDictionary
 
+from ..access import Raft
 from ..peers.reachability import why_unreachable
 from ..request import NEVER
 from ..security.certificates import Certificates, certificates_of
 from ..services import PeerPort, Services
-from ..settings import Settings
 from ..state_machine import StateMachine
 from ..system.quiet_log import QuietLog
+from ..system.sockets import Stream
 from ..threads import NodeThreads
-from ..worker.clock import Clock
 from .calls import Calls
+from .client_port import ClientPort
+from .clients import ClientService
 
 log = logging.getLogger(__name__)
 
@@ -31,6 +33,7 @@ BLOCKED_S = (
     1.0  # a worker that begins no iteration for this long is blocked; an idle one wakes twice as often
 )
 TIMEOUT_CHECK_S = 0.1  # how often the calls' timeouts are checked while the worker is blocked
+_BLOCKED = "is blocked by its disk or by a slow method of its machine"
 
 # The StateMachine instances that a node of this process has started with, by id().
 _used_machines: WeakValueDictionary[int, StateMachine] = WeakValueDictionary()
@@ -39,12 +42,14 @@ _used_machines: WeakValueDictionary[int, StateMachine] = WeakValueDictionary()
 class AdapterServices(Services):
     """The Services for a user's StateMachine. raft/services.py documents the overridden methods."""
 
-    def __init__(
-        self, node_id: int, settings: Settings, clock: Clock, machine: StateMachine, calls: Calls
-    ) -> None:
-        self._node_id = node_id
-        self._settings = settings
-        self._clock = clock
+    client_service: ClientService  # set by the adapter before open()
+
+    def __init__(self, raft: Raft, machine: StateMachine, calls: Calls) -> None:
+        self.client_port: ClientPort | None = None  # None until open()
+        self._raft = raft
+        self._node_id = raft.node_id
+        self._settings = raft.settings
+        self._clock = raft.clock
         self._machine = machine
         self._calls = calls
         self._certificates: Certificates | None = None
@@ -64,8 +69,25 @@ class AdapterServices(Services):
     def open(self, port: PeerPort, opened: ExitStack) -> None:
         self._port = port
         # These callbacks fail the calls even if the port cannot be opened and the worker never runs.
-        opened.callback(self._calls.abandon, NEVER)
+        opened.callback(self.abandon_calls)
         opened.callback(self._calls.close, "has stopped")
+        self.client_port = ClientPort(self.client_service, port.poller, self._clock)
+        opened.callback(self.close_client_port)
+
+    def serve_client(self, client_socket: Stream, address: object) -> None:
+        if self.client_port is None:
+            client_socket.close()
+        else:
+            self.client_port.adopt(client_socket, address)
+
+    def close_client_port(self) -> None:
+        """Disconnect all clients, and accept no more."""
+        if self.client_port is not None:
+            self.client_port.close()
+
+    def abandon_calls(self) -> None:
+        """Fail the calls that a blocked or ended worker has left pending."""
+        self._calls.abandon(NEVER, _BLOCKED)
 
     def listen(self) -> None:
         self.claim_machine()
@@ -91,11 +113,11 @@ class AdapterServices(Services):
 
         This needs a thread of its own, because a slow disk also blocks the meter thread, and the disk-watch
         thread may be in the user's hook."""
-        iteration_ms = self._calls.iteration_ms()
+        iteration_ms = self._raft.now
         is_blocked = False
         while not stopping.wait(TIMEOUT_CHECK_S if is_blocked else BLOCKED_S):
             previous_ms = iteration_ms
-            iteration_ms = self._calls.iteration_ms()
+            iteration_ms = self._raft.now
             is_blocked = iteration_ms == previous_ms
             if is_blocked:
                 self._minutely_log.warning(
@@ -104,7 +126,7 @@ class AdapterServices(Services):
                     "has been blocked for more than a second: its disk, a method of its machine, "
                     "on_leadership or a future's callback is too slow, and delays heartbeats and all calls",
                 )
-                self._calls.abandon(self._clock.monotonic_ms())
+                self._calls.abandon(self._clock.monotonic_ms(), _BLOCKED)
 
     def _watch_certificates(self, certificates: Certificates) -> None:
         certificates.refresh()

@@ -1,7 +1,7 @@
-"""The listener for other nodes. One thread accepts, and a short-lived thread runs each handshake.
+"""The listener on the raft port. One thread accepts, and a short-lived thread runs each handshake.
 
-The node that connects is the *dialer*. After the handshake, its connection is passed to the worker, the one
-thread that runs the Raft loop.
+The node or RaftClient that connects is the *dialer*. After the handshake, its connection is passed to the
+worker, the one thread that runs the Raft loop.
 """
 
 from __future__ import annotations
@@ -19,9 +19,20 @@ from ..system import ports
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Stream
 from .dialer import Handover, IncomingConnection, shut_down
-from .handshake import DEADLINE_S, HandshakeError, Hello, Welcome, check_dialer, receive, wrap_incoming
+from .handshake import (
+    DEADLINE_S,
+    HandshakeError,
+    Hello,
+    Welcome,
+    admit_client,
+    check_dialer,
+    receive,
+    wrap_incoming,
+)
 
 MAX_HANDSHAKES = 32
+
+OnClient = Callable[[Stream, object], None]
 
 _logger = logging.getLogger(__name__)
 
@@ -37,12 +48,16 @@ class Acceptor:
     as handshake.receive() describes. on_peer(peer_id) is called after each successful handshake.
     on_fatal(thread_name, error) is called if one of the threads fails unexpectedly. The node must then stop.
 
+    `own` describes this node to a RaftClient, whose connection is passed to on_client(socket, host). Without
+    that callback, clients are refused.
+
     Any thread may call start() and stop().
     """
 
     def __init__(
         self,
         listener: socket.socket,
+        own: Hello,
         admit: Callable[[Hello, str], Welcome],
         on_peer: Callable[[int], None],
         handover: Handover,
@@ -51,8 +66,11 @@ class Acceptor:
         max_handshakes: int = MAX_HANDSHAKES,
         deadline_s: float = DEADLINE_S,
         certificates: Certificates | None = None,
+        on_client: OnClient | None = None,
     ) -> None:
         self._listener = listener
+        self._own = own
+        self._on_client = on_client
         self._admit = admit
         self._on_peer = on_peer
         self._handover = handover
@@ -166,6 +184,11 @@ class Acceptor:
                     del self._handshakes[thread]
                     self._aborted.discard(thread)
 
+            if hello.is_client:
+                assert self._on_client is not None  # _authorize has checked
+                self._on_client(stream, host)
+                return
+
             _logger.info("node %d: has dialed in from %s (run %s)", hello.from_id, host, hello.run_id[:40])
             connection = IncomingConnection(
                 hello.from_id, hello.run_id, stream, hello.identity, hello.cluster_id, hello.newest_rules
@@ -189,6 +212,10 @@ class Acceptor:
 
     def _authorize(self, stream: Stream, hello: Hello, host: str) -> Welcome:
         """Authenticate and admit the dialer. Return the reply to its hello, or raise HandshakeError."""
+        if hello.is_client:
+            serves_clients = self._on_client is not None
+            return admit_client(stream, hello, self._own, self._certificates, serves_clients=serves_clients)
+
         check_dialer(stream, hello, self._certificates)
         welcome = self._admit(hello, host)
         if self._certificates is not None and isinstance(stream, socket.socket):

@@ -15,7 +15,7 @@ The wire format (all integers are big-endian)
 
 The *dialer*, the node that has opened the connection, sends one HELLO. The other side replies with one
 WELCOME or REFUSED (raft/peers/handshake.py). The payload of these three types is at most MAX_HELLO_BYTES
-long. After the handshake only the dialer sends, and only MESSAGE frames.
+long. After the handshake there are only MESSAGE frames. Between two nodes, only the dialer sends them.
 
 A byte stream that breaks these rules cannot be trusted any more. The receiver closes the connection, and does
 not search the stream for a next frame. Raft sends the lost messages again.
@@ -121,6 +121,11 @@ class FrameDecoder:
 
         A caller that reads at most this many bytes never reads a part of the next frame."""
         return self._needed - len(self._pending)
+
+    @property
+    def buffered_bytes(self) -> int:
+        """How many bytes of an incomplete frame the decoder holds."""
+        return len(self._pending)
 
     def feed(self, data: bytes) -> list[tuple[FrameType, bytes]]:
         """Consume the stream's next bytes. Return the type and the payload of each frame that they complete.

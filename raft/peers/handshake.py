@@ -12,6 +12,9 @@ The handshake runs in a helper thread, on a blocking socket, with one deadline f
 A silent or slow stranger therefore costs only one helper thread for DEADLINE_S seconds.
 
 With `security.tls`, the whole connection uses TLS, and each side's certificate proves its node id.
+
+A RaftClient begins with the same handshake, but with CLIENT_PROTOCOL and without a node id. Both sides then
+send the messages of raft/adapter/client_messages.py. Such a connection never carries a message of the Raft.
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ from typing import NamedTuple
 import msgspec
 
 from ..modes import configured_name
-from ..security.certificates import Certificates, node_name
+from ..security.certificates import Certificates, client_name, node_name
 from ..security.tls import FIRST_BYTE, TlsSocket, reason
 from ..system.sockets import Stream
 from ..version import FIRST_RULES
@@ -42,6 +45,7 @@ from .frames import (
 )
 
 PROTOCOL_VERSION = 2  # the version of the messages' meaning. WIRE_VERSION in frames.py covers their framing.
+CLIENT_PROTOCOL = 101  # the same for the messages between a RaftClient and a node
 DEADLINE_S = 2.0
 
 # A connection is closed and redialed if its data stays unacknowledged for this long. TCP alone doubles its
@@ -49,6 +53,8 @@ DEADLINE_S = 2.0
 USER_TIMEOUT_MS = 2000
 # TCP probes a connection after 2 s of silence, and then once a second, up to 3 times.
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 3))
+
+_CERTIFY_CLIENT = "run `super-raft certs client NAME`, and give the client the settings that it prints"
 
 Address = tuple[str, int]  # a host and a raft port
 # A term and a log index that a node has confirmed to be on its disk. If the node later has a lower term or a
@@ -71,7 +77,7 @@ class Hello(msgspec.Struct, frozen=True):
     """The first message on a connection, in which the dialer identifies itself."""
 
     cluster: str  # the cluster's name
-    protocol: int  # the dialer's PROTOCOL_VERSION
+    protocol: int  # the dialer's PROTOCOL_VERSION, or CLIENT_PROTOCOL
     from_id: int
     to_id: int
     run_id: str  # identifies the dialer's process, and changes with every start
@@ -87,6 +93,11 @@ class Hello(msgspec.Struct, frozen=True):
     newest_rules: int = FIRST_RULES
     confirmed: Mark = NO_MARK  # the mark that the dialer has recorded for `to_identity`
     dialed: Address = ("", 0)  # the address at which the dialer has reached the accepting node
+
+    @property
+    def is_client(self) -> bool:
+        """Whether the dialer is a RaftClient."""
+        return self.protocol == CLIENT_PROTOCOL
 
 
 class Welcome(msgspec.Struct, frozen=True):
@@ -179,6 +190,34 @@ def check_dialer(sock: Stream, hello: Hello, certificates: Certificates | None) 
         raise HandshakeError("plain", f"{text} in its config.yaml", hello.from_id)
 
 
+def admit_client(
+    sock: Stream, hello: Hello, own: Hello, certificates: Certificates | None, *, serves_clients: bool
+) -> Welcome:
+    """Return the Welcome for a RaftClient, or raise HandshakeError. `own` describes this node.
+
+    If this node has TLS, the client needs the certificate of a client or of a node of this cluster."""
+    if not serves_clients:
+        text = f"node {own.from_id} has no StateMachine, and a RaftClient would bypass its users' permissions"
+        raise HandshakeError("client", f"{text}: connect to its client_port with a Redis client")
+
+    cluster = configured_name(own.cluster)
+    if isinstance(sock, TlsSocket):
+        client_prefix = client_name(cluster, "")
+        node_prefix = node_name(cluster, 0).removesuffix("0")
+        if not any(name.startswith((client_prefix, node_prefix)) for name in sock.names()):
+            raise HandshakeError("certificate", f"the certificate is not for {cluster!r}: {_CERTIFY_CLIENT}")
+    elif certificates is not None and not certificates.migrating:
+        raise HandshakeError("plain", f"this cluster requires TLS: {_CERTIFY_CLIENT}")
+
+    if (hello.cluster, hello.to_id) != (own.cluster, own.from_id):
+        text = (
+            f"the client expects node {hello.to_id} of cluster {configured_name(hello.cluster)[:100]!r}, but "
+            f"this is node {own.from_id} of {cluster!r}"
+        )
+        raise HandshakeError("target", f"{text}: correct cluster.name or cluster.nodes in its settings")
+    return Welcome(own.from_id, own.run_id)
+
+
 def _check_certificate(sock: TlsSocket, cluster: str, node_id: int) -> None:
     expected_name = node_name(configured_name(cluster), node_id)
     names = sock.names()
@@ -216,7 +255,8 @@ def introduce(sock: Stream, hello: Hello, deadline_s: float = DEADLINE_S) -> Wel
 
     if frame_type is FrameType.REFUSED:
         refused = _decode(payload, Refused)
-        raise RefusedByPeerError(refused.cause[:40], f"the peer refuses this node: {refused.reason[:400]}")
+        text = "it refuses this client" if hello.is_client else "the peer refuses this node"
+        raise RefusedByPeerError(refused.cause[:40], f"{text}: {refused.reason[:400]}")
     if frame_type is not FrameType.WELCOME:
         raise HandshakeError("garbage", f"the peer answers hello with a {frame_type.name} frame")
 
@@ -264,7 +304,7 @@ def receive(sock: Stream, admit: Callable[[Hello], Welcome], deadline_s: float =
 
 def _decode_hello(payload: bytes) -> Hello:
     version = _decode(payload, _Protocol).protocol
-    if version != PROTOCOL_VERSION:
+    if version not in (PROTOCOL_VERSION, CLIENT_PROTOCOL):
         text = f"the dialer speaks protocol version {version}, the node it dialed speaks {PROTOCOL_VERSION}"
         raise HandshakeError("version", f"{text}: run the same release on both")
     return _decode(payload, Hello)

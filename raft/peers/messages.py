@@ -31,6 +31,22 @@ class Standing(msgspec.Struct, frozen=True, array_like=True, gc=False):
     degraded: bool = False  # whether that round trip is much longer than usual
 
 
+class Schema(msgspec.Struct, frozen=True, array_like=True):
+    """What the code of a user's StateMachine supports, or what its cluster requires (adapter/upgrades.py)."""
+
+    version: int = 1
+    names: frozenset[str] = frozenset()  # the classes, fields and constants in its commands and its state
+
+    def covers(self, required: Schema) -> bool:
+        """Return whether this schema equals `required`, or is newer. Only a higher version may drop names."""
+        if self.version != required.version:
+            return self.version > required.version
+        return self.names >= required.names
+
+
+FIRST_SCHEMA = Schema()  # in force until a cluster's first upgrade
+
+
 class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
     """The reply to Ping. It echoes `nonce` and `sent_ms`, so that the pinger can measure the round trip."""
 
@@ -42,6 +58,7 @@ class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):
     confirmed: tuple[int, int] = (0, 0)  # the term and the last committed index that are durable on its disk
     moved_to: Server | None = None  # the replying node's new addresses, if its log still has the old ones
     standing: Standing | None = None  # None if the replying node should not lead now
+    schema: Schema = FIRST_SCHEMA  # of the replying node's code
 
 
 class Forward(msgspec.Struct, frozen=True, array_like=True, tag="fw"):

@@ -28,7 +28,7 @@ from ..security.certificates import Certificates
 from ..system.forks import no_fork
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Buffer, Poller, listen
-from .acceptor import Acceptor
+from .acceptor import Acceptor, OnClient
 from .confirmations import Confirmations
 from .dialer import Handover, IncomingConnection, Outgoing
 from .frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
@@ -75,6 +75,7 @@ class PeerNetwork:
         confirmations: Confirmations | None = None,
         message_types: MessageTypes = (),
         mode: Mode = LIBRARY,
+        on_client: OnClient | None = None,
     ) -> None:
         """Create the network of node `node_id` in the cluster `cluster_name`. start() opens the sockets.
 
@@ -95,6 +96,7 @@ class PeerNetwork:
                         a disk that was restored to an older state (raft/peers/confirmations.py).
         message_types   The types of the application's own messages.
         mode            The application's newest rules version, and its advice in refusals.
+        on_client       Called with the socket and the host of each RaftClient. If None, clients are refused.
 
         Raise ValueError if the cluster's name is too long for a Hello.
         """
@@ -117,6 +119,8 @@ class PeerNetwork:
         if len(msgspec.msgpack.encode(longest_hello)) > MAX_HELLO_BYTES:
             raise ValueError(f"the cluster name is too long for a hello of {MAX_HELLO_BYTES} bytes")
 
+        self._own_hello = own_hello
+        self._on_client = on_client
         self._on_fatal = on_fatal
         self._certificates = certificates
         self._outbox_bytes = outbox_bytes
@@ -169,12 +173,14 @@ class PeerNetwork:
         self.address = listener.getsockname()[:2]
         self._acceptor = Acceptor(
             listener,
+            self._own_hello,
             self.peers.admit,
             on_peer=self._redial_now,
             handover=self._handover,
             quiet_log=self._quiet_log,
             on_fatal=self._on_fatal,
             certificates=self._certificates,
+            on_client=self._on_client,
         )
         self.peers.start(self.address[1])
         self._acceptor.start()

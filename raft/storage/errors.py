@@ -70,6 +70,10 @@ class FormatVersionError(StorageError, OtherReleaseError):
         )
 
 
+class OutdatedMachineError(StorageError, OtherReleaseError):
+    """The code of a user's StateMachine cannot read the cluster's data. The message names what it lacks."""
+
+
 class IdentityError(StorageError):
     """The data directory belongs to another node or cluster, or its identity file is missing or unusable."""
 

@@ -106,7 +106,8 @@ class Poller:
             keep_from_children(self)
         self.epoll.register(self._fd, select.EPOLLIN | select.EPOLLET)  # each write is an edge: nobody reads
         self._asleep = self._woken = False
-        self._lock = threading.Lock()  # against close(): the number must not come to name another file
+        # Against close(): the number must not come to name another file. Reentrant, as a finalizer may wake.
+        self._lock = threading.RLock()
 
     def fileno(self) -> int:
         """Return the epoll's descriptor, or -1 after close()."""

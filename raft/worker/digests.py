@@ -96,6 +96,11 @@ class DigestComparison:
         """The child process or thread that is computing a digest, if any."""
         return self._digester.child
 
+    @property
+    def latest(self) -> DigestReport:
+        """This node's latest digest. Its index is 0 before the first digest."""
+        return self._own
+
     # --- on the leader ---
 
     def due(self, now: float) -> bool:
@@ -186,6 +191,8 @@ class DigestComparison:
         return any(report.index == index for report in self._peer_reports.values())
 
     def _begin(self) -> None:
+        if not self._machine.is_comparable():
+            return
         if self._digester.running is None:
             self._attempted_index = self._machine.applied_index
             self._retry_ms = self._now + RETRY_MS

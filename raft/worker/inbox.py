@@ -104,6 +104,7 @@ class Inbox:
             confirmed=(parts.storage.hard_state.term, min(state.commit_index, state.durable_index)),
             moved_to=parts.own_membership.moved_to(),
             standing=None if is_unfit_to_lead else parts.placement.standing(),
+            schema=self._application.schema,
         )
         parts.network.send(sender, pong)
 

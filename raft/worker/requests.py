@@ -38,6 +38,9 @@ from .interfaces import Poller
 from .versions import Versions
 
 RETRY_MS = 20.0  # the pause before a request is sent to the same leader again
+# A request that the leader keeps refusing is given up this long before its own deadline. Otherwise its last
+# copy could be in flight at the deadline, and the request would end as INDETERMINATE.
+LAST_RETRY_MS = 100.0
 
 
 class Requests:
@@ -156,8 +159,10 @@ class Requests:
         support the newer version."""
         if not request.lacking_rules:  # the first wait of this request: remember the version that is too old
             request.lacking_rules = self.versions.required()
-            # A long election may have used up the request's time, so allow at least half a timeout from now.
-            request.held_until = max(request.held_until, self.now + self.timeout_ms / 2)
+            if request.own_deadline:
+                request.held_until = request.own_deadline - LAST_RETRY_MS
+            else:  # a long election may have used up its time, so allow at least half a timeout from now
+                request.held_until = max(request.held_until, self.now + self.timeout_ms / 2)
         self.hold(request)
 
     def take_held(self) -> list[Request]:

@@ -6,6 +6,7 @@ A request's target says what executes it:
 - Target.NODE: this process alone, without the log or the leader.
 - Target.LEADER and Target.TRANSFER: the leader's process, for a membership change or a leadership transfer,
   for example.
+- Target.LOG: this node's log, if the node is the leader. This is for the writes of a RaftClient.
 
 A follower forwards writes to the leader with a *session* and a sequence number, by which the state machine
 recognizes a write that it has executed already. If the leader is lost, the follower can therefore send the
@@ -84,6 +85,8 @@ class RequestRouter:
         if request.target is Target.NODE:
             request.deadline = NEVER
             self._application.execute(request, self.requests.now)
+        elif request.target is Target.LOG:
+            self._log_or_refuse(request)
         elif self.requests.is_disputed and request.target is Target.MACHINE:
             self.requests.hold(request)
         elif self._state.role is Role.LEADER:
@@ -119,6 +122,17 @@ class RequestRouter:
             self.forwarding.queue.append(request)
         else:
             request.deadline = NEVER  # the reply follows when its entry is applied or the leadership ends
+            self.proposals.gathered.append(request)
+
+    def _log_or_refuse(self, request: Request) -> None:
+        if self._state.role is not Role.LEADER or self._state.transfer_target is not None:
+            request.fail(NOT_LEADER)
+        elif self.requests.is_disputed:
+            request.fail(DISPUTED)
+        elif self.refusal is not None:
+            request.fail(self.refusal)
+        else:
+            request.deadline = NEVER
             self.proposals.gathered.append(request)
 
     def _execute_on_leader(self, request: Request) -> None:

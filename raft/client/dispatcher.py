@@ -1,0 +1,353 @@
+"""Sends a client's calls to the leader, and sends them again after a failover. This module does no I/O.
+
+The commands of propose() travel in *batches*. One batch is in flight at a time, and the commands that arrive
+meanwhile form the next one. A batch has a session and a sequence number, by which the cluster recognizes it.
+Each transmission is a *copy*, and any number of copies run only once. The batch's commands have certainly not
+run only if every copy was refused. raft/worker/forwarding.py does the same for a Raft follower.
+
+A query or a watch changes nothing, so it is simply sent to each new leader. A change of the members has no
+session, so it is sent again only after a refusal.
+
+raft/adapter/client_messages.py describes the messages. Times are monotonic ms.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from ..adapter.calls import HOW_TO_UPGRADE, Call
+from ..adapter.client_messages import (
+    MAX_TIMEOUT_MS,
+    Ask,
+    ClientMessage,
+    Lease,
+    Refusal,
+    Reply,
+    ServerMessage,
+    View,
+    Write,
+)
+from ..adapter.requests import CommandWeight
+from ..core.configuration import Server
+from ..core.invariants import ProtocolViolation
+from ..failures import NO_SPACE, Busy, Indeterminate, SessionRefused, Unavailable, decode_error
+from ..replies import Error
+from ..request import NEVER, Target
+from ..worker.forwarding import MAX_JOINED_BYTES
+from ..worker.housekeeping import HOUSEKEEPING_MS
+from ..worker.requests import LAST_RETRY_MS, RETRY_MS
+from ..worker.writes import MAX_ENTRY_COMMANDS
+
+_NO_VIEW: Final = View(0, ())
+
+
+class _Node:
+    """What the client knows through its current connection to one node."""
+
+    def __init__(self, node_id: int) -> None:
+        self.node_id = node_id
+        self.view = _NO_VIEW
+        self.session = b""  # lent by this node
+        self.number = 0  # the session's latest sequence number
+        self.asked: dict[int, Call] = {}  # the calls of the Asks without a reply, by request id
+        self.asked_calls: set[Call] = set()  # the same calls
+
+
+class _Batch:
+    """The commands in flight."""
+
+    def __init__(self, calls: list[Call], session: bytes, number: int) -> None:
+        self.calls = calls
+        self.session = session
+        self.number = number
+        self.awaited: dict[int, int] = {}  # the request id of each copy without a reply, by node id
+        self.is_in_doubt = False  # a copy may have run, and will get no reply that tells
+
+
+class Dispatcher:
+    """The pending calls of one client. One thread owns it, and calls advance() after all other methods.
+
+    send(node_id, message) queues a message on that node's connection."""
+
+    def __init__(self, send: Callable[[int, ClientMessage], None], command_weight: CommandWeight) -> None:
+        self.problems: dict[int, str] = {}  # why a node is not connected, by its id; any thread may add one
+        self._send = send
+        self._command_weight = command_weight
+        self._nodes: dict[int, _Node] = {}  # those that are connected
+        self._leader: _Node | None = None
+        self._open: dict[Call, Error | None] = {}  # all calls that have not ended, with their last refusals
+        self._commands: deque[Call] = deque()  # for the next batch
+        self._asks: deque[Call] = deque()  # the other calls that are due to be sent
+        self._held: list[Call] = []  # the refused calls, until `_retry_ms`
+        self._batch: _Batch | None = None
+        self._last_request_id = 0
+        self._retry_ms = 0.0
+        self._batch_retry_ms = 0.0  # no copy is sent before this time
+        self._expires_ms = NEVER  # no open call has an earlier deadline
+
+    def has_leader(self) -> bool:
+        """Return whether a connected node leads."""
+        return self._leader is not None
+
+    def members(self) -> list[Server]:
+        """Return the members according to the leader, or without a leader, according to any node."""
+        nodes = self._nodes.values() if self._leader is None else [self._leader]
+        return [server for node in nodes for server in node.view.members]
+
+    # --- events ---------------------------------------------------------------------------------------
+
+    def submit(self, call: Call) -> None:
+        """Accept a call, which then ends by its deadline."""
+        self._open[call] = None
+        self._expires_ms = min(self._expires_ms, call.own_deadline)
+        self._queue_of(call).append(call)
+
+    def connected(self, node_id: int) -> None:
+        """Note a new connection. There must be no other connection to that node."""
+        self._nodes[node_id] = _Node(node_id)
+        self.problems.pop(node_id, None)
+
+    def disconnected(self, node_id: int) -> None:
+        """Note the end of a connection, whose messages may or may not have arrived."""
+        node = self._nodes.pop(node_id)
+        batch = self._batch
+        if batch is not None and node_id in batch.awaited:
+            del batch.awaited[node_id]
+            batch.is_in_doubt = True
+        for call in node.asked.values():
+            if call.writes:
+                self._give_up(call)  # with INDETERMINATE
+        self._choose_leader()
+
+    def receive(self, node_id: int, message: ServerMessage, now: float) -> None:
+        """Handle a node's message. Raise ProtocolViolation if no correct node sends it."""
+        node = self._nodes[node_id]
+        batch = self._batch
+        if isinstance(message, Lease):
+            node.session = message.session
+            node.number = message.number
+        elif isinstance(message, View):
+            node.view = message
+            self._choose_leader()
+        elif batch is not None and batch.awaited.get(node_id) == message.request_id:
+            if isinstance(message, Reply):
+                self._finish_batch(batch, message)
+            else:
+                del batch.awaited[node_id]
+                self._on_batch_refusal(batch, message, now)
+        elif message.request_id in node.asked:
+            self._on_ask_reply(node, message, now)
+        elif isinstance(message, Refusal) and message.request_id == 0:
+            self.problems[node_id] = f"node {node_id}: {message.error.partition(' ')[2]}"
+
+    def advance(self, now: float) -> float:
+        """End the late calls, and send what is due. Return when to call this again, if nothing arrives."""
+        if now >= self._expires_ms:
+            self._expire(now)
+        if self._held and now >= self._retry_ms:
+            held = self._held
+            self._held = []
+            for call in reversed(held):
+                self._queue_of(call).appendleft(call)
+
+        due_ms = min(self._expires_ms, self._retry_ms) if self._held else self._expires_ms
+        leader = self._leader
+        if leader is None:
+            return due_ms
+
+        while self._asks:
+            self._send_ask(leader, self._asks.popleft(), now)
+        if now >= self._batch_retry_ms:
+            self._send_batch(leader, now)
+            return due_ms
+        return min(due_ms, self._batch_retry_ms)
+
+    def give_up_all(self, refusal: Error) -> None:
+        """End all calls, with INDETERMINATE if they may have run."""
+        for call in list(self._open):
+            del self._open[call]
+            call.give_up(refusal)
+
+    # --- sending --------------------------------------------------------------------------------------
+
+    def _queue_of(self, call: Call) -> deque[Call]:
+        return self._commands if call.writes and call.target is Target.MACHINE else self._asks
+
+    def _choose_leader(self) -> None:
+        """Follow the node that leads in the highest term. A new leader gets all open reads."""
+        leaders = [node for node in self._nodes.values() if node.view.leads_term]
+        leader = max(leaders, key=lambda node: node.view.leads_term, default=None)
+        if leader is self._leader:
+            return
+
+        self._leader = leader
+        self._batch_retry_ms = 0.0
+        controls = [call for call in self._asks if call.writes]
+        self._asks = deque(controls + [call for call in self._open if not call.writes])
+
+    def _send_ask(self, leader: _Node, call: Call, now: float) -> None:
+        if call.done or call in leader.asked_calls:
+            return
+        self._last_request_id += 1
+        leader.asked[self._last_request_id] = call
+        leader.asked_calls.add(call)
+        call.may_have_run = call.writes
+        self._send(leader.node_id, Ask(self._last_request_id, call.commands[0], _timeout_ms([call], now)))
+
+    def _send_batch(self, leader: _Node, now: float) -> None:
+        """Send the leader a copy of the batch in flight, unless it has one, or else the next batch."""
+        batch = self._batch
+        if batch is None:
+            calls = self._take_commands()
+            if not calls:
+                return
+            leader.number += 1
+            batch = _Batch(calls, leader.session, leader.number)
+            self._batch = batch
+        if leader.node_id in batch.awaited:
+            return
+
+        self._last_request_id += 1
+        batch.awaited[leader.node_id] = self._last_request_id
+        for call in batch.calls:
+            call.may_have_run = True
+        commands = [call.commands[0][1] for call in batch.calls]
+        write = Write(
+            self._last_request_id, batch.session, batch.number, commands, _timeout_ms(batch.calls, now)
+        )
+        self._send(leader.node_id, write)
+
+    def _take_commands(self) -> list[Call]:
+        """Remove and return as many commands as fit into one log entry."""
+        most = max(1, MAX_ENTRY_COMMANDS // self._command_weight.value)
+        calls: list[Call] = []
+        size = 0
+        while self._commands and len(calls) < most and size < MAX_JOINED_BYTES:
+            call = self._commands.popleft()
+            if not call.done:
+                calls.append(call)
+                size += len(call.commands[0][1])
+        return calls
+
+    # --- replies --------------------------------------------------------------------------------------
+
+    def _finish_batch(self, batch: _Batch, reply: Reply) -> None:
+        if len(reply.replies) != len(batch.calls):
+            raise ProtocolViolation(f"{len(reply.replies)} replies to {len(batch.calls)} commands")
+        self._batch = None
+        self._command_weight.value = max(1, reply.command_weight)
+        for position, call in enumerate(batch.calls):
+            call.end([reply.replies[position]])
+            self._open.pop(call, None)
+
+    def _on_batch_refusal(self, batch: _Batch, refusal: Refusal, now: float) -> None:
+        error = decode_error(refusal.error)
+        has_lost_session = isinstance(error, SessionRefused)
+        if isinstance(error, Indeterminate):
+            batch.is_in_doubt = True
+        if batch.is_in_doubt or batch.awaited:
+            self._batch_retry_ms = now + RETRY_MS
+            if has_lost_session:  # the stored replies are gone, so no retry can tell whether a copy has run
+                self._batch = None
+                for call in batch.calls:
+                    self._give_up(call)
+            return
+
+        # Every copy was refused, so the commands may join another batch.
+        self._batch = None
+        if not has_lost_session and not refusal.problems:  # a new Lease has come with a refused session
+            self._batch_retry_ms = now + RETRY_MS
+        others: list[Call] = []
+        for position, call in enumerate(batch.calls):
+            call.may_have_run = False
+            if position in refusal.problems:
+                self._hold_unknown(call, refusal.problems[position], now)
+            elif has_lost_session or refusal.problems or self._may_retry(call, error):
+                others.append(call)
+        self._commands.extendleft(reversed(others))
+
+    def _on_ask_reply(self, node: _Node, message: Reply | Refusal, now: float) -> None:
+        if isinstance(message, Reply) and len(message.replies) != 1:
+            raise ProtocolViolation(f"{len(message.replies)} replies to one command")
+        call = node.asked.pop(message.request_id)
+        node.asked_calls.discard(call)
+        if isinstance(message, Reply):
+            call.end(message.replies)
+            self._open.pop(call, None)
+            return
+
+        error = decode_error(message.error)
+        call.may_have_run = isinstance(error, Indeterminate)
+        if message.problems:
+            self._hold_unknown(call, message.problems.get(0, ""), now)
+        elif self._may_retry(call, error):
+            self._hold(call, now)
+
+    def _may_retry(self, call: Call, error: Error) -> bool:
+        """Return whether the refused call should be sent again. If not, end it."""
+        if call.done:
+            return False
+        self._open[call] = error
+        if isinstance(error, (Unavailable, Busy)) and error != NO_SPACE:
+            return True
+        self._give_up(call)
+        return False
+
+    def _hold_unknown(self, call: Call, problem: str, now: float) -> None:
+        """Retry a call that the leader cannot accept, because an upgrade may be about to finish."""
+        if call.done:
+            return
+        self._open[call] = Unavailable(f"CLUSTERDOWN {problem}. {HOW_TO_UPGRADE}")
+        if now < call.own_deadline - LAST_RETRY_MS:
+            self._hold(call, now)
+        else:
+            self._give_up(call)
+
+    def _hold(self, call: Call, now: float) -> None:
+        if not self._held:
+            self._retry_ms = now + RETRY_MS
+        self._held.append(call)
+
+    # --- giving up ------------------------------------------------------------------------------------
+
+    def _expire(self, now: float) -> None:
+        """End the calls whose deadline has passed, and forget them."""
+        expires_ms = NEVER
+        for call in list(self._open):
+            if call.own_deadline <= now:
+                self._give_up(call)
+            else:
+                expires_ms = min(expires_ms, call.own_deadline)
+        self._expires_ms = max(expires_ms, now + HOUSEKEEPING_MS)
+
+        self._commands = deque([call for call in self._commands if not call.done])
+        self._asks = deque([call for call in self._asks if not call.done])
+        if self._batch is not None and all(call.done for call in self._batch.calls):
+            self._batch = None  # a late copy runs before the next batch of its session, or never
+
+    def _give_up(self, call: Call) -> None:
+        if call in self._open:
+            refusal = self._open.pop(call)
+            call.give_up(
+                refusal if refusal is not None and self._leader is not None else self._why_no_reply()
+            )
+
+    def _why_no_reply(self) -> Error:
+        if self._leader is not None:
+            return Unavailable(f"CLUSTERDOWN node {self._leader.node_id}, the leader, did not reply in time")
+
+        states = dict(self.problems)
+        for node_id in self._nodes:
+            states.setdefault(node_id, f"node {node_id} is running, but does not lead")
+        details = "; ".join([states[node_id] for node_id in sorted(states)]) or "no node has replied"
+        return Unavailable(
+            f"CLUSTERDOWN no leader was found in time, which needs a majority of the nodes: {details}"
+        )
+
+
+def _timeout_ms(calls: list[Call], now: float) -> int:
+    """Return the time until the calls' last deadline, rounded up."""
+    remaining_ms = max([call.own_deadline for call in calls]) - now
+    return int(min(max(remaining_ms, 0.0) + 1, MAX_TIMEOUT_MS))

@@ -1,0 +1,119 @@
+"""RaftClient: the handle through which any process calls a cluster that replicates a StateMachine.
+
+A call is encoded as on a node (raft/adapter/calls.py). The client's own thread (connections.py) passes it to
+the dispatcher (dispatcher.py), which sends it to the leader, and again after a failover.
+"""
+
+from __future__ import annotations
+
+import weakref
+from concurrent.futures import Future
+from os import getpid
+from typing import Any, Self
+
+from ..adapter.calls import Calls
+from ..adapter.codec import Codec
+from ..adapter.requests import REMOVE, TRANSFER
+from ..settings import Settings, load_settings
+from ..settings.paths import with_absolute_paths
+from ..state_machine import Machine, StateMachine
+from ..system.forks import no_fork
+from ..version import PACKAGE
+from .connections import Connections
+from .greeting import client_certificates
+
+
+class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
+    """A caller that is no member of the cluster. It has the calls, errors and guarantees of a RaftNode.
+
+    `settings` defaults to config.yaml in the working directory. The client uses `cluster`, `security` and
+    `limits`. `machine` is the class of the nodes' StateMachine. Without it, all values are plain data, and
+    the machine's `errors` arrive as CommandError. Raises ConfigError if its certificate is unusable.
+
+    The client connects on first use, and again in a forked child. It finds the leader, and follows changes of
+    the members. Any thread may call it. A thread of the client completes the futures and runs their
+    callbacks, so a callback must return quickly. Used in a `with` statement, the client closes itself.
+    """
+
+    def __init__(
+        self,
+        *,
+        settings: Settings | None = None,
+        machine: type[Machine[Command, Question, Result, Answer]] | None = None,
+    ) -> None:
+        _check_arguments(settings, machine)
+        self._settings = with_absolute_paths(load_settings("config.yaml") if settings is None else settings)
+        self._certificates = client_certificates(self._settings)
+        self._codec = Codec(machine)
+        self._connections: Connections | None = None
+        self._is_closed = False
+
+    def propose(self, command: Command, *, timeout: float = 5.0) -> Future[Result]:
+        """Have every node apply the command once, and return a future of the result: see RaftNode.propose."""
+        return self._calls().propose(command, timeout)
+
+    def query(self, question: Question, *, timeout: float = 5.0) -> Future[Answer]:
+        """Return a future of the machine's result, which may have up to 8 MiB: see RaftNode.query."""
+        return self._calls().query(question, timeout)
+
+    def watch(self, question: Question, *, seen: object, timeout: float = 60.0) -> Future[Answer]:
+        """Return a future that ends once the query's result differs from `seen`: see RaftNode.watch."""
+        return self._calls().watch(question, seen, timeout)
+
+    def add_member(self, node_id: int, host: str, raft_port: int, *, timeout: float = 5.0) -> Future[None]:
+        """Add a node: see RaftNode.add_member."""
+        return self._calls().add_member(node_id, host, raft_port, timeout)
+
+    def remove_member(self, node_id: int, *, timeout: float = 5.0) -> Future[None]:
+        """Remove a node: see RaftNode.remove_member."""
+        return self._calls().ask_leader(REMOVE, node_id, timeout)
+
+    def transfer_leadership(self, node_id: int | None = None, *, timeout: float = 5.0) -> Future[None]:
+        """Move the leadership: see RaftNode.transfer_leadership."""
+        return self._calls().ask_leader(TRANSFER, node_id, timeout)
+
+    def close(self) -> None:
+        """End all futures, and disconnect. Pending calls other than watches get up to 2 seconds to finish.
+
+        Later calls end with NotAppliedError. Idempotent. A forked child closes only its own copy."""
+        with no_fork:
+            self._is_closed = True
+            connections = self._connections
+        if connections is not None and connections.pid == getpid():
+            connections.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self.close()
+
+    def _calls(self) -> Calls:
+        connections = self._connections
+        if connections is None or connections.pid != getpid():
+            connections = self._connect()
+        return connections.calls
+
+    def _connect(self) -> Connections:
+        """Start this process' connections. The lock is one that no forked child finds locked."""
+        with no_fork:
+            if self._connections is None or self._connections.pid != getpid():
+                connections = Connections(self._settings, self._certificates, self._codec)
+                if self._is_closed:
+                    connections.close()
+                else:
+                    connections.start()
+                    weakref.finalize(self, connections.end_when_idle)
+                self._connections = connections
+            return self._connections
+
+
+def _check_arguments(settings: object, machine: object) -> None:
+    if settings is not None and not isinstance(settings, Settings):
+        raise TypeError(f"settings must be the result of {PACKAGE}.load_settings(), got {settings!r}")
+    if isinstance(machine, StateMachine):
+        raise TypeError(
+            f"a client takes the machine's class, not an instance: machine={type(machine).__name__}"
+        )
+    if machine is not None and not (isinstance(machine, type) and issubclass(machine, StateMachine)):
+        raise TypeError(f"machine must be a subclass of {PACKAGE}.StateMachine, got {machine!r}")

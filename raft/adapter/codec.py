@@ -128,7 +128,7 @@ class Codec:
 
     def has_new_fields(self, schema: Schema) -> bool:
         """Return whether this code has added something to one of the schema's classes."""
-        return any(name.partition(".")[0] in schema.names for name in self.schema.names - schema.names)
+        return any(name.rpartition(".")[0] in schema.names for name in self.schema.names - schema.names)
 
     def require(self, schema: Schema) -> None:
         """Raise OutdatedMachineError unless this code can read the data that was written under the schema."""

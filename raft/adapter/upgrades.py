@@ -38,6 +38,7 @@ class Upgrades:
         self._codec = codec
         self._schemas: dict[int, Schema] = {}  # by peer
         self._next_ms = 0.0  # the earliest time for the next proposal
+        self._logged_index = 0  # the entry that had this code's schema at the start, unless it was applied
 
     def check_log(self) -> None:
         """Raise OutdatedMachineError if this code could not apply an upgrade in the log."""
@@ -48,6 +49,8 @@ class Upgrades:
                 schema = schema_in(command)
                 if schema is not None:
                     self._codec.require(schema)
+                if schema == self._codec.schema:
+                    self._logged_index = entry.index
 
     def note(self, peer: int, schema: Schema) -> None:
         """Record the schema of a peer's code."""
@@ -57,6 +60,8 @@ class Upgrades:
         """Propose the newest schema that all members support, unless it is in force. Only on the leader."""
         in_force = self._machine.schema
         if self._codec.schema == in_force or now < self._next_ms:
+            return
+        if self._machine.applied_index < min(self._logged_index, self._raft.last_index):
             return
         if self._raft.is_disputed or self._raft.lacks_space():
             return

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from super_node import ConfigError, RaftNode, load_settings, main
+from super_node import ConfigError, RaftClient, RaftNode, load_settings, main
 from super_node.raft.storage.errors import IdentityError
 from super_node.settings import settings_from
 from tests.raft.adapter.conftest import nodes as nodes
@@ -114,6 +114,17 @@ def test_nodes_of_the_two_modes_refuse_each_other(nodes: Nodes, caplog: pytest.L
     eventually(lambda: f"node 1 belongs to {REASON}" in caplog.text, "the product's refusal")
     eventually(lambda: "node 2 belongs to the super node program" in caplog.text, "the library's refusal")
     assert [node.status().leader_id for node in nodes.running.values()] == [None, None]
+
+
+def test_the_product_refuses_a_raft_client(nodes: Nodes) -> None:
+    nodes.size = 1
+    settings = settings_from(product_tree(nodes))
+    nodes.running[1] = RaftNode(1, settings=settings)
+    nodes[1].start()
+    with RaftClient(settings=settings) as client:
+        eventually(
+            lambda: "bypass its users' permissions" in str(client.query(None, timeout=0.1).exception())
+        )
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ ATTRIBUTES = {"node_id", "settings", "member", "exit_code"}
 # The documented methods that a program calls. The node calls all others by itself.
 CALLED_BY_PROGRAMS = {
     *("start", "stop", "wait", "status", "replay", "handle_client"),
-    *("propose", "query", "add_member", "remove_member", "transfer_leadership"),
+    *("propose", "query", "watch", "add_member", "remove_member", "transfer_leadership"),
 }
 STEPS = METHODS - CALLED_BY_PROGRAMS
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from enum import Enum, Flag
 from typing import Any, Final
 
@@ -10,7 +9,6 @@ from .. import plain
 from .classes import CONTENT, MISSING, TAG, Classes, Record, is_record, is_scalar
 from .leaves import LEAF_BY_CLASS
 
-NO_LIMIT: Final = sys.maxsize >> 2  # small enough for mypyc's unboxed integers
 TOO_DEEP: Final = f" is nested more than {plain.MAX_DEPTH} deep, or contains itself"
 SUPPORTED: Final = (
     "use a dataclass, Struct, NamedTuple, enum, Decimal, UUID, date, time, datetime, timedelta, or a "

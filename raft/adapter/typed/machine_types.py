@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from ..plain import NO_LIMIT
 from .classes import MISSING
-from .flatten import NO_LIMIT, Flattener
+from .flatten import Flattener
+from .hints import HintReader
 from .rebuild import Rebuilder, UnreadableError
-from .schema import Schema
 from .shapes import Check
 
 
@@ -21,17 +22,17 @@ class Types:
     def __init__(
         self, command: object, question: object, state: object, others: Iterable[object] = ()
     ) -> None:
-        schema = Schema()
-        self._shapes = {"command": schema.read(command, "command")}
-        schema.read(state, "state")
-        self.names = frozenset(schema.names)
+        reader = HintReader()
+        self._shapes = {"command": reader.read(command, "command")}
+        reader.read(state, "state")
+        self.names = frozenset(reader.names)
 
-        self._shapes["question"] = schema.read(question, "question")
-        schema.skips_unsupported = True
+        self._shapes["question"] = reader.read(question, "question")
+        reader.skips_unsupported = True
         for other in others:
-            schema.read(other, "result")
-        self._classes = schema.classes
-        self._records = schema.records
+            reader.read(other, "result")
+        self._classes = reader.classes
+        self._records = reader.records
 
     def flatten_call(self, value: object, role: str, max_bytes: int) -> object:
         """Check a "command" or a "question" against its type, and return it as plain data.

@@ -180,6 +180,8 @@ class TupleShape(Shape):
 
 
 class DictShape(Shape):
+    """A dict with one type for its keys and one for its values."""
+
     def __init__(self, text: str, key: Shape, item: Shape) -> None:
         super().__init__(text, (dict,))
         self._key = key
@@ -190,6 +192,8 @@ class DictShape(Shape):
 
 
 class TypedDictShape(Shape):
+    """A TypedDict. Its items are added later, because it may be recursive."""
+
     def __init__(self, text: str) -> None:
         super().__init__(text, (dict,))
         self.items: dict[str, Shape] = {}

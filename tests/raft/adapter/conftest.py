@@ -12,4 +12,6 @@ from tests.raft.adapter.support import Nodes
 def nodes(tmp_path: Path) -> Iterator[Nodes]:
     nodes = Nodes(tmp_path)
     yield nodes
+    for client in nodes.clients:
+        client.close()
     nodes.stop(*nodes.running)

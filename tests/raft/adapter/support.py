@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from super_node.raft import RaftNode, Settings, StateMachine, load_settings
+from super_node.raft import RaftClient, RaftNode, Settings, StateMachine, load_settings
 from tests.support.loop import loop_of
 from tests.support.ports import free_ports
 from tests.support.waiting import eventually
@@ -51,6 +51,7 @@ class Nodes:
         self.node_class = RaftNode
         self.sections: dict[str, dict[str, Any]] = {}
         self.running: dict[int, RaftNode] = {}
+        self.clients: list[RaftClient] = []
 
     def __getitem__(self, node_id: int) -> RaftNode:
         return self.running[node_id]
@@ -86,6 +87,14 @@ class Nodes:
         for node_id in node_ids:
             self.running.pop(node_id).stop()
 
+    def client(self, machine: type[StateMachine] | None = None, **sections: Any) -> RaftClient:
+        """Return a client that is closed after the test. `sections` replace those of the nodes' settings."""
+        settings = self.settings()
+        if sections:
+            settings = load_settings({"cluster": settings.cluster} | sections, {})
+        self.clients.append(RaftClient(settings=settings, machine=machine))
+        return self.clients[-1]
+
     def leader(self) -> RaftNode:
         leaders = eventually(
             lambda: [node for node in self.running.values() if node.status().role == "leader"]
@@ -97,9 +106,9 @@ class Nodes:
         return next(node for node in self.running.values() if node is not leader)
 
 
-def write(node: RaftNode, command: Any) -> Any:
+def write(node: RaftNode | RaftClient, command: Any) -> Any:
     return node.propose(command, timeout=PATIENT_S).result()
 
 
-def read(node: RaftNode) -> Any:
+def read(node: RaftNode | RaftClient) -> Any:
     return node.query(None, timeout=PATIENT_S).result()

@@ -239,7 +239,7 @@ def test_differing_nodes_stop_and_name_a_way_back(
         assert node.wait(PATIENT_S) and node.exit_code == 1
         assert isinstance(node.query(None).exception(), NotAppliedError)
     nodes.stop(*nodes.running)
-    with pytest.raises(StorageError, match=r"no majority agrees.*random number.*replay"):
+    with pytest.raises(StorageError, match=r"no majority agrees.*random number.*super-raft backup"):
         nodes.start(1)
 
     ends = re.findall(r"node (\d) ends with term (\d+), index (\d+)", caplog.text)

@@ -66,7 +66,7 @@ def test_a_majority_of_empty_nodes_serves_nothing_and_says_why(
 
     nodes.start(3)
     eventually(lambda: "data directory is new" in str(nodes[1].propose("lost", timeout=0.2).exception()))
-    eventually(lambda: re.search(r"node 1 cannot vote.*replay", caplog.text), "the advice")
+    eventually(lambda: re.search(r"node 1 cannot vote.*super-raft backup", caplog.text), "the advice")
 
     nodes.stop(1, 2)
     shutil.rmtree(directory_of(nodes, 1))

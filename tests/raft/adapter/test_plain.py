@@ -151,9 +151,9 @@ def test_similar_states_differ(state: Any, other: Any) -> None:
 
 def test_a_snapshot_of_a_later_format_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as later:
-        later.setattr(frozen, "TREE_VERSION", 3)
+        later.setattr(frozen, "TREE_VERSION", 4)
         chunks = list(freeze([]).dump())
-    with pytest.raises(SnapshotFormatError, match="version 3"):
+    with pytest.raises(SnapshotFormatError, match="version 4"):
         AdaptedMachine(Notes()).load(chunks)
 
 

@@ -216,6 +216,7 @@ def small_acceptor() -> Any:
     listener = socket.create_server((HOST, 0))
     acceptor = Acceptor(
         listener,
+        GOOD,
         lambda hello, _source: let_in(hello),
         taken.append,
         handover,

@@ -78,7 +78,7 @@ class One:
         self.state.durable_index = 12
         self.state.log = SimpleNamespace(term=lambda _index: 7)
         self.flushed = 0  # how many of the sent messages have left
-        self.machine = SimpleNamespace(applied_index=0, applied_term=7)
+        self.machine = SimpleNamespace(applied_index=0, applied_term=7, is_comparable=lambda: True)
         self.sent: list[tuple[int, DigestReport]] = []
         self.stub = Stub()
         self.now = 0.0

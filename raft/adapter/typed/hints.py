@@ -16,13 +16,24 @@ from typing import Annotated, Any, Literal, get_args, get_origin
 
 import msgspec
 
-from . import shapes
 from .classes import Classes, is_record
 from .flatten import SUPPORTED
 from .leaves import LEAF_BY_CLASS
-from .shapes import Shape
+from .shapes import (
+    COLLECTIONS,
+    AnyShape,
+    ConstrainedShape,
+    DictShape,
+    ItemsShape,
+    LiteralShape,
+    RecordShape,
+    Shape,
+    TupleShape,
+    TypedDictShape,
+    UnionShape,
+)
 
-_ANY = shapes.AnyShape("Any")
+_ANY = AnyShape("Any")
 _EXACT = (NoneType, bool, int, str, bytes, *LEAF_BY_CLASS)
 _QUALIFIERS = (typing.Final, typing.Required, typing.NotRequired, typing.ReadOnly)
 _MAPPINGS = (dict, abc.Mapping, abc.MutableMapping)
@@ -35,8 +46,8 @@ _COLLECTIONS: dict[object, tuple[type, ...]] = {
     abc.Sequence: (list, tuple),
     abc.MutableSet: (set,),
     abc.Set: (set, frozenset),
-    abc.Collection: shapes.COLLECTIONS,
-    abc.Iterable: shapes.COLLECTIONS,
+    abc.Collection: COLLECTIONS,
+    abc.Iterable: COLLECTIONS,
 }
 _CONSTRAINTS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
 
@@ -45,13 +56,13 @@ class _UnsupportedError(Exception):
     """The text says what is wrong with a type, and the fix."""
 
 
-class Schema:
-    """Everything that the type expressions read so far contain."""
+class HintReader:
+    """Reads type expressions, and keeps the classes and names that they contain."""
 
     def __init__(self) -> None:
         self.classes = Classes()
         self.names: set[str] = set()
-        self.records: dict[type, shapes.RecordShape] = {}  # without the arguments of a generic class
+        self.records: dict[type, RecordShape] = {}  # without the arguments of a generic class
         self.skips_unsupported = False
         self._shapes: dict[object, Shape] = {}  # of the types that can be recursive
 
@@ -81,7 +92,7 @@ class Schema:
         if origin is Annotated:
             return _constrained(self.read(arguments[0], owner), arguments[1:])
         if origin is typing.Union:
-            return shapes.UnionShape(_text(hint), [self.read(option, owner) for option in arguments])
+            return UnionShape(_text(hint), [self.read(option, owner) for option in arguments])
         if origin is Literal:
             return self._literal(hint, owner)
         if isinstance(origin, typing.TypeAliasType):
@@ -98,12 +109,12 @@ class Schema:
         if cls is float:
             return Shape(text, (float, int))
         if cls is tuple and hasattr(hint, "__args__") and ... not in arguments:
-            return shapes.TupleShape(text, [self.read(item, owner) for item in arguments])
+            return TupleShape(text, [self.read(item, owner) for item in arguments])
         if cls in _COLLECTIONS:
-            return shapes.ItemsShape(text, _COLLECTIONS[cls], self.read((*arguments, Any)[0], owner))
+            return ItemsShape(text, _COLLECTIONS[cls], self.read((*arguments, Any)[0], owner))
         if cls in _MAPPINGS:
             key, item = arguments or (Any, Any)
-            return shapes.DictShape(text, self.read(key, owner), self.read(item, owner))
+            return DictShape(text, self.read(key, owner), self.read(item, owner))
         if issubclass(cls, Enum):
             self.classes.add_enum(cls)
             self.names.update([cls.__name__], [f"{cls.__name__}.{name}" for name in cls.__members__])
@@ -121,11 +132,11 @@ class Schema:
             text = f"{type(value).__name__}.{value.name}" if isinstance(value, Enum) else ascii(value)
             names[type(value), value] = f"{owner}={text}"
         self.names.update(names.values())
-        return shapes.LiteralShape(_text(hint), names)
+        return LiteralShape(_text(hint), names)
 
     def _alias(self, hint: Any, alias: Any, owner: str) -> Shape:
         value = _substitute(alias.__value__, _bindings(hint))
-        shape = shapes.UnionShape(_text(hint), [])
+        shape = UnionShape(_text(hint), [])
         self._shapes[hint, owner] = shape
         shape.options.append(self.read(value, owner))
         shape.classes = shape.options[0].classes
@@ -133,7 +144,7 @@ class Schema:
 
     def _typed_dict(self, hint: Any, cls: Any, owner: str) -> Shape:
         hints = _field_hints(hint, cls)
-        shape = shapes.TypedDictShape(_text(hint))
+        shape = TypedDictShape(_text(hint))
         self._shapes[hint, owner] = shape
         for key, item in hints.items():
             shape.items[key] = self.read(item, owner)
@@ -152,7 +163,7 @@ class Schema:
 
         record = self.classes.add_record(cls)
         self.names.update([record.name], [field.name for field in record.fields])
-        shape = shapes.RecordShape(_text(hint), cls)
+        shape = RecordShape(_text(hint), cls)
         self._shapes[hint] = shape
         if hint is cls:
             self.records[cls] = shape
@@ -180,7 +191,7 @@ def _constrained(shape: Shape, annotations: tuple[object, ...]) -> Shape:
                     f"msgspec cannot check that on {shape.text} ({error}): put the Meta on a type that "
                     "supports it, and not on a whole union"
                 ) from None
-            shape = shapes.ConstrainedShape(shape, constraint)
+            shape = ConstrainedShape(shape, constraint)
     return shape
 
 

@@ -1,0 +1,3 @@
+from tests.raft.adapter.conftest import nodes
+
+__all__ = ["nodes"]

@@ -1,0 +1,132 @@
+"""watch(), on a node and on a client."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode, StateMachine
+from super_node.raft.adapter.channel import Channel
+from super_node.raft.node import report_of
+from tests.raft.adapter.support import PATIENT_S, Nodes, write
+from tests.support.waiting import eventually
+
+Caller = RaftNode | RaftClient
+
+
+class Values(StateMachine):
+    """A command is a dict of new values, and a question is a key."""
+
+    def __init__(self) -> None:
+        self.values: dict[str, Any] = {"a": 0, "b": 0}
+        self.questions = 0
+
+    def apply(self, command: Any) -> None:
+        self.values = {key: value for key, value in (self.values | command).items() if value is not None}
+
+    def query(self, question: Any) -> Any:
+        self.questions += 1
+        return self.values[question]
+
+    def snapshot(self) -> Any:
+        return self.values
+
+    def restore(self, state: Any) -> None:
+        self.values = state
+
+
+@pytest.fixture
+def machine() -> Values:
+    return Values()
+
+
+@pytest.fixture(params=["node", "client"])
+def caller(request: pytest.FixtureRequest, nodes: Nodes, machine: Values) -> Caller:
+    node = nodes.start_alone(machine)
+    caller = node if request.param == "node" else nodes.client()
+    write(caller, {})
+    return caller
+
+
+def waiting(nodes: Nodes, count: int) -> None:
+    eventually(lambda: report_of(nodes[1]).watches == count, f"{count} waiting watches")
+
+
+def test_a_watch_ends_only_when_its_own_value_differs(nodes: Nodes, caller: Caller) -> None:
+    assert caller.watch("a", seen="anything else").result() == 0
+
+    watch = caller.watch("a", seen=0)
+    waiting(nodes, 1)
+    write(caller, {"b": 1})
+    write(caller, {"a": 0.0})  # another encoding of an equal value
+    waiting(nodes, 1)
+    assert not watch.done()
+
+    write(caller, {"a": 7})
+    assert watch.result() == 7
+    waiting(nodes, 0)
+
+
+def test_at_its_timeout_a_watch_has_the_unchanged_value(nodes: Nodes, caller: Caller) -> None:
+    eventually(lambda: caller.watch("a", seen=0, timeout=0.05).exception() is None)
+    assert caller.watch("a", seen=0, timeout=0.5).result() == 0
+    waiting(nodes, 0)
+
+
+def test_an_error_of_the_query_ends_the_watch(nodes: Nodes, caller: Caller) -> None:
+    watch = caller.watch("a", seen=0)
+    waiting(nodes, 1)
+    write(caller, {"a": None})
+    with pytest.raises(CommandError, match="KeyError"):
+        watch.result()
+
+
+def test_one_query_serves_all_watches_of_a_question(nodes: Nodes, caller: Caller, machine: Values) -> None:
+    watches = [caller.watch("a", seen=0) for _ in range(200)]
+    waiting(nodes, 200)
+    questions = machine.questions
+    write(caller, {"a": 1})
+    assert {watch.result() for watch in watches} == {1}
+    assert machine.questions - questions < 20
+
+
+def test_an_idle_watch_costs_no_entry_query_or_message(
+    nodes: Nodes, machine: Values, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = nodes.start_alone(machine)
+    client = nodes.client()
+    write(client, {})
+    watch = client.watch("a", seen=0)
+    waiting(nodes, 1)
+    node.query("b").result()  # the node has checked its watches since the last entry
+    sent: list[object] = []
+    monkeypatch.setattr(Channel, "send", lambda _channel, message: sent.append(message) or 0)
+    before = (machine.questions, eventually(lambda: node.status().commit_index))
+
+    assert not node.wait(0.6)
+    assert (machine.questions, node.status().last_log_index) == before
+    assert node.status().pending_requests == 0
+    assert sent == []
+    assert not watch.done()
+
+
+def test_stop_ends_the_watches_of_a_node(nodes: Nodes, machine: Values) -> None:
+    watch = nodes.start_alone(machine).watch("a", seen=0, timeout=PATIENT_S)
+    waiting(nodes, 1)
+    nodes.stop(1)
+    assert isinstance(watch.exception(0), NotAppliedError)
+
+
+@pytest.mark.slow
+def test_watches_survive_the_leader(nodes: Nodes) -> None:
+    nodes.start_all(Values)
+    leader = nodes.leader()
+    follower = nodes.follower()
+    client = nodes.client()
+    watches = [caller.watch("a", seen=0) for caller in (follower, client)]
+    eventually(lambda: report_of(leader).watches == report_of(follower).watches == 1)
+
+    nodes.stop(leader.node_id)
+    write(client, {"a": 1})
+    assert [watch.result() for watch in watches] == [1, 1]

@@ -1,4 +1,4 @@
-"""`super-raft certs init | node N`: creates the cluster's own CA, and the certificates of its nodes.
+"""`super-raft certs init | node N | client NAME`: creates the cluster's own CA, and signs certificates.
 
 Each action returns a report of what it wrote, and what to type next. No file is ever overwritten.
 """
@@ -6,24 +6,40 @@ Each action returns a report of what it wrote, and what to type next. No file is
 from __future__ import annotations
 
 import argparse
+import re
 import shlex
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+import msgspec
+
 from ..formatting import capitalized
-from ..security.authority import certify_node, make_ca
+from ..security.authority import certify_node, make_ca, make_certificate
+from ..security.certificates import client_name
 from ..settings import Settings, load_settings
-from .options import add_config, config_arguments
+from .options import add_config, add_json, config_arguments, parse_node_id
 
 DEFAULT_DIR = Path("certs")
-ACTIONS = {"init": "create the cluster's CA", "node": "issue a node's certificate"}
+ACTIONS = {
+    "init": "create the cluster's CA",
+    "node": "issue a node's certificate",
+    "client": "issue a certificate for RaftClient and for these commands, which cannot act as a node",
+}
+_CLIENT_NAME = re.compile(r"[A-Za-z0-9._-]{1,64}")  # the name becomes a part of a file name
 
 
-def add_options(
-    parser: argparse.ArgumentParser,
-    actions: Mapping[str, str] = ACTIONS,
-    parse_id: Callable[[str], int] = int,
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the command's actions."""
+    parsers = add_actions(parser, ACTIONS, parse_node_id)
+    text = "a name for the program or the person that uses the certificate"
+    parsers["client"].add_argument("name", type=parse_client_name, metavar="NAME", help=text)
+    for action in parsers.values():
+        add_json(action)
+
+
+def add_actions(
+    parser: argparse.ArgumentParser, actions: Mapping[str, str], parse_id: Callable[[str], int]
 ) -> dict[str, argparse.ArgumentParser]:
     """Add the actions, each with its help text and options, and return their parsers."""
     parser.description = "Create a CA, or issue a certificate that it signs. No file is ever overwritten."
@@ -45,11 +61,36 @@ def add_options(
     return parsers
 
 
+def parse_client_name(text: str) -> str:
+    """Check an argument that names a client."""
+    if not _CLIENT_NAME.fullmatch(text) or text.strip(".") == "":
+        raise argparse.ArgumentTypeError(f"must contain only letters, digits and ._-, got {text!r}")
+    return text
+
+
 def run(options: argparse.Namespace) -> int:
     """Run the chosen action, and return the exit code. Raises ConfigError."""
     settings = load_settings(options.config, check_security=False)
-    action = {"init": create_ca, "node": issue_node_certificate}[options.what]
-    return run_action(action, options, settings, ca_command="certs init")
+    return run_action(_run_chosen, options, settings, ca_command="certs init")
+
+
+def _run_chosen(options: argparse.Namespace, settings: Settings) -> str:
+    """Run the chosen action, and return its report, or with --json the paths of its files."""
+    if options.what == "init":
+        report = create_ca(options, settings)
+        name = "ca"
+    elif options.what == "node":
+        report = issue_node_certificate(options, settings)
+        name = f"node-{options.node_id}"
+    else:
+        report = issue_client_certificate(options, settings)
+        name = f"client-{options.name}"
+
+    if not options.json:
+        return report
+    files = {"cert": f"{name}.pem", "key": f"{name}.key", "ca": "ca.pem"}
+    paths = {setting: str(options.dir / file) for setting, file in files.items()}
+    return msgspec.json.format(msgspec.json.encode(paths)).decode()
 
 
 def run_action[AnySettings: Settings](
@@ -110,6 +151,23 @@ def issue_node_certificate(options: argparse.Namespace, settings: Settings) -> s
         f"    key: {options.dir}/node-{{id}}.key\n"
         f"    ca: {ca}"
     )
+
+
+def issue_client_certificate(options: argparse.Namespace, settings: Settings) -> str:
+    """Write client-NAME.pem and client-NAME.key."""
+    holder = client_name(settings.cluster.name, options.name)
+    path = make_certificate(options.dir, f"client-{options.name}", holder)
+    files = {"cert": path, "key": path.with_suffix(".key"), "ca": options.dir / "ca.pem"}
+    lines = [
+        f"Wrote {path} and {files['key']}. Their holder can read and write all data, and change the members.",
+        f"Copy both and {files['ca']} to the client's machine. There, set these variables:",
+        *(f"export SUPER_NODE_SECURITY__TLS__{key.upper()}={shlex.quote(str(files[key]))}" for key in files),
+        "or put this into the client's config.yaml:",
+        "security:",
+        "  tls:",
+        *(f"    {key}: {file}" for key, file in files.items()),
+    ]
+    return "\n".join(lines)
 
 
 def _command_line(options: argparse.Namespace, settings: Settings, *arguments: str) -> str:

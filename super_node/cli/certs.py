@@ -7,7 +7,6 @@ Each says what it wrote and what to type next. No file is ever overwritten.
 from __future__ import annotations
 
 import argparse
-import re
 from pathlib import Path
 
 from super_node.cli.deployment import give_to_node
@@ -18,8 +17,6 @@ from super_node.raft.security.certificates import client_name
 from super_node.runtime.program import PROGRAM
 from super_node.settings import Settings, load_settings
 
-_USER = re.compile(r"[A-Za-z0-9._-]{1,64}")  # what may stand in the name of a file
-
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node certs`."""
@@ -27,14 +24,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "init": f"create a CA for an existing cluster (`{PROGRAM} init` creates the CA of a new cluster)",
         "client": "issue a client certificate, which logs a user in without a password",
     }
-    client = certs.add_options(parser, actions, whole_number)["client"]
-    client.add_argument("user", type=_user, metavar="NAME", help="user name, as in security.users_file")
-
-
-def _user(text: str) -> str:
-    if not _USER.fullmatch(text) or text.strip(".") == "":
-        raise argparse.ArgumentTypeError(f"must contain only letters, digits and ._-, got {text!r}")
-    return text
+    client = certs.add_actions(parser, actions, whole_number)["client"]
+    text = "user name, as in security.users_file"
+    client.add_argument("user", type=certs.parse_client_name, metavar="NAME", help=text)
 
 
 def run(options: argparse.Namespace) -> int:

@@ -11,6 +11,8 @@ from super_node.raft import load_settings
 from super_node.raft.cli.main import main
 from super_node.raft.security.certificates import certificates_of
 from super_node.raft.security.pem import UnfitFileError
+from tests.raft.adapter.support import Nodes, write
+from tests.raft.cli.support import Shell
 
 CONFIG = """\
 cluster:
@@ -45,6 +47,27 @@ def test_the_printed_commands_and_settings_secure_every_node(capsys: pytest.Capt
         Path(f"keys/node-2.{suffix}").replace(f"keys/node-1.{suffix}")
     with pytest.raises(UnfitFileError, match="`super-raft certs node 1`"):
         certificates_of(settings, 1)
+
+
+@pytest.mark.slow
+def test_a_client_certificate_works_with_the_printed_variables(
+    nodes: Nodes, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    nodes.size = 1
+    shell.write_config()
+    shell.succeed("certs init")
+    files = shell.succeed("certs node 1 --json").json()
+    nodes.sections["security"] = {"tls": files}
+    write(nodes.start(1), "note")
+    assert shell.run("status").exit_code == 1
+
+    for line in shell.succeed("certs client web").out.splitlines():
+        if line.startswith("export "):
+            monkeypatch.setenv(*shlex.split(line)[1].split("="))
+    shell.succeed("status")
+    with pytest.raises(UnfitFileError, match="is for client web"):
+        certificates_of(load_settings("config.yaml"), 1)
+    assert shell.run("certs client ../web").exit_code == 2
 
 
 def test_no_file_is_overwritten(capsys: pytest.CaptureFixture[str]) -> None:

@@ -33,10 +33,10 @@ class Mode(NamedTuple):
 
 
 _REPLACE_MEMBER = (
-    "move its data directory away, call remove_member({id}) and add_member({id}, …) on another node, and "
-    "start it"
+    "move its data directory away, call remove_member({id}) and add_member({id}, …) or use `super-raft "
+    "members`, and start it"
 )
-_HOW_TO_READ_OLD_DATA = "RaftNode.replay() reads it"
+_BACK_UP = "`super-raft backup FILE --from DIRECTORY`"
 _FIND_CAUSE = (
     "check that all nodes run the same code, that apply() uses no clock, random number or order of a set, "
     "that query() changes nothing, and that restore() restores the whole state"
@@ -45,19 +45,18 @@ _FIND_CAUSE = (
 LIBRARY = Mode(
     prefix="machine:",
     newest_rules=FIRST_RULES,
-    add="add_member()",
-    add_node="add_member()",
-    remove="remove_member()",
-    members="status().members",
-    replace=f"{_REPLACE_MEMBER}. If the others have no majority, keep their data: {_HOW_TO_READ_OLD_DATA}",
+    add="add_member() or `super-raft members add`",
+    add_node="add_member() or `super-raft members add {id} HOST:PORT`",
+    remove="remove_member() or `super-raft members remove`",
+    members="status().members or `super-raft members`",
+    replace=f"{_REPLACE_MEMBER}. If the others have no majority, save their data with {_BACK_UP}",
     rejoin="stop it",
     copy_hint="",
-    lost_majority=f"restore the state of a node that has kept its data: {_HOW_TO_READ_OLD_DATA}",
+    lost_majority=f"run {_BACK_UP} for a node that has kept its data, and then `super-raft restore FILE`",
     other_cluster="Correct the addresses, or stop the wrong cluster and keep its data",
     diverged=f"{_FIND_CAUSE}. Then {_REPLACE_MEMBER}",
-    no_verdict=f"Stop all nodes, and correct the machine: {_FIND_CAUSE}. Call RaftNode.replay() on the "
-    "chosen node, and keep the machine's snapshot(). Then move all data directories away, start the nodes, "
-    'and propose a command that loads that state: see "Back up and restore" in the guide',
+    no_verdict=f"Stop all nodes, and correct the machine: {_FIND_CAUSE}. Run {_BACK_UP} for the chosen "
+    "node. Then move all data directories away, run `super-raft restore FILE`, and start the nodes",
 )
 
 

@@ -23,7 +23,7 @@ from .requests import STEP_MS, MachineRequest, fingerprint_of
 # After repeating queries, the node pauses for this multiple of their duration. Watches therefore take at most
 # a quarter of the time of a node whose state changes constantly.
 PAUSE_FACTOR: Final = 3
-_TIMED_OUT: Final = encode_reply(Unavailable("CLUSTERDOWN the watch has timed out"))
+_TIMED_OUT: Final = Unavailable("CLUSTERDOWN the watch has timed out")
 
 
 class Watches:
@@ -120,5 +120,7 @@ class Watches:
                 if watch.own_deadline > now:
                     expires_ms = min(expires_ms, watch.own_deadline)
                 elif self.discard(watch):
-                    watch.deliver(_TIMED_OUT)
+                    # A client gets a refusal, and asks again if its own clock has time left.
+                    watch.failure = _TIMED_OUT
+                    watch.deliver(encode_reply(_TIMED_OUT))
         self._expires_ms = max(expires_ms, now + HOUSEKEEPING_MS)

@@ -61,8 +61,7 @@ class RaftMeter:
     Only the worker, the thread that runs the Raft loop, counts metrics. Any thread may read or alert."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
-        self.fsyncs = Histogram(0.001, 14)  # etcd's buckets, from 1 ms to 8.2 s
-        self.fine_fsyncs = Histogram(0.001 / 32, 19)  # the same durations, with buckets from 0.03 ms
+        self.fsyncs = Histogram(0.001 / 32, 19)  # from 0.03 ms to 8.2 s
         self.commits = Histogram(0.001 / 32, 19)  # on the leader, from proposing an entry to applying it
         self.log_bytes = 0  # the bytes that this process has appended to the Raft log
         self.round_trips: dict[int, Histogram] = {}  # by peer
@@ -77,7 +76,6 @@ class RaftMeter:
     def fsync(self, took_s: float) -> None:
         """Count an fsync of the log."""
         self.fsyncs.add(took_s)
-        self.fine_fsyncs.add(took_s)
         if took_s >= SLOW_S:
             self.alert_rate_limited(SLOW_FSYNC, f"slow fsync: the disk took {took_s:.2f} s to keep the log")
 

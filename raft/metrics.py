@@ -141,7 +141,7 @@ def _values_of(node: RaftNode) -> dict[str, Any]:
         "watches": report.watches,
         "alerts_total": meter.alert_counts.copy(),
         "commit_duration_seconds": meter.commits,
-        "disk_wal_fsync_duration_seconds": meter.fine_fsyncs,
+        "disk_wal_fsync_duration_seconds": meter.fsyncs,
         "disk_wal_write_bytes_total": meter.log_bytes,
         "network_peer_round_trip_time_seconds": round_trips,
     }

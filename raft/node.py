@@ -40,7 +40,8 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future
 from functools import partial
 from threading import get_ident
-from typing import Any
+from types import GenericAlias
+from typing import Any, Self
 
 from msgspec.structs import replace
 
@@ -84,6 +85,8 @@ DRAIN_AFTER_ERROR_S = 0.5  # after a fatal error
 @mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, and users subclass RaftNode
 class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMethods):
     """One node of a cluster. Construct it, then call start(), wait() and stop().
+
+    A `with` statement starts the node, and stops it at its end.
 
     `node_id` selects an entry of `cluster.nodes`. `settings` defaults to config.yaml in the working
     directory. Tests can inject `clock` and `rng`. The constructor opens no data directory and no socket. It
@@ -136,6 +139,11 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         elif application is not None:
             self._raft_loop.application = application(raft)
         self._services = self._raft_loop.application.services
+
+    @classmethod
+    def __class_getitem__(cls, arguments: object) -> GenericAlias:
+        """Allow fewer than four type arguments. mypyc drops the defaults of the type parameters."""
+        return GenericAlias(cls, arguments)
 
     # --- the calls of a program with its own machine: see raft/adapter/ --------------------------------
 
@@ -427,6 +435,13 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
             life.threads.start("ping", self.ping_nodes)
             life.threads.start("meter", self.measure)
             self._services.start(life.threads)
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_exception: object) -> None:
+        self.stop()
 
     def _open_loop(self) -> None:
         """Open the data directory and build the loop, without starting a thread. stop() closes them."""

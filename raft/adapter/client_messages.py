@@ -69,6 +69,7 @@ class View(msgspec.Struct, frozen=True, array_like=True, tag="v"):
 
     leads_term: int  # the term in which the node is the leader, or 0 if it is not
     members: tuple[Server, ...]
+    cluster_id: str = ""  # known to be committed; a node sets `leads_term` only together with it
 
 
 class Reply(msgspec.Struct, frozen=True, array_like=True, tag="r"):

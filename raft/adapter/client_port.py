@@ -82,12 +82,13 @@ class ClientPort:
                 self._poller.wake()
                 return
 
+        problem = "it has stopped: see its log"
         if not has_room:
             fix = "raise its limit of open files (ulimit -n)" if limit < MAX_CLIENTS else "close some of them"
-            problem = f"the node has {limit} clients already: {fix}"
-            self._problems.warning("too many", f"refused the client at {address}", problem)
-            with suppress(OSError):
-                sock.send(frame_of(Refusal(0, f"BUSY {problem}")))
+            problem = f"it has {limit} clients already: {fix}"
+            self._problems.warning("too many", f"this node has refused the client at {address}", problem)
+        with suppress(OSError):
+            sock.send(frame_of(Refusal(0, f"CLUSTERDOWN {problem}")))
         sock.close()
 
     def read(self, events: list[tuple[int, int]]) -> list[Request]:

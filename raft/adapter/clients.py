@@ -178,12 +178,12 @@ class ClientService:
     def publish_view(self) -> None:
         """Send all clients a new View if the leadership or the members have changed."""
         raft = self._raft
-        leads_term = raft.term if raft.leads else 0
+        leads_term = raft.term if raft.leads and raft.cluster_id else 0
         if leads_term == self._view.leads_term and raft.configuration is self._viewed_configuration:
             return
 
         self._viewed_configuration = raft.configuration
-        self._view = View(leads_term, raft.configuration.servers)
+        self._view = View(leads_term, raft.configuration.servers, raft.cluster_id)
         for client in self.clients:
             client.link.send(self._view)
 

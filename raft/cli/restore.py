@@ -68,7 +68,7 @@ def run(options: argparse.Namespace) -> int:
         "  1. If a node runs on another machine, move its directory into storage.data_dir there, and make "
         "the node's user its owner. Do not run restore again there: each run founds another cluster.\n"
         f"  2. Start all nodes, and check them with {command_line(options, 'status')}.\n"
-        "  3. Restart the programs that use RaftClient, because they may have read later values."
+        "  3. Restart the programs that use RaftClient, because a client stays with its first cluster."
     )
     for leftover in leftovers:
         print(f"An interrupted restore has left {leftover}, which you can delete.")

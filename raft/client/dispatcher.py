@@ -77,6 +77,7 @@ class Dispatcher:
         self._command_weight = command_weight
         self._nodes: dict[int, _Node] = {}  # those that are connected
         self._leader: _Node | None = None
+        self._cluster_id = ""  # of its first leader; another cluster could have older values
         self._open: dict[Call, Error | None] = {}  # all calls that have not ended, with their last refusals
         self._commands: deque[Call] = deque()  # for the next batch
         self._asks: deque[Call] = deque()  # the other calls that are due to be sent
@@ -129,8 +130,7 @@ class Dispatcher:
             node.session = message.session
             node.number = message.number
         elif isinstance(message, View):
-            node.view = message
-            self._choose_leader()
+            self._on_view(node, message)
         elif batch is not None and batch.awaited.get(node_id) == message.request_id:
             if isinstance(message, Reply):
                 self._finish_batch(batch, message)
@@ -174,6 +174,18 @@ class Dispatcher:
 
     def _queue_of(self, call: Call) -> deque[Call]:
         return self._commands if call.writes and call.target is Target.MACHINE else self._asks
+
+    def _on_view(self, node: _Node, view: View) -> None:
+        node.view = view
+        if view.leads_term and not self._cluster_id:
+            self._cluster_id = view.cluster_id
+        if self._cluster_id and view.cluster_id not in ("", self._cluster_id):
+            node.view = _NO_VIEW
+            self.problems[node.node_id] = (
+                f"node {node.node_id} belongs to another cluster than the one that this client has used, as "
+                "after a restore: restart the program, or create a new client"
+            )
+        self._choose_leader()
 
     def _choose_leader(self) -> None:
         """Follow the node that leads in the highest term. A new leader gets all open reads."""

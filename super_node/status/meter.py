@@ -82,6 +82,7 @@ class Meter(RaftMeter):
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__(clock)
         self.figures: Figures = Figures()
+        self.fsyncs = Histogram(0.001, 14)  # etcd's buckets
         # Of clients: counted by the thread that serves them; times and errors by the one that answers.
         self.calls: dict[bytes, int] = {}  # commands by name, in any case
         self.seconds: dict[bytes, float] = {}  # from taking to answering, of those that the worker answers

@@ -129,6 +129,16 @@ def test_a_client_of_another_cluster_is_refused(nodes: Nodes) -> None:
     assert read(nodes[1]) == []
 
 
+def test_a_client_stays_with_its_first_cluster(nodes: Nodes) -> None:
+    nodes.start_alone()
+    client = nodes.client()
+    write(client, "newer than anything in the next cluster")
+    nodes.stop(1)
+    (nodes.directory / "node-1").rename(nodes.directory / "old")
+    assert read(nodes.start_alone()) == []
+    eventually(lambda: "another cluster" in str(client.query(None, timeout=0.1).exception()))
+
+
 def test_a_command_above_the_nodes_limit_is_refused_alone(nodes: Nodes) -> None:
     nodes.sections["limits"] = {"max_request_bytes": 1024}
     nodes.start_alone()

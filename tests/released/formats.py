@@ -54,6 +54,8 @@ from super_node.machine.transactions import MultiTransaction
 from super_node.operations import joining
 from super_node.operations.sender import Sender
 from super_node.raft.adapter import frozen
+from super_node.raft.adapter.client_messages import ClientMessage, ServerMessage
+from super_node.raft.backup import file as backup_file
 from super_node.raft.batch import CommandBatch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers import frames, handshake
@@ -165,6 +167,8 @@ def stored() -> dict[str, Fields]:
             for rules in range(FIRST, NEWEST + 1)
         },
         f"a user's state in a snapshot {frozen.VERSION}": structs([frozen.MachineHeader]),
+        f"backup of a user's machine {backup_file.VERSION}": structs([backup_file.Manifest])
+        | {"entry": backup_file._ENTRY.format},
         f"term and vote {hard_state.VERSION}": {"file": hard_state._LAYOUT.format},
         f"identity {identity.VERSION}": structs([identity.Identity]),
         f"frame between nodes {frames.WIRE_VERSION}": {"header": frames._HEADER.format},
@@ -221,6 +225,9 @@ def grows() -> dict[str, Fields]:
         },
         f"messages between nodes {handshake.PROTOCOL_VERSION}": structs(
             [RaftMessage, *MESSAGE_TYPES, *hello], defaults=True
+        ),
+        f"messages of a RaftClient {handshake.CLIENT_PROTOCOL}": structs(
+            [ClientMessage, ServerMessage], defaults=True
         ),
         confirmed.NAME: structs([confirmed.Confirmed], defaults=True),
         "setup.json and site.json": structs([SetupProgress, CaddySite], defaults=True),

@@ -468,6 +468,17 @@ messages between nodes 2:
     backup_at: int = 0
     problems: tuple[Problem, ...] = ()
     problem_starts: tuple[tuple[tuple[str, str], int], ...] = ()
+  FiguresPong:
+  - tag po
+  - nonce int
+  - sent_ms int
+  - figures Figures = …
+  - wall_ms int = 0
+  - identity str = ''
+  - confirmed tuple[int, int] = (0, 0)
+  - moved_to Server | None = None
+  - standing Standing | None = None
+  - schema Schema = …
   Forward:
   - tag fw
   - request_id int
@@ -526,6 +537,7 @@ messages between nodes 2:
   - confirmed tuple[int, int] = (0, 0)
   - moved_to Server | None = None
   - standing Standing | None = None
+  - schema Schema = …
   Problem:
     code: str
     subject: str = ''
@@ -565,6 +577,9 @@ messages between nodes 2:
   - term int
   - vote_granted bool
   - pre_vote bool = False
+  Schema:
+  - version int = 1
+  - names frozenset[str] = …
   Server:
   - id int
   - host str
@@ -6707,3 +6722,76 @@ state in a snapshot 16:
     kept: tuple[tuple[int, int], ...]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
+a user's state in a snapshot 3:
+  MachineHeader:
+    version: int
+    applied_index: int
+    applied_term: int
+    at_ms: int
+    sessions: SavedSessions
+    schema: Schema
+    written_by: Schema
+  SavedSessions:
+    by_name: dict[bytes, Session]
+    taken_bytes: int
+    tombstones: list[int]
+    hours: list[list[int]]
+  Schema:
+  - version int
+  - names frozenset[str]
+  Session:
+  - last_ms int
+  - size int
+  - answers dict[int, bytes]
+backup of a user's machine 1:
+  Manifest:
+    format_version: int
+    release: str
+    taken_at: datetime
+    cluster_id: str
+    node_id: int
+    snapshot_index: int
+    snapshot_term: int
+    diverged: bool
+  entry: <QIB
+messages of a RaftClient 101:
+  Ask:
+  - tag a
+  - request_id int
+  - command list[bytes]
+  - timeout_ms int
+  Goodbye:
+  - tag g
+  Lease:
+  - tag l
+  - session bytes
+  - number int
+  Refusal:
+  - tag x
+  - request_id int
+  - error str
+  - problems dict[int, str] = …
+  Reply:
+  - tag r
+  - request_id int
+  - replies list[bytes]
+  - command_weight int
+  Server:
+  - id int
+  - host str
+  - raft_port int
+  - client_port int
+  - http_port int
+  - identity str = ''
+  View:
+  - tag v
+  - leads_term int
+  - members tuple[Server, ...]
+  - cluster_id str = ''
+  Write:
+  - tag w
+  - request_id int
+  - session bytes
+  - number int
+  - commands list[bytes]
+  - timeout_ms int

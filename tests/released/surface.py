@@ -109,7 +109,8 @@ SUBCOMMANDS = {
 NODE = """__init__ start stop wait status handle_client start_election send_heartbeat handle_append_entries
 handle_request_vote send_ping_request send_request_vote_request reset_election reset_election_timeout
 become_leader has_responded is_raft_leader ping_nodes turn iterate measure ping_all publish_status
-propose query add_member remove_member transfer_leadership replay"""
+propose query watch add_member remove_member transfer_leadership replay"""
+CLIENT = "__init__ propose query watch add_member remove_member transfer_leadership close"
 
 
 def lost(before: Any, now: Any, name: str = "") -> Iterator[str]:
@@ -259,11 +260,16 @@ def python() -> Tree:
     }
     machine = {
         name: parameters(getattr(super_node.StateMachine, name))
-        for name in sorted(super_node.StateMachine.__abstractmethods__)
+        for name in (*sorted(super_node.StateMachine.__abstractmethods__), "upgrade")
     }
+    client = {name: parameters(getattr(super_node.RaftClient, name)) for name in CLIENT.split()}
     return {
         "super_node": dict.fromkeys(super_node.__all__, "exported") | {"StateMachine": machine},
-        "raft": {"RaftNode": node, "raft_node_worker": parameters(raft.raft_node_worker)},
+        "raft": {
+            "RaftNode": node,
+            "RaftClient": client,
+            "raft_node_worker": parameters(raft.raft_node_worker),
+        },
         "what RaftNode.status() returns": dict.fromkeys(NodeStatus.__struct_fields__, "field"),
         "settings": {"load_settings": parameters(settings.load_settings), "ConfigError": "class"},
         "database.client": clients | {"DatabaseConfigError": "class"},

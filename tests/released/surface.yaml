@@ -1953,6 +1953,40 @@ python:
       timeout_ms: by name = None
       uri: argument 1
   raft:
+    RaftClient:
+      __init__:
+        (must be given): nothing
+        machine: by name = None
+        settings: by name = None
+      add_member:
+        (must be given): node_id, host, raft_port
+        host: argument 2
+        node_id: argument 1
+        raft_port: argument 3
+        timeout: by name = 5.0
+      close:
+        (must be given): nothing
+      propose:
+        (must be given): command
+        command: argument 1
+        timeout: by name = 5.0
+      query:
+        (must be given): question
+        question: argument 1
+        timeout: by name = 5.0
+      remove_member:
+        (must be given): node_id
+        node_id: argument 1
+        timeout: by name = 5.0
+      transfer_leadership:
+        (must be given): nothing
+        node_id: argument 1 = None
+        timeout: by name = 5.0
+      watch:
+        (must be given): question, seen
+        question: argument 1
+        seen: by name
+        timeout: by name = 60.0
     RaftNode:
       __init__:
         (must be given): node_id
@@ -2049,6 +2083,11 @@ python:
       wait:
         (must be given): nothing
         timeout: argument 1 = None
+      watch:
+        (must be given): question, seen
+        question: argument 1
+        seen: by name
+        timeout: by name = 60.0
     raft_node_worker:
       (must be given): raft_node
       raft_node: argument 1
@@ -2066,6 +2105,8 @@ python:
     IndeterminateError: exported
     NodeStatus: exported
     NotAppliedError: exported
+    RaftClient: exported
+    RaftCollector: exported
     RaftNode: exported
     Settings: exported
     StateMachine:
@@ -2080,6 +2121,9 @@ python:
         state: argument 1
       snapshot:
         (must be given): nothing
+      upgrade:
+        (must be given): version
+        version: argument 1
     StorageError: exported
     load_settings: exported
     main: exported

@@ -1,5 +1,6 @@
-"""Records this release's data directory: `python -m tests.released.own_machine`, or `make released`."""
+"""Records this release's data directories: `python -m tests.released.own_machine`, or `make released`."""
 
-from tests.released.own_machine.recording import record
+from tests.released.own_machine import recording, typed_recording
 
-record()
+recording.record()
+typed_recording.record()

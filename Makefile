@@ -90,8 +90,8 @@ test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the
 test-released: setup  ## test that the data, interfaces and cron jobs of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
 
-smoke: setup dist dist-raft  ## install both wheels, and test the path from a sheet to a payment file, and the guide's job queue, while the leader is killed
-	$(BIN)/python -m pytest $(addprefix tests/proof/release/,test_main_job.py test_guide.py test_library.py) -k wheel
+smoke: setup dist dist-raft  ## install both wheels, and test the path from a sheet to a payment file, and the library's examples, while the leader is killed
+	$(BIN)/python -m pytest $(addprefix tests/proof/release/,test_main_job.py test_guide.py test_examples.py test_library.py) -k wheel
 
 test-python:  ## test the setup, the demo and version-sensitive code on another Python: PYTHON=python3.15
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && \

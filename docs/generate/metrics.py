@@ -1,8 +1,9 @@
-"""metrics.md: from web/metric_table.py."""
+"""metrics.md: from web/metric_table.py, and the library's from raft/metrics.py."""
 
 from __future__ import annotations
 
 from docs.generate.markdown import Blocks, code, escaped, sentence, table
+from super_node.raft import metrics as library
 from super_node.web.metric_table import GROUPS, METRICS, PREFIX
 
 _INTRODUCTION = """\
@@ -19,6 +20,10 @@ the standard `process_*` and `python_info` metrics. If the cluster has users, th
 - There are no series for individual followers. Use the [HTTP API](http-api.md) or [MongoDB](mongodb.md) for
   those.
 - A `peer` label is the other node's id."""
+
+_LIBRARY = """\
+A node with [your own machine](../guides/state-machine.md#operate-it) has these metrics instead, once you
+register a `RaftCollector`. Each also has the label `node`."""
 
 
 def page() -> Blocks:
@@ -37,3 +42,13 @@ def page() -> Blocks:
                 for name, each in metrics.items()
             ),
         )
+
+    yield "## A state machine of your own"
+    yield _LIBRARY
+    yield table(
+        ("Metric", "Type", "Labels", "Description"),
+        (
+            (code(library.PREFIX + name), metric.type, metric.label and code(metric.label), metric.help)
+            for name, metric in library.METRICS.items()
+        ),
+    )

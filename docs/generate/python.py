@@ -13,7 +13,7 @@ from docs.generate.fields import DATA, YAML_LOADER, of_entry
 from docs.generate.markdown import Blocks, code, code_block, escaped, link, sentence, table
 from super_node import raft
 from super_node.database import client
-from super_node.raft import RaftNode
+from super_node.raft import RaftClient, RaftNode
 from super_node.raft.state_machine import StateMachine
 from super_node.runtime.program import ROOT
 from super_node.status import NodeStatus
@@ -40,7 +40,7 @@ _METHODS = """\
 super node program.
 
 To embed a node, you need only `start`, `wait`, `status` and `stop`. With a `machine`, there are also
-`propose`, `query`, `add_member`, `remove_member`, `transfer_leadership` and `replay`: see
+`propose`, `query`, `watch`, `add_member`, `remove_member`, `transfer_leadership` and `replay`: see
 [the guide](../guides/state-machine.md). The other methods are the steps of the Raft protocol, which the
 node's own threads call. "Paper" and "thesis" refer to the Raft paper and to Diego Ongaro's dissertation.
 
@@ -50,8 +50,8 @@ _CLIENT = """\
 Creates MongoDB clients with the node's timeouts and write concern. Import this module as
 `super_node.database.client`. In a checkout, the name `database.client` leads to the same module."""
 
-_WITH_SECTIONS = ("RaftNode", "StateMachine", "NodeStatus")
-_CALLS = ("propose", "query", "add_member", "remove_member", "transfer_leadership", "replay")
+_WITH_SECTIONS = ("RaftNode", "RaftClient", "StateMachine", "NodeStatus")
+_CALLS = ("propose", "query", "watch", "add_member", "remove_member", "transfer_leadership", "replay")
 
 
 def page() -> Blocks:
@@ -70,6 +70,12 @@ def page() -> Blocks:
     for name in dict.fromkeys(("start", "stop", "wait", *_CALLS, *vars(RaftNode))):
         if name in promised["raft"]["RaftNode"] and name != "__init__":
             yield from _member(f"RaftNode.{name}", getattr(RaftNode, name))
+    yield "## RaftClient"
+    yield code_block(_signature("class RaftClient", RaftClient).removesuffix(" -> None"), "python")
+    yield _docstring(RaftClient)
+    for name in vars(RaftClient):
+        if not name.startswith("_"):
+            yield from _member(f"RaftClient.{name}", getattr(RaftClient, name))
     yield "## StateMachine"
     yield _docstring(StateMachine)
     for name in promised["super_node"]["StateMachine"]:
@@ -101,7 +107,9 @@ def _node_status() -> Blocks:
 def _member(heading: str, member: Any) -> Blocks:
     name = heading.rpartition(".")[2]
     yield f"### {heading}"
-    if inspect.isclass(member):
+    if inspect.isclass(member) and member.__bases__ == (object,):
+        yield code_block(_signature(f"class {name}", member).removesuffix(" -> None"), "python")
+    elif inspect.isclass(member):
         base = member.__bases__[0].__name__
         shown = f"super_raft.{base}" if base == name else base  # the product extends the library's class
         yield code_block(f"class {name}({shown})", "python")
@@ -119,7 +127,8 @@ def _signature(start: str, function: Callable[..., Any]) -> str:
             words.append("*")
         annotation = "" if each.annotation is each.empty else f": {each.annotation}"
         default = "" if each.default is each.empty else f" = {each.default!r}"
-        words.append(each.name + annotation + default)
+        star = "*" if each.kind is each.VAR_POSITIONAL else ""
+        words.append(star + each.name + annotation + default)
     inside = ", ".join(words)
     if len(start + inside) > 80:
         inside = "\n" + "".join(f"    {word},\n" for word in words)

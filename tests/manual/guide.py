@@ -1,74 +1,104 @@
-"""The programs of docs/guides/state-machine.md and raft/README.md, and the steps that a reader takes."""
+"""The programs of docs/guides/state-machine.md, raft/README.md and examples/, and a reader's terminals."""
 
 from __future__ import annotations
 
+import os
 import re
+import signal
 import subprocess
 from collections.abc import Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from tests.support.cluster import ROOT
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
+EXAMPLES = ROOT / "examples"
 GUIDE = (ROOT / "docs/guides/state-machine.md").read_text(encoding="utf-8")
-(CONFIG,) = re.findall(r"(?s)```yaml\n(.*?)```", GUIDE)
-PROGRAM, _, TEST, _, RESCUE = re.findall(r"(?s)```python\n(.*?)```", GUIDE)
+PYTHON_BLOCKS = re.findall(r"(?s)```python\n(.*?)```", GUIDE)
+(TEST,) = [block for block in PYTHON_BLOCKS if "def test_" in block]
 JOBS = 5
 
 
 def library_example() -> str:
     """Return the program of raft/README.md as it is printed, except for the ports."""
     (example,) = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "raft/README.md").read_text(encoding="utf-8"))
-    return with_free_ports(example)
+    assert "7100 + n" in example
+    return example.replace("7100 + n", f"{[free_port() for _ in range(3)]}[n - 1]")
 
 
-def with_free_ports(program: str) -> str:
-    assert "7100 + n" in program
-    return program.replace("7100 + n", f"{[free_port() for _ in range(3)]}[n - 1]")
+def save_files(folder: Path, package: str = "super_raft", example: str = "jobs") -> None:
+    """Save an example's two files as they are, except for the ports and the imported package."""
+    config = (EXAMPLES / example / "config.yaml").read_text()
+    (folder / "config.yaml").write_text(re.sub(r"71\d\d", lambda _: str(free_port()), config))
+    program = (EXAMPLES / example / f"{example}.py").read_text()
+    (folder / f"{example}.py").write_text(program.replace("super_raft", package))
 
 
-def save_files(folder: Path, package: str = "super_raft") -> None:
-    """Save both files as they are printed, except for the ports and the imported package."""
-    (folder / "config.yaml").write_text(re.sub(r"710\d", lambda _: str(free_port()), CONFIG))
-    (folder / "jobs.py").write_text(PROGRAM.replace("super_raft", package))
+class Terminals(ExitStack):
+    """Runs Python in a folder. The programs that it has started are killed at the end of its `with` block."""
+
+    def __init__(self, folder: Path, python: str, variables: Mapping[str, str]) -> None:
+        super().__init__()
+        self._folder = folder
+        self._python = python
+        self._variables = variables
+
+    def start(self, name: str, *arguments: str) -> subprocess.Popen[bytes]:
+        with (self._folder / f"terminal-{name}").open("a") as terminal:
+            process = subprocess.Popen(
+                [self._python, "-u", *arguments],
+                cwd=self._folder,
+                env=self._variables,
+                stdout=terminal,
+                process_group=0,
+            )
+        self.enter_context(process)
+        self.callback(_kill_group, process.pid)
+        return process
+
+    def printed(self, name: str) -> list[str]:
+        return (self._folder / f"terminal-{name}").read_text().splitlines()
+
+    def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        command = [self._python, *arguments]
+        return subprocess.run(
+            command, cwd=self._folder, env=self._variables, capture_output=True, text=True, timeout=60
+        )
+
+    def output(self, *arguments: str) -> str:
+        done = self.run(*arguments)
+        assert done.returncode == 0, done.stderr
+        return done.stdout.strip()
+
+    def wait_for_leader(self, package: str) -> int:
+        """Return the leader's id once `super-raft status` succeeds."""
+        library = package if package == "super_raft" else f"{package}.raft"
+        status = f"import sys, {library}.cli.main as cli; sys.exit(cli.main(['status', '--json']))"
+        return int(eventually(lambda: re.findall(r'"leader": (\d)', self.output("-c", status)))[0])
+
+
+def _kill_group(pid: int) -> None:
+    with suppress(ProcessLookupError):
+        os.killpg(pid, signal.SIGKILL)
 
 
 def follow_the_steps(folder: Path, python: str, variables: Mapping[str, str], package: str) -> None:
-    """Start three terminals, type jobs, kill the leader, and start it again."""
+    """Start three nodes and a worker, add jobs, kill the leader, and start it again."""
     save_files(folder, package)
-    with ExitStack() as running:
-
-        def start(node_id: int) -> subprocess.Popen[str]:
-            with (folder / f"terminal-{node_id}").open("a") as terminal:
-                command = [python, "-u", "jobs.py", str(node_id)]
-                process = subprocess.Popen(
-                    command, cwd=folder, env=variables, stdin=subprocess.PIPE, stdout=terminal, text=True
-                )
-            running.enter_context(process)
-            running.callback(process.kill)
-            return process
-
-        def printed(pattern: str, node_id: int | str = "*") -> list[str]:
-            return re.findall(
-                pattern, "".join(path.read_text() for path in folder.glob(f"terminal-{node_id}"))
-            )
-
-        nodes = {node_id: start(node_id) for node_id in (1, 2, 3)}
-        eventually(lambda: printed("runs the jobs"), "a leader")
+    with Terminals(folder, python, variables) as terminals:
+        nodes = {node_id: terminals.start("node", "jobs.py", "node", str(node_id)) for node_id in (1, 2, 3)}
+        leader_id = terminals.wait_for_leader(package)
         for number in range(1, JOBS + 1):
-            print(f"text {number}", file=nodes[number % 3 + 1].stdin, flush=True)
-            eventually(lambda number=number: printed(f"added job {number}"), "the job's number")
+            assert f"number={number}" in terminals.output("jobs.py", "add", f"text {number}")
 
-        leader_id = eventually(lambda: [n for n in nodes if printed("finished job", n)], "a finished job")[0]
+        terminals.start("worker", "jobs.py", "work")
+        eventually(lambda: terminals.printed("worker"), "a finished job")
         nodes[leader_id].kill()
-        eventually(lambda: printed(f"finished job {JOBS}: text {JOBS}"), "the last job")
-        assert len(printed("runs the jobs")) >= 2
+        eventually(lambda: len(terminals.printed("worker")) == JOBS, "the last job")
 
-        nodes[leader_id] = start(leader_id)
-        print("after the restart", file=nodes[leader_id].stdin, flush=True)
-        eventually(lambda: printed(f"finished job {JOBS + 1}: after the restart"), "the next job")
-        for process in nodes.values():
-            process.communicate(timeout=60)
-            assert process.returncode == 0
+        terminals.start("node", "jobs.py", "node", str(leader_id))
+        terminals.output("jobs.py", "add", f"text {JOBS + 1}")
+        eventually(lambda: len(terminals.printed("worker")) > JOBS, "the next job")
+        assert terminals.printed("worker") == [f"finished job {n}: text {n}" for n in range(1, JOBS + 2)]

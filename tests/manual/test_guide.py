@@ -10,26 +10,32 @@ from typing import Any
 
 import pytest
 
-from super_node import load_settings
-from tests.manual.guide import RESCUE, TEST, library_example, save_files, with_free_ports
+from tests.manual.guide import (
+    EXAMPLES,
+    GUIDE,
+    PYTHON_BLOCKS,
+    TEST,
+    library_example,
+    save_files,
+)
 from tests.support.cluster import ROOT
+from tests.support.ports import free_port
+
+
+def test_the_guide_prints_the_job_queue_of_the_examples() -> None:
+    assert PYTHON_BLOCKS[0] == (EXAMPLES / "jobs/jobs.py").read_text()
+    assert f"```yaml\n{(EXAMPLES / 'jobs/config.yaml').read_text()}```" in GUIDE
 
 
 @pytest.mark.slow
-def test_the_guides_test_passes_and_its_data_is_rescued(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_guides_test_passes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     save_files(tmp_path, "super_node")
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     names: dict[str, Any] = {}
-    exec(with_free_ports(TEST).replace("super_raft", "super_node"), names)
-    del sys.modules["jobs"]
+    exec(TEST.replace("7101", str(free_port())).replace("super_raft", "super_node"), names)
     names["test_a_job_survives_a_restart"](tmp_path / "data")
-
-    names["settings"] = load_settings("config.yaml", {})
-    exec(RESCUE, names)
-    assert names["state"] == [1, {1: "report"}]
+    del sys.modules["jobs"]
 
 
 @pytest.mark.slow

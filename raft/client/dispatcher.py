@@ -29,10 +29,12 @@ from ..adapter.client_messages import (
     View,
     Write,
 )
+from ..adapter.replies import encode_reply
 from ..adapter.requests import CommandWeight
 from ..core.configuration import Server
 from ..core.invariants import ProtocolViolation
-from ..failures import NO_SPACE, Busy, Indeterminate, SessionRefused, Unavailable, decode_error
+from ..failures import INDETERMINATE, NO_SPACE, Busy, Indeterminate, SessionRefused, Unavailable, decode_error
+from ..peers.frames import DECODE_ERRORS
 from ..replies import Error
 from ..request import NEVER, Target
 from ..worker.forwarding import MAX_JOINED_BYTES
@@ -41,6 +43,7 @@ from ..worker.requests import LAST_RETRY_MS, RETRY_MS
 from ..worker.writes import MAX_ENTRY_COMMANDS
 
 _NO_VIEW: Final = View(0, ())
+_INVALID_REPLY: Final = Unavailable("CLUSTERDOWN the reply is invalid: run one release on nodes and clients")
 
 
 class _Node:
@@ -127,6 +130,8 @@ class Dispatcher:
         node = self._nodes[node_id]
         batch = self._batch
         if isinstance(message, Lease):
+            if not 0 <= message.number < 2**63:
+                raise ProtocolViolation(f"a session that begins at the number {message.number}")
             node.session = message.session
             node.number = message.number
         elif isinstance(message, View):
@@ -251,8 +256,15 @@ class Dispatcher:
         self._batch = None
         self._command_weight.value = max(1, reply.command_weight)
         for position, call in enumerate(batch.calls):
-            call.end([reply.replies[position]])
-            self._open.pop(call, None)
+            self._end(call, reply.replies[position])
+
+    def _end(self, call: Call, reply: bytes) -> None:
+        """End the call with its reply, or with an error if the reply cannot be decoded."""
+        self._open.pop(call, None)
+        try:
+            call.end([reply])
+        except (*DECODE_ERRORS, LookupError, TypeError, ValueError):
+            call.deliver(encode_reply(INDETERMINATE if call.writes else _INVALID_REPLY))
 
     def _on_batch_refusal(self, batch: _Batch, refusal: Refusal, now: float) -> None:
         error = decode_error(refusal.error)
@@ -286,8 +298,7 @@ class Dispatcher:
         call = node.asked.pop(message.request_id)
         node.asked_calls.discard(call)
         if isinstance(message, Reply):
-            call.end(message.replies)
-            self._open.pop(call, None)
+            self._end(call, message.replies[0])
             return
 
         error = decode_error(message.error)

@@ -10,6 +10,7 @@ from tests.proof.fuzz import (
     machine_targets,
     money_targets,
     port_targets,
+    raft_client_targets,
     setup_targets,
     storage_targets,
     table_targets,
@@ -35,6 +36,7 @@ TARGETS: dict[str, Target] = {
         money_targets,
         setup_targets,
         adapter_targets,
+        raft_client_targets,
     )
     for target in module.TARGETS
 }

@@ -111,10 +111,9 @@ class Raft:
         """Whether the members' states differ, so that no client may be served from this node's state."""
         return self._loop.parts.digests.is_disputed
 
-    def unapplied_entries(self) -> Iterator[Entry]:
-        """Yield the log's entries that the machine has not applied, committed or not."""
+    def entries_from(self, index: int) -> Iterator[Entry]:
+        """Yield the log's entries from an index that the machine has not applied, committed or not."""
         log = self._loop.core.state.log
-        index = self.machine.applied_index + 1
         while index <= log.last_index:
             entries = log.entries(index, log.last_index + 1, BYTES_PER_READ)
             index += len(entries)

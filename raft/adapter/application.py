@@ -56,18 +56,18 @@ class _Forwarded(MachineRequest):
         self,
         commands: list[list[bytes]],
         command_weight: CommandWeight,
-        machine: AdaptedMachine,
+        upgrades: Upgrades,
         codec: Codec,
     ) -> None:
         super().__init__(commands, True, command_weight)  # `writes` is True: queries are never forwarded
-        self._machine = machine
+        self._upgrades = upgrades
         self._codec = codec
 
     def may_be_logged(self, rules: int) -> bool:  # noqa: ARG002
         """Return whether all members can read the commands. Their sender may have newer code."""
         if not self._codec.has_types:
             return True
-        schema = self._machine.schema
+        schema = self._upgrades.for_next_entry()
         return not any(self._codec.problem_with(command[1], COMMAND, schema) for command in self.commands)
 
 
@@ -107,7 +107,7 @@ class Adapter(Application):
         self._upgrades = Upgrades(raft, machine, self._codec)
         self._watches = Watches(raft, machine)
         self.clients = ClientService(
-            raft, self, machine, self._codec, self._watches, self.calls.command_weight, self.report
+            raft, self, self._upgrades, self._codec, self._watches, self.calls.command_weight, self.report
         )
         self.lifecycle.client_service = self.clients
 
@@ -155,7 +155,7 @@ class Adapter(Application):
         if protocol != PROTOCOL:
             return None
 
-        request = _Forwarded(commands, self.calls.command_weight, self._machine, self._codec)
+        request = _Forwarded(commands, self.calls.command_weight, self._upgrades, self._codec)
         first = commands[0]
         if first[0] in TARGETS and len(first) == 2:  # ADD, REMOVE or TRANSFER, with its one argument
             request.target = TARGETS[first[0]]
@@ -227,8 +227,8 @@ class Adapter(Application):
                 self.lifecycle.client_port.flush(now)
         return due_ms
 
-    def leader_tick(self, now: float, at_ms: int) -> bool:  # noqa: ARG002
-        self._upgrades.propose_if_due(now)
+    def leader_tick(self, now: float, at_ms: int) -> bool:
+        self._upgrades.propose_if_due(now, at_ms)
         return True
 
     def on_peer_message(self, sender: int, message: ApplicationMessage | Pong, now: float) -> None:  # noqa: ARG002
@@ -237,9 +237,9 @@ class Adapter(Application):
 
     # --- the leadership hook --------------------------------------------------------------------------
 
-    def leader_elected(self, now: float, at_ms: int) -> None:  # noqa: ARG002
+    def leader_elected(self, now: float, at_ms: int) -> None:
         if self._raft.leads:
-            self._upgrades.propose_if_due(now)  # so that it precedes the first command of a new cluster
+            self._upgrades.begin_leadership(now, at_ms)
         self._notify(leads=self._raft.leads)
 
     def stepped_down(self) -> None:

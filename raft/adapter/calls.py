@@ -102,6 +102,10 @@ class Calls:
         """Return whether any call is still waiting for its result."""
         return bool(self._pending)
 
+    def has_pending_writes(self) -> bool:
+        """Return whether a call other than a query or a watch is still waiting for its result."""
+        return any(call.writes for call in list(self._pending))
+
     # --- beginning ------------------------------------------------------------------------------------
 
     def propose(self, command: object, timeout_s: float) -> Future[Any]:

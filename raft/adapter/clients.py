@@ -47,9 +47,10 @@ from .client_messages import (
 )
 from .codec import COMMAND, QUESTION, Codec
 from .leases import QUARANTINE_MS, Leases
-from .machine import APPLY, AdaptedMachine
+from .machine import APPLY
 from .replies import MAX_TEXT, encode_exception, escaped
 from .requests import PROTOCOL, QUERY, TARGETS, WATCH, CommandWeight, MachineRequest
+from .upgrades import Upgrades
 from .watches import Watches
 
 MAX_PENDING_BYTES: Final = 16 << 20  # of one client's commands without a reply
@@ -130,7 +131,7 @@ class ClientService:
         self,
         raft: Raft,
         application: Application,
-        machine: AdaptedMachine,
+        upgrades: Upgrades,
         codec: Codec,
         watches: Watches,
         command_weight: CommandWeight,
@@ -140,7 +141,7 @@ class ClientService:
         self.command_weight = command_weight
         self._raft = raft
         self._application = application
-        self._machine = machine
+        self._upgrades = upgrades
         self._codec = codec
         self._watches = watches
         self._report = report
@@ -270,7 +271,7 @@ class ClientService:
 
     def _check(self, client: Client, request_id: int, values: list[bytes], role: str) -> bool:
         """Return whether the commands or the question are acceptable. If not, send a Refusal."""
-        in_force = self._machine.schema if role == COMMAND else None
+        in_force = self._upgrades.for_next_entry() if role == COMMAND else None
         problems: dict[int, str] = {}
         for position, value in enumerate(values):
             if len(value) > self._max_request_bytes:

@@ -19,7 +19,7 @@ from ..state_machine import StateMachine
 from ..storage.errors import OutdatedMachineError
 from ..worker.forwarded import MAX_REPLY_BYTES
 from . import plain
-from .typed import Types, UnreadableError
+from .typed import Types
 
 COMMAND: Final = "command"
 QUESTION: Final = "question"
@@ -94,7 +94,7 @@ class Codec:
         return self.encode_result([list(error.args), attributes], MAX_REPLY_BYTES)
 
     def decode_error(self, class_name: str, content: bytes) -> Exception | None:
-        """Return the declared error, or None if this code lacks its class or the type of an argument."""
+        """Return the declared error, or None if this code lacks its class or cannot create it."""
         classes = list(self.errors)
         while classes:
             error_class = classes.pop(0)
@@ -106,12 +106,12 @@ class Codec:
 
         try:
             arguments, attributes = self.decode(content)
-        except UnreadableError:
+            # __init__ is not called, because its parameters may differ from `args`.
+            error = error_class.__new__(error_class, *arguments)
+            BaseException.__init__(error, *arguments)
+            vars(error).update(attributes)
+        except Exception:  # noqa: BLE001 - the user's __new__ must not stop the node
             return None
-        # The constructor is not called, because its parameters may differ from `args`.
-        error = error_class.__new__(error_class, *arguments)
-        BaseException.__init__(error, *arguments)
-        vars(error).update(attributes)
         return error
 
     # --- states and schemas ---------------------------------------------------------------------------

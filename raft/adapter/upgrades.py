@@ -17,16 +17,12 @@ that lacks a schema stops at its entry or snapshot, and refuses to start with ei
 
 from __future__ import annotations
 
-from typing import Final
-
 from ..access import Raft
 from ..batch import decode_batch
-from ..core.messages import EntryKind
+from ..core.messages import Entry, EntryKind
 from ..peers.messages import Schema
 from .codec import Codec
 from .machine import UPGRADE, AdaptedMachine, schema_in, upgrade_command
-
-REPEAT_MS: Final = 1000.0  # an upgrade that is not in force after this time is proposed again
 
 
 class Upgrades:
@@ -37,39 +33,48 @@ class Upgrades:
         self._machine = machine
         self._codec = codec
         self._schemas: dict[int, Schema] = {}  # by peer
-        self._next_ms = 0.0  # the earliest time for the next proposal
-        self._logged_index = 0  # the entry that had this code's schema at the start, unless it was applied
+        self._index_at_start = 0  # of the last upgrade that was in the log at the start, and not applied
+        self._logged: Schema | None = None  # an upgrade in this leader's log, which may not be applied yet
 
     def check_log(self) -> None:
         """Raise OutdatedMachineError if this code could not apply an upgrade in the log."""
-        for entry in self._raft.unapplied_entries():
-            if entry.kind != EntryKind.COMMANDS or UPGRADE not in entry.data:
-                continue
-            for command in decode_batch(entry.data).commands:
-                schema = schema_in(command)
-                if schema is not None:
-                    self._codec.require(schema)
-                if schema == self._codec.schema:
-                    self._logged_index = entry.index
+        for entry in self._raft.entries_from(self._machine.applied_index + 1):
+            for schema in _schemas_in(entry):
+                self._codec.require(schema)
+                self._index_at_start = entry.index
 
     def note(self, peer: int, schema: Schema) -> None:
         """Record the schema of a peer's code."""
         self._schemas[peer] = schema
 
-    def propose_if_due(self, now: float) -> None:
-        """Propose the newest schema that all members support, unless it is in force. Only on the leader."""
+    def for_next_entry(self) -> Schema:
+        """Return the schema under which a command runs if this node logs it now."""
         in_force = self._machine.schema
-        if self._codec.schema == in_force or now < self._next_ms:
-            return
-        if self._machine.applied_index < min(self._logged_index, self._raft.last_index):
-            return
-        if self._raft.is_disputed or self._raft.lacks_space():
+        if self._logged is not None and self._raft.leads and self._logged.covers(in_force):
+            return self._logged
+        return in_force
+
+    def begin_leadership(self, now: float, at_ms: int) -> None:
+        """Propose an upgrade that is due, so that it precedes the first command of a new cluster."""
+        self._logged = None
+        if self._machine.applied_index < self._index_at_start <= self._raft.last_index:
+            # The entry is read again, because another leader may have replaced it.
+            for schema in _schemas_in(next(self._raft.entries_from(self._index_at_start))):
+                self._logged = schema
+        self.propose_if_due(now, at_ms)
+
+    def propose_if_due(self, now: float, at_ms: int) -> None:
+        """Log the newest schema that all members support, unless it is logged. Only on the leader."""
+        current = self.for_next_entry()
+        if self._codec.schema == current or self._raft.is_disputed or self._raft.lacks_space():
             return
 
         common = self._common_schema()
-        if common is not None and common != in_force and common.covers(in_force):
-            self._next_ms = now + REPEAT_MS
+        if common is not None and common != current and common.covers(current):
+            last_index = self._raft.last_index
             self._raft.propose_internal(upgrade_command(common))
+            if self._raft.append_proposed(now, at_ms) > last_index:
+                self._logged = common
 
     def _common_schema(self) -> Schema | None:
         """Return what the members with the lowest version share, or None if a member has never replied."""
@@ -82,3 +87,11 @@ class Upgrades:
         version = min(schema.version for schema in schemas)
         names = [schema.names for schema in schemas if schema.version == version]
         return Schema(version, names[0].intersection(*names))
+
+
+def _schemas_in(entry: Entry) -> list[Schema]:
+    """Return the schemas of the entry's UPGRADE commands."""
+    if entry.kind != EntryKind.COMMANDS or UPGRADE not in entry.data:
+        return []
+    schemas = map(schema_in, decode_batch(entry.data).commands)
+    return [schema for schema in schemas if schema is not None]

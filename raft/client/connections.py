@@ -6,6 +6,7 @@ no leader, it also dials the nodes of its settings and all members that any node
 
 from __future__ import annotations
 
+import atexit
 import logging
 import select
 import threading
@@ -86,6 +87,7 @@ class Connections:
 
     def start(self) -> None:
         """Start the thread, which begins to dial."""
+        atexit.register(self._finish_before_exit)
         self._thread.start()
 
     def end_when_idle(self) -> None:
@@ -96,6 +98,8 @@ class Connections:
 
     def close(self) -> None:
         """End all calls within DRAIN_S, and disconnect. A callback that calls this does not wait."""
+        if self.pid != getpid():
+            return
         self.calls.close("is closed")
         self._end_at(self._clock.monotonic_ms() + DRAIN_S * 1000)
         if self._thread.ident is None:
@@ -103,6 +107,16 @@ class Connections:
         elif threading.current_thread() is not self._thread:
             self._thread.join(DRAIN_S + 1)
             self.calls.abandon(NEVER, "is blocked by a future's callback")
+
+    def _finish_before_exit(self) -> None:
+        """Wait for the last writes, which the daemon thread would drop.
+
+        A pending read is left alone, because the daemon thread that waits for it would print its error."""
+        deadline = time.monotonic() + DRAIN_S
+        while self.pid == getpid() and self.calls.has_pending_writes() and time.monotonic() < deadline:
+            time.sleep(0.005)
+        if not self.calls.has_pending():
+            self.close()
 
     def _end_at(self, ends_ms: float) -> None:
         self._ends_ms = min(self._ends_ms, ends_ms)
@@ -171,6 +185,7 @@ class Connections:
         self._links[node_id].channel.send(message)
 
     def _shut_down(self) -> None:
+        atexit.unregister(self._finish_before_exit)
         self.calls.close("is closed")
         while self._submitted:
             self._submitted.popleft().fail(_CLOSED)

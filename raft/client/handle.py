@@ -32,7 +32,7 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
 
     The client connects on first use, and again in a forked child. It finds the leader, and follows changes of
     the members. Any thread may call it. A thread of the client completes the futures and runs their
-    callbacks, so a callback must return quickly. Used in a `with` statement, the client closes itself.
+    callbacks, so a callback must return quickly. A `with` statement closes the client at its end.
     """
 
     def __init__(
@@ -79,7 +79,7 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
         with no_fork:
             self._is_closed = True
             connections = self._connections
-        if connections is not None and connections.pid == getpid():
+        if connections is not None:
             connections.close()
 
     def __enter__(self) -> Self:

@@ -133,6 +133,7 @@ class RequestRouter:
             request.fail(self.refusal)
         else:
             request.deadline = NEVER
+            request.held_until = 0.0  # if the leadership ends first, its sender finds the next leader
             self.proposals.gathered.append(request)
 
     def _execute_on_leader(self, request: Request) -> None:

@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass, field
 from decimal import Decimal
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import pytest
 
@@ -123,6 +123,22 @@ def test_declared_errors_arrive_as_they_were_raised(
         error = caller.propose(Fail(how)).exception()
         assert isinstance(error, CommandError) and error.type_name == name
         assert f"has raised {name}" in caplog.text
+
+
+def test_a_declared_error_that_cannot_be_created_is_a_command_error(nodes: Nodes) -> None:
+    class PickyError(Exception):
+        def __new__(cls, *, code: int) -> Self:
+            return super().__new__(cls)
+
+        def __init__(self, *, code: int) -> None:
+            super().__init__(code)
+
+    class Picky(Notes, errors=(PickyError,)):
+        def apply(self, command: Any) -> Any:
+            raise PickyError(code=command)
+
+    with pytest.raises(CommandError, match="PickyError: 7"):
+        write(nodes.start_alone(Picky()), 7)
 
 
 def test_a_result_of_an_undeclared_class_names_the_fix(caller: RaftNode | RaftClient) -> None:

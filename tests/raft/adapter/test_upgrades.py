@@ -152,6 +152,20 @@ def test_a_new_cluster_runs_every_upgrade_before_its_first_command(nodes: Nodes)
     assert read(nodes[2]) == ["version 2", "version 3", "first"]
 
 
+def test_the_first_commands_after_a_start_keep_their_order(nodes: Nodes) -> None:
+    for run in range(2):  # the schema is not in force yet, and then it is not applied yet
+        for node_id in (1, 2, 3):
+            nodes.start(node_id, OLD.Guests())
+        futures = {
+            node_id: [node.propose(OLD.Add("a"), timeout=PATIENT_S) for _ in range(100)]
+            for node_id, node in nodes.running.items()
+        }
+        for own in futures.values():
+            positions = [future.result() for future in own]
+            assert positions == sorted(positions), run
+        nodes.stop(1, 2, 3)
+
+
 @pytest.mark.parametrize("snapshot_every_entries", [1, 1000])
 def test_code_that_is_too_old_refuses_to_start(nodes: Nodes, snapshot_every_entries: int) -> None:
     nodes.sections["storage"] = {"snapshot_every_entries": snapshot_every_entries}

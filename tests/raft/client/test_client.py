@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import gc
 import os
+import subprocess
+import sys
 import threading
 from pathlib import Path
 from typing import Any
@@ -182,6 +184,19 @@ def test_a_forgotten_client_finishes_its_calls_and_then_disconnects(nodes: Nodes
     assert future.result() == 1
     eventually(lambda: report_of(node).clients == 0)
     eventually(lambda: CLIENT not in [thread.name for thread in threading.enumerate()])
+
+
+@pytest.mark.slow
+def test_a_program_that_exits_finishes_its_last_call(nodes: Nodes) -> None:
+    node = nodes.start_alone()
+    write(node, "first")
+    program = (
+        "from super_node.raft import RaftClient, load_settings\n"
+        f"nodes = [dict(id=1, host='127.0.0.1', raft_port={nodes.ports[1]})]\n"
+        "RaftClient(settings=load_settings({'cluster': {'nodes': nodes}}, {})).propose('last')"
+    )
+    subprocess.run([sys.executable, "-c", program], cwd=Path(__file__).parents[3], check=True, timeout=60)
+    assert read(node) == ["first", "last"]
 
 
 def test_a_forked_child_connects_by_itself(nodes: Nodes) -> None:

@@ -1,7 +1,10 @@
-"""A run whose nodes are machine_program.py: a user's StateMachine behind propose() and query().
+"""A run whose nodes are machine_program.py: a user's StateMachine behind propose(), query() and watch().
 
 The faults and the rounds are those of run.py. Each write also has a tag, whose applications the machine
 counts. After each round, the counts must agree with what the clients were told.
+
+Half of the workers call a node directly. The others use a RaftClient: either one in a node's program, whose
+connections the network's faults strike, or one in this process, which outlives the nodes.
 """
 
 from __future__ import annotations
@@ -13,17 +16,22 @@ import re
 import threading
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import wait
 from pathlib import Path
 from typing import Any
 
+import hiredis
 import yaml
 
+from super_node import IndeterminateError, NotAppliedError, RaftClient, load_settings
+from super_node.raft import Settings
 from super_node.settings import SecuritySettings
 from tests.proof.chaos import machine_program
-from tests.proof.chaos.clients import Client, Worker
+from tests.proof.chaos.clients import Client, Findings, Targets, Worker, number, text
 from tests.proof.chaos.history import FAILED, OK, UNKNOWN, History, Operation
 from tests.proof.chaos.judge import check_growth
 from tests.proof.chaos.members import Rot
+from tests.proof.chaos.node_program import DRIFT
 from tests.proof.chaos.nodes import RAFT_THREADS, ChaosCluster
 from tests.proof.chaos.run import Options, Run
 from tests.proof.chaos.work import Work
@@ -37,10 +45,16 @@ ALLOWED_APPLICATIONS = {OK: (1,), FAILED: (0,), UNKNOWN: (0, 1)}
 DIGEST_REPORT = re.compile(r".*(?:has diverged|differs?:? at index).*")
 EXTRA_ROUNDS = 10  # for a run that has not seen everything in REQUIRED when its time is over
 REPLACED = "members replaced after a lost disk"
+CLIENT_WRITES = "writes acknowledged to RaftClients"
+PATIENCE_S = 20.0  # how long the harness, which may lack the processor, waits for a future that must end
+RENEWAL_CHANCE = 0.02  # that a short-lived RaftClient is replaced before a call
 # What a run must have seen if it has all of these kinds of faults.
 REQUIRED = {
     "agreed digest index": (),
     "snapshots taken": (),
+    CLIENT_WRITES: (),
+    "watches that fired on nodes": (),
+    "watches that fired on RaftClients": (),
     "snapshots installed on lagging nodes": ("kill",),
     "members added": ("grow",),
     "members removed": ("grow", "shrink"),
@@ -78,20 +92,26 @@ class MachineCluster(ChaosCluster):
 
     def _write_config(self, node: int) -> None:
         """List the current members, for a node that starts with an empty data directory."""
-        members = []
-        for member in self.ids:
-            address = self.addresses[member]
-            members.append({"id": member, "host": address["host"], "raft_port": address["raft_port"]})
-
         shared = yaml.safe_load(self.config.read_text())
         settings = {
-            "cluster": {"name": NAME, "nodes": members},
+            "cluster": self._cluster_section(),
             "raft": shared["raft"],
             "storage": shared["storage"] | STORAGE,
             "security": shared["security"],
         }
         self.configs[node] = self.directory / f"config-{node}.yaml"
         self.configs[node].write_text(yaml.safe_dump(settings))
+
+    def _cluster_section(self) -> dict[str, Any]:
+        members = []
+        for member in self.ids:
+            address = self.addresses[member]
+            members.append({"id": member, "host": address["host"], "raft_port": address["raft_port"]})
+        return {"name": NAME, "nodes": members}
+
+    def client_settings(self) -> Settings:
+        """Return the settings for a RaftClient, which list the current members."""
+        return load_settings({"cluster": self._cluster_section(), "security": written(self.security)}, {})
 
     def founded(self) -> None:
         """Wait for a comparison of digests. The leader records the founders' identities long before that."""
@@ -129,15 +149,82 @@ class RotOrLoss(Rot):
             self.scene.tally[REPLACED] += 1
 
 
+class RemoteClient(Client):
+    """Has a node's program make each call on its RaftClient."""
+
+    def ask(self, *commands: Sequence[str | int]) -> list[Any]:
+        return super().ask(*[["REMOTE", *words] for words in commands])
+
+
+class LocalClient(Client):
+    """Makes each call on a RaftClient in this process, and returns the reply that the program would send.
+
+    If `is_short_lived`, it replaces its RaftClient now and then. Otherwise that must follow all members."""
+
+    def __init__(
+        self,
+        name: str,
+        seed: str,
+        targets: Callable[[], Targets],
+        findings: Findings,
+        settings: Callable[[], Settings],
+        *,
+        is_short_lived: bool,
+    ) -> None:
+        super().__init__(name, seed, targets, findings)
+        self._settings = settings
+        self._is_short_lived = is_short_lived
+        self.raft_client = RaftClient(settings=settings(), machine=machine_program.Store)
+
+    def ask(self, *commands: Sequence[str | int]) -> list[Any]:
+        """Raise TimeoutError if the future outlasts its timeout, which fails the run."""
+        if self._is_short_lived and self.rng.random() < RENEWAL_CHANCE:
+            self.raft_client.close()
+            self.raft_client = RaftClient(settings=self._settings(), machine=machine_program.Store)
+
+        (words,) = commands
+        future, timeout_s = machine_program.begin_call(self.raft_client, [str(word) for word in words])
+        try:
+            result = future.result(timeout_s + machine_program.GRACE_S)
+        except NotAppliedError as error:
+            return [hiredis.ReplyError(f"CLUSTERDOWN {error}")]
+        except IndeterminateError as error:
+            return [hiredis.ReplyError(f"INDETERMINATE {error}")]
+        return [result.encode() if isinstance(result, str) else result]
+
+
 class TaggingWorker(Worker):
     """A client that tags each write, and never repeats one. `writes` has them by tag."""
 
     def __init__(self, client: Client, history: History, stopped: threading.Event) -> None:
         super().__init__(client, history, stopped)
         self.writes: dict[str, Operation] = {}
+        self.counts: Counter[str] = Counter()
+        self._uses_raft_client = isinstance(client, RemoteClient | LocalClient)
 
     def _kinds(self) -> Sequence[Callable[[], None]]:
-        return self._read, self._write, self._compare, self._set_new, self._count, self._read_counter
+        quick = (self._read, self._write, self._compare, self._set_new, self._count, self._read_counter)
+        return *quick, *quick, self._watch
+
+    def _watch(self) -> None:
+        """Read a key, and watch it. To the linearizability checker, a watch is a read within its call."""
+        is_counter = self.client.rng.random() < 0.5
+        key = self._key("c", 3) if is_counter else self._key("r", 6)
+        decode = number if is_counter else text
+        read = self._do(Operation(key, "get", None, 0), ["GET", key], decode)
+        if read.outcome != OK:
+            return
+        watch = self._do(Operation(key, "get", None, 0), ["WATCH", key, json.dumps(read.result)], decode)
+        if watch.outcome != OK:
+            return
+
+        callers = "RaftClients" if self._uses_raft_client else "nodes"
+        if watch.result != read.result:
+            self.counts[f"watches that fired on {callers}"] += 1
+            return
+        self.counts[f"watches that timed out on {callers}"] += 1
+        if (watch.ended - watch.began) / 1e9 * (1 + DRIFT) < machine_program.WATCH_TIMEOUT_S:
+            self.client.findings.wrong.append(f"a watch has ended early without a change: {watch}")
 
     def _do(
         self, operation: Operation, words: Sequence[Any], result: Callable[[Any], Any], *more: Sequence[Any]
@@ -146,7 +233,10 @@ class TaggingWorker(Worker):
             tag = f"{self.name}.{len(self.writes)}"
             self.writes[tag] = operation
             words = ["TAGGED", tag, *words]
-        return super()._do(operation, words, result, *more)
+        super()._do(operation, words, result, *more)
+        if self._uses_raft_client and operation.what != "get" and operation.outcome == OK:
+            self.counts[CLIENT_WRITES] += 1
+        return operation
 
 
 class MachineWork(Work):
@@ -154,6 +244,35 @@ class MachineWork(Work):
 
     worker_class = TaggingWorker
     listens = False
+    _cluster: MachineCluster
+
+    def client(self, name: str, auth: Sequence[str] = ()) -> Client:
+        """Return one of the four kinds of clients, by the number in its name."""
+        position = int(name.removeprefix("c")) % 10
+        arguments = (name, self._seed, lambda: self.targets, self.findings)
+        if position in (1, 5, 9):
+            return RemoteClient(*arguments)
+        if position in (3, 7):
+            return LocalClient(*arguments, lambda: self.settings, is_short_lived=position == 7)
+        return Client(*arguments)
+
+    def aim(self, generation: int) -> None:
+        super().aim(generation)
+        self.settings = self._cluster.client_settings()
+
+    def stop(self) -> None:
+        super().stop()
+        for worker in self.workers:
+            if isinstance(worker.client, LocalClient):
+                worker.client.raft_client.close()
+
+    def counts(self) -> Counter[str]:
+        """Return the sum of the workers' counts. The clients must rest."""
+        counts: Counter[str] = Counter()
+        for worker in self.workers:
+            assert isinstance(worker, TaggingWorker)
+            counts += worker.counts
+        return counts
 
     def writes(self) -> dict[str, Operation]:
         """Return every write of the run by its tag. The clients must rest."""
@@ -190,6 +309,7 @@ class MachineRun(Run):
     def _open(self, stack: contextlib.ExitStack) -> None:
         super()._open(stack)
         self.nemesis.kinds["rot"] = RotOrLoss
+        self._watcher = stack.enter_context(RaftClient(settings=self.cluster.client_settings()))
 
     def _start_cluster(self, stack: contextlib.ExitStack, mongo_port: int) -> MachineCluster:
         options = self.options
@@ -225,10 +345,16 @@ class MachineRun(Run):
         super()._round(self.options.round_s if self._extra_rounds else seconds)
 
     def _strike_and_heal(self, seconds: float) -> None:
+        key = f"signal:{self.report.rounds}"
+        watch = self._watcher.watch(["GET", key], seen=None, timeout=3600)
         super()._strike_and_heal(seconds)
         if "transfer" in self.options.kinds:  # most transfers fail while there are other faults
             target = self.rng.choice(self.cluster.followers())
             eventually(lambda: self._transfer(target), f"node {target} leads")
+
+        self.cluster.execute(self.rng.choice(self.cluster.ids), "SET", key, "set", idempotent=True)
+        if not wait([watch], PATIENCE_S).done or watch.result() != "set":
+            self._violation(f"a watch from before the round's faults has missed the change of {key}")
 
     def _transfer(self, target: int) -> bool:
         """Ask any node for the transfer, and return whether the target leads."""
@@ -246,7 +372,7 @@ class MachineRun(Run):
         eventually(self._voters_are_known, f"every node has the voters {self.cluster.ids}")
         logs = "".join(map(self.cluster.log_of, sorted(self.cluster.ever)))
         self.report.violations += DIGEST_REPORT.findall(logs)[:10]  # no fault excuses one
-        self.report.machine = self._count_writes(writes) | self._count_events(logs)
+        self.report.machine = self._count_writes(writes) | self.work.counts() | self._count_events(logs)
 
     def _take_applications(self) -> None:
         """Move the machine's counts here, so that its state stays small and a late duplicate still shows."""

@@ -4,7 +4,9 @@ It serves a few commands in the Redis protocol at CHAOS_HOST and CHAOS_PORT, so 
 ordinary clients and faults:
 
     GET, SET [NX | IFEQ old], INCR         query() and propose() on this node
-    TAGGED tag SET|INCR …                  the same, and the machine counts how often it applies the tag
+    WATCH key seen                         watch(), where `seen` is JSON
+    TAGGED tag SET|INCR …                  propose(), and the machine counts how often it applies the tag
+    REMOTE GET|WATCH|TAGGED …              the same call on a RaftClient in this process
     APPLIED, FORGET round                  return those counts as JSON; clear them, once for each round
     RAFT ADD, REMOVE, TRANSFER             add_member(), remove_member() and transfer_leadership()
     RAFT INFO, RAFT DIGEST, PING           status(); the number of applied commands and a hash of the state
@@ -31,7 +33,7 @@ from typing import Any
 
 import hiredis
 
-from super_node import IndeterminateError, NotAppliedError, RaftNode, StateMachine, load_settings
+from super_node import IndeterminateError, NotAppliedError, RaftClient, RaftNode, StateMachine, load_settings
 
 log = logging.getLogger("program")
 
@@ -39,6 +41,7 @@ TIMEOUT_S = 2.0
 SHORT_TIMEOUT_S = 0.2  # expires during an election, while the command may be anywhere
 GRACE_S = 2.5  # a node needs up to two seconds to notice that its worker is blocked
 STEP_S = 0.1
+WATCH_TIMEOUT_S = 0.5
 
 # What the program logs for the harness to count.
 CAUGHT_UP = "a snapshot has replaced an older state"
@@ -103,7 +106,21 @@ class Store(StateMachine):
 # --- commands ---------------------------------------------------------------------------------------------
 
 
-async def execute(node: RaftNode, words: list[str]) -> Any:
+def begin_call(caller: RaftNode | RaftClient, words: list[str]) -> tuple[Future[Any], float]:
+    """Make the call for a command of the machine. Return its future and its timeout."""
+    if words[0] in ("GET", "APPLIED"):
+        return caller.query(words, timeout=TIMEOUT_S), TIMEOUT_S
+    if words[0] == "WATCH":
+        seen = json.loads(words[2])
+        return caller.watch(["GET", words[1]], seen=seen, timeout=WATCH_TIMEOUT_S), WATCH_TIMEOUT_S
+
+    timeout_s = TIMEOUT_S
+    if words[0] == "TAGGED":
+        timeout_s = random.choice((SHORT_TIMEOUT_S, TIMEOUT_S))
+    return caller.propose(words, timeout=timeout_s), timeout_s
+
+
+async def execute(node: RaftNode, client: RaftClient, words: list[str]) -> Any:
     """Return the result of a command. Raises NotAppliedError and IndeterminateError."""
     if words[0] == "PING":
         return "PONG"
@@ -111,13 +128,9 @@ async def execute(node: RaftNode, words: list[str]) -> Any:
         return "OK"
     if words[0] == "RAFT":
         return await execute_raft(node, words[1], words[2:])
-    if words[0] in ("GET", "APPLIED"):
-        return await result_of(node.query(words, timeout=TIMEOUT_S))
-
-    timeout_s = TIMEOUT_S
-    if words[0] == "TAGGED":
-        timeout_s = random.choice((SHORT_TIMEOUT_S, TIMEOUT_S))
-    return await result_of(node.propose(words, timeout=timeout_s), timeout_s)
+    if words[0] == "REMOTE":
+        return await result_of(*begin_call(client, words[1:]))
+    return await result_of(*begin_call(node, words))
 
 
 async def execute_raft(node: RaftNode, name: str, arguments: list[str]) -> Any:
@@ -152,6 +165,15 @@ async def result_of(future: Future[Any], timeout_s: float = TIMEOUT_S) -> Any:
     return await waiting
 
 
+def threads_of_node() -> list[str]:
+    """Return the threads' names, without the dialer that the RaftClient has for each member."""
+    names = [thread.name for thread in threading.enumerate()]
+    for name in set(names):
+        if name.startswith("raft-dial-"):
+            names.remove(name)
+    return names
+
+
 def info_of(node: RaftNode) -> str:
     """Return the lines of RAFT INFO that the harness reads."""
     status = node.status()
@@ -164,7 +186,7 @@ def info_of(node: RaftNode) -> str:
         "applied_index": status.applied_index,
         "last_log_index": status.last_log_index,
         "last_digest_index": status.last_digest_index,
-        "threads": ",".join(thread.name for thread in threading.enumerate()),
+        "threads": ",".join(threads_of_node()),
     }
     return "\n".join(f"{name}:{value}" for name, value in fields.items())
 
@@ -183,29 +205,33 @@ def encode(value: Any) -> bytes:
     return b"$%d\r\n%b\r\n" % (len(data), data)
 
 
-async def reply_to(node: RaftNode, words: list[str]) -> bytes:
+async def reply_to(node: RaftNode, client: RaftClient, words: list[str]) -> bytes:
     try:
-        return encode(await execute(node, words))
+        return encode(await execute(node, client, words))
     except NotAppliedError as error:
         return f"-CLUSTERDOWN {error}\r\n".encode()
     except IndeterminateError as error:
         return f"-INDETERMINATE {error}\r\n".encode()
 
 
-async def serve_client(node: RaftNode, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def serve_client(
+    node: RaftNode, client: RaftClient, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> None:
     """Answer one connection. asyncio logs any other exception, such as CommandError, as an error."""
     parser = hiredis.Reader(encoding="utf-8")
     with contextlib.closing(writer), contextlib.suppress(ConnectionError):
         while data := await reader.read(65536):
             parser.feed(data)
             while words := parser.gets():
-                writer.write(await reply_to(node, words))
+                writer.write(await reply_to(node, client, words))
 
 
 async def serve(node: RaftNode) -> None:
     host = os.environ["CHAOS_HOST"]
     port = int(os.environ["CHAOS_PORT"])
-    server = await asyncio.start_server(partial(serve_client, node), host, port)
+    client = RaftClient(settings=node.settings, machine=Store)
+    client.query(["GET", ""])  # it connects on first use
+    server = await asyncio.start_server(partial(serve_client, node, client), host, port)
     await server.serve_forever()
 
 

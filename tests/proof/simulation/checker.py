@@ -302,8 +302,9 @@ class Checker:
         configuration = self.configuration()
         if configuration is not None and configuration.is_founded():
             return
-        # The product's leader appends its own first commands together with its no-op.
-        if decode_batch(entry.data).commands[0][0] not in (b"~RULES", b"~TERM"):
+        # A leader appends its own first commands together with its no-op. No client waits for them.
+        names = [command[0] for command in decode_batch(entry.data).commands]
+        if names[0] not in (b"~RULES", b"~TERM") and names != [b"UPGRADE"]:
             violated(f"the commands of entry {entry.index} are committed before the founders' identities")
 
     def _check_quorum_holds(self, entry: Entry, configuration: Configuration, what: str) -> None:

@@ -311,8 +311,11 @@ class SimulatedNode:
             # As if its disk were full. This turn must not keep house: it would see that there is space.
             process.router.must_forward_reads = True
             process.housekeeping.due_ms = float("inf")
-        self.turn = Turn(lambda: process.node.iterate(self._looking_between(received)), stops)
+        self.turn = Turn(partial(self._iterate, process, self._looking_between(received)), stops)
         return self.turn
+
+    def _iterate(self, process: Loop, messages: Iterator[tuple[int, PeerMessage]]) -> None:
+        process.node.iterate(messages)
 
     def _looking_between(
         self, received: Sequence[tuple[int, PeerMessage]]

@@ -60,7 +60,14 @@ LEAST_WITH_ADAPTER = {  # the same for a user's StateMachine
     "snapshots restored at a start": 100, "snapshots installed": 15, "members added": 20,
     "members removed": 20, "transfer_leadership: result": 3, "digests sent": 2000, "fault: stop": 50,
     "fault: race": 10, "fault: empty_majority": 5, "shortened logs refused": 1.5,
-    "damaged snapshots replaced": 4,
+    "damaged snapshots replaced": 4, "watches that fired": 700, "watches that timed out": 90,
+    "client propose: result": 900, "client query: result": 700, "client propose: NotAppliedError": 500,
+    "client indeterminate commands applied": 120, "client watches that fired": 250,
+    "client watches that timed out": 30, "client add_member: result": 5, "clients closed": 400,
+    "clients killed": 150, "streams stalled": 200, "streams broken": 200,
+    "streams broken between a write and its reply": 40, "batches resent to another node": 40,
+    "sessions lent again": 1200, "copies received after their session was lent again": 2,
+    "upgrades during the faults": 7,
 }  # fmt: skip
 
 

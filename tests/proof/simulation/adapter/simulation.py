@@ -1,26 +1,43 @@
 """The simulation with nodes that replicate a user's StateMachine.
 
 The faults, disks, network and Raft checker are those of the product's schedules. The nodes (replicas.py) and
-the clients (callers.py) differ, and the operator and the races use the public methods of RaftNode.
+their callers (callers.py) differ, and the operator and the races use the public methods of RaftNode. There
+are also RaftClients (raft_clients.py). In every third schedule, the nodes restart with a newer machine.
 """
 
 from __future__ import annotations
 
 import random
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from unittest.mock import patch
 
+from super_node.raft.adapter import clients
 from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.peers.messages import DigestReport, Forward, PeerMessage
+from super_node.raft.storage.errors import OutdatedMachineError
+from super_node.raft.version import OtherReleaseError
 from super_node.raft.worker import digests
-from tests.proof.simulation.adapter.callers import ADD, REMOVE, RESULT, TRANSFER, Call, Callers
+from tests.proof.simulation.adapter.callers import (
+    ADD,
+    PROPOSE,
+    REMOVE,
+    RESULT,
+    SIGNAL,
+    TRANSFER,
+    Call,
+    Callers,
+)
+from tests.proof.simulation.adapter.raft_clients import Clients, SimulatedClient
 from tests.proof.simulation.adapter.replicas import AdapterNode, Replicas
+from tests.proof.simulation.adapter.streams import LONGEST_STALL_MS
+from tests.proof.simulation.checker import violated
 from tests.proof.simulation.disk_faults import Damage
 from tests.proof.simulation.faults import Scenario, ServicePlan, draw_read_race, draw_scenario, policy_of
 from tests.proof.simulation.hosts import Host
-from tests.proof.simulation.members import Members
+from tests.proof.simulation.members import Members, leaders
 from tests.proof.simulation.network import Link
 from tests.proof.simulation.races import Races
 from tests.proof.simulation.simulation import Simulation, Surroundings, is_read_race
@@ -28,6 +45,12 @@ from tests.proof.simulation.stored import StoredDisk
 from tests.raft.core.node import Node
 
 STOP_WEIGHT = 0.15  # among the faults
+UPGRADE_WEIGHT = 1.5
+STEPS_FACTOR = 1.5  # the events of the RaftClients must not leave fewer steps for the faults
+PING_MS = 250.0  # only in schedules with an upgrade, since a pong tells the leader a member's version
+QUARANTINE_MS = 100.0  # so that a killed client's sessions are lent again within a schedule
+FEW_PENDING_BYTES = 3 * clients.REQUEST_COST + 300  # in half of the schedules, so that nodes refuse copies
+SIGNAL_DELAY_MS = 100.0  # for the nodes' watches to begin waiting
 
 
 def adapter_scenario_of(seed: int) -> Scenario:
@@ -51,29 +74,43 @@ class AdapterSimulation(Simulation):
 
     draw = staticmethod(adapter_scenario_of)
     workload: Callers
+    nodes: dict[int, AdapterNode]
 
     def _populate(self) -> None:
         self.cases: Counter[str] = Counter()
         self._controls: set[tuple[int, int]] = set()  # the delivered ones: the sender and the request id
-        self.replicas = Replicas(self.cases)
+        self._has_upgrade = self.seed % 3 == 1
+        self._healthy: set[int] = set()  # after the faults
+        self.replicas = Replicas(self.cases, self.nodes)
+        self.clients = Clients(self)
         self.workload = Callers(self)
         self.members = CallingMembers(self)
         self.races = CallingRaces(self)
-        self.cold_starts.faulty = []  # they test log time, which a user's machine never sees
+        self.cold_starts.faulty = []  # their checks need the product's machine
         super()._populate()
+        self.at(0.0, self.clients.start)
+        if self._has_upgrade:
+            self.at(PING_MS, self._ping_from_leaders)
 
     def _new_node(self, node_id: int, disk: StoredDisk, identity: str) -> AdapterNode:
         outside = Surroundings(self, node_id)
-        return AdapterNode(node_id, self.scenario, outside, disk, self.checker, self.replicas, identity)
+        node = AdapterNode(node_id, self.scenario, outside, disk, self.checker, self.replicas, identity)
+        node.has_newer_code = self._has_upgrade and node_id % 2 == 0
+        return node
 
     def run(self, steps: int) -> None:
+        pending_bytes = FEW_PENDING_BYTES if self.seed % 2 else clients.MAX_PENDING_BYTES
         # The pause between two digests depends on the real time that they take.
-        with patch.object(digests, "COST_FACTOR", 0):
-            super().run(steps)
+        with (
+            patch.object(digests, "COST_FACTOR", 0),
+            patch.multiple(clients, QUARANTINE_MS=QUARANTINE_MS, MAX_PENDING_BYTES=pending_bytes),
+        ):
+            super().run(int(steps * STEPS_FACTOR))
 
     def step(self) -> None:
         super().step()
         self.workload.read_futures()
+        self.workload.check_deadlines_of_clients()
         for host in self.hosts.values():
             if host.up and host.turn is None:
                 self.workload.check_deadlines(host.node)
@@ -90,7 +127,8 @@ class AdapterSimulation(Simulation):
         super()._deliver(link, message)
 
     def _fault_weights(self) -> dict[str, float]:
-        return {**super()._fault_weights(), "stop": STOP_WEIGHT}
+        upgrade_weight = UPGRADE_WEIGHT if self._has_upgrade and self._older_hosts() else 0.0
+        return {**super()._fault_weights(), "stop": STOP_WEIGHT, "update": upgrade_weight}
 
     def _fault_stop(self, rng: random.Random) -> str:
         """The worker ends in order, as in RaftNode.stop(), so every future must end."""
@@ -98,6 +136,7 @@ class AdapterSimulation(Simulation):
         node = host.node
         if node.process is None or host.turn is not None:
             return ""
+        node.process.application.calls.close("has stopped")
         node.process.fail_all_requests()
         self.workload.read_futures()
         self.workload.check_stopped(node)
@@ -116,20 +155,118 @@ class AdapterSimulation(Simulation):
         return "" if self.workload.may_still_remove() else super()._damage(rng, damage)
 
     def _draw_healthy(self) -> set[int]:
-        healthy = super()._draw_healthy()
+        self._healthy = super()._draw_healthy()
         if self.workload.may_still_remove():
-            return set(self.hosts) - self.members.refused - self.members.damaged
-        return healthy
+            self._healthy = set(self.hosts) - self.members.refused - self.members.damaged
+        return self._healthy
+
+    # --- upgrades -------------------------------------------------------------------------------------
+
+    def _ping_from_leaders(self) -> None:
+        self.at(self.now + PING_MS, self._ping_from_leaders)
+        for node in leaders(self.nodes):
+            if self._can_take_clients(self.hosts[node.node_id]):
+                node.ping()
+
+    def _older_hosts(self) -> list[Host]:
+        return [host for host in self.hosts.values() if not host.node.has_newer_code]
+
+    def _fault_update(self, rng: random.Random) -> str:
+        """A node restarts with the newer machine."""
+        older = self._older_hosts()
+        if not older:
+            return ""
+        host = rng.choice(older)
+        self._install_newer_code(host, rng)
+        return f"node {host.node.node_id}"
+
+    def _install_newer_code(self, host: Host, rng: random.Random) -> None:
+        host.node.has_newer_code = True
+        if host.up:
+            host.crash_rng = rng
+            self._crash(host)
+
+    def _guard(self, host: Host, action: Callable[[Host], None]) -> bool:
+        def act(host: Host) -> None:
+            try:
+                action(host)
+            except OutdatedMachineError as error:
+                raise OtherReleaseError(str(error)) from error  # leads to _update()
+
+        return super()._guard(host, act)
+
+    def _update(self, host: Host, error: OtherReleaseError) -> None:
+        """The node has stopped at an upgrade that it lacks. That is right only if it was no member then."""
+        if self.scenario.changes is None or host.node.has_newer_code:
+            violated(f"upgrade() runs although member {host.node.node_id} cannot follow: {error}")
+        self.cases["nodes too old for the upgrade"] += 1
+        host.node.has_newer_code = True
+        host.crash_rng = host.turn_rng
+        self._crash(host)
+
+    # --- after the faults -----------------------------------------------------------------------------
+
+    def expect_progress(self) -> None:
+        self.cases["upgrades during the faults"] += self.replicas.has_upgraded
+        if self._has_upgrade:
+            for host in self._older_hosts():
+                self._install_newer_code(host, host.turn_rng)
+        super().expect_progress()
 
     def _check_machines(self) -> None:
+        limit_ms = self._patience_ms() + 2 * LONGEST_STALL_MS
+        self._expect_clients_and_watches(limit_ms)
+        if self._has_upgrade:
+            self._until(self._is_upgraded_if_possible, limit_ms, "upgrade")
         self.workload.check_history()
+
+    def _healthy_members(self) -> list[AdapterNode]:
+        configuration = self.members.committed()
+        members = [self.nodes[node_id] for node_id in sorted(self._healthy) if configuration.has(node_id)]
+        return [node for node in members if not self.members.is_lost(node.node_id, configuration)]
+
+    def _is_upgraded_if_possible(self) -> bool:
+        members = self._healthy_members()
+        if len(members) < len(self.members.committed().servers):
+            return True
+        return all(node.registers.upgrades for node in members)
+
+    def _expect_clients_and_watches(self, limit_ms: float) -> None:
+        """Each resident writes and reads SIGNAL. That ends the watches for it, on clients and on nodes."""
+        workload = self.workload
+        for node in self._healthy_members():
+            if node.is_running:
+                workload.await_signal(node)
+        self._run_for(SIGNAL_DELAY_MS)
+
+        served: set[SimulatedClient] = set()
+
+        def write(client: SimulatedClient) -> None:
+            workload.propose(client, SIGNAL, "incr", 1, go_on)
+
+        def go_on(call: Call) -> None:
+            if call.outcome != RESULT:
+                write(call.caller)
+            elif call.method == PROPOSE:
+                workload.query(call.caller, SIGNAL, go_on)
+            else:
+                served.add(call.caller)
+
+        for client in self.clients.residents:
+            write(client)
+        self._until(lambda: len(served) == len(self.clients.residents), limit_ms, "result for a client")
+        self._until(self._have_watches_fired, limit_ms, "end of a watch whose value has changed")
+
+    def _have_watches_fired(self) -> bool:
+        callers = [*self.clients.residents, *self._healthy_members()]
+        return all(call.outcome == RESULT for call in self.workload.signal_watches if call.caller in callers)
 
     def _expect_peace(self) -> None:
         """Check nothing more: the product's schedules test this part of the core."""
 
 
 class CallingMembers(Members):
-    """The operator, who adds, removes and transfers by calls on any node."""
+    """The operator, who adds, removes and transfers by calls on any node or on a client."""
 
     def __init__(self, simulation: AdapterSimulation) -> None:
         super().__init__(simulation.nodes, simulation.checker, simulation.scenario.configuration)
@@ -149,11 +286,13 @@ class CallingMembers(Members):
         return self._call(TRANSFER, target)
 
     def _call(self, method: str, *arguments: object) -> str:
-        node = self._simulation.any_node(self._rng)
-        if node is None:
+        simulation = self._simulation
+        uses_client = self._rng.random() < 0.3
+        caller = simulation.clients.residents[0] if uses_client else simulation.any_node(self._rng)
+        if caller is None:
             return ""
-        self._simulation.workload.call(node, method, arguments)
-        return f"node {node.node_id}: {method} {arguments[0]}"
+        simulation.workload.call(caller, method, arguments)
+        return f"{caller.name}: {method} {arguments[0]}"
 
 
 class CallingRaces(Races):

@@ -8,9 +8,17 @@ from typing import Any
 
 import pytest
 
-from super_node.raft.adapter import frozen
+from super_node.raft.adapter import frozen, leases
 from super_node.raft.adapter.application import Adapter
+from super_node.raft.adapter.calls import Calls, Watch
+from super_node.raft.adapter.clients import ClientService
+from super_node.raft.adapter.future import CallFuture
 from super_node.raft.adapter.machine import AdaptedMachine
+from super_node.raft.adapter.requests import WATCH
+from super_node.raft.adapter.upgrades import Upgrades
+from super_node.raft.adapter.watches import Watches
+from super_node.raft.client.dispatcher import Dispatcher
+from super_node.raft.peers.messages import Schema
 from super_node.raft.request import NEVER, Request
 from super_node.raft.sessions import SessionTable
 from super_node.raft.worker.membership import Membership
@@ -40,6 +48,66 @@ def _acknowledge_removal(_membership: Membership, _node_id: int, request: Reques
     request.reply([None])
 
 
+def _renumber(dispatcher: Dispatcher, leader: Any, now: float, send: Any = Dispatcher._send_batch) -> None:
+    batch = dispatcher._batch
+    if batch is not None and leader.node_id not in batch.awaited:
+        leader.number += 1
+        batch.session = leader.session
+        batch.number = leader.number
+    send(dispatcher, leader, now)
+
+
+def _forget_copy(dispatcher: Dispatcher, node_id: int, disconnected: Any = Dispatcher.disconnected) -> None:
+    if dispatcher._batch is not None:
+        dispatcher._batch.awaited.pop(node_id, None)
+    disconnected(dispatcher, node_id)
+
+
+def _never_expire(dispatcher: Dispatcher, _now: float) -> None:
+    dispatcher._expires_ms = NEVER
+
+
+def _resend_no_reads(dispatcher: Dispatcher, choose_leader: Any = Dispatcher._choose_leader) -> None:
+    asks = dispatcher._asks
+    choose_leader(dispatcher)
+    dispatcher._asks = asks
+
+
+def _watch_at_once(reads: Reads, request: Request, gather: Any = Reads.gather) -> None:
+    if request.commands[0][0] == WATCH:
+        _read_at_once(reads, request)
+    else:
+        gather(reads, request)
+
+
+def _end_watch(_calls: Calls, _watch: Watch, future: CallFuture, _reply: bytes, result: object) -> None:
+    future.set_result(result)
+
+
+def _use_own_time(machine: AdaptedMachine, index: int, at_ms: int, _commands: object) -> None:
+    machine._log_time.at_ms = at_ms + machine._state_bytes  # which depends on the node's last snapshot
+
+
+def _let_time_fall(machine: AdaptedMachine, index: int, at_ms: int, _commands: object) -> None:
+    machine._at_ms = at_ms - 1000 * (index % 2)
+    machine._log_time.at_ms = machine._at_ms
+
+
+def _restore_no_time(machine: AdaptedMachine, restore: Any = AdaptedMachine.restore_loaded) -> None:
+    at_ms = machine._log_time.at_ms
+    restore(machine)
+    machine._log_time.at_ms = at_ms
+
+
+def _own_schema(upgrades: Upgrades) -> Schema:
+    return upgrades._codec.schema
+
+
+def _upgrade_twice(machine: AdaptedMachine, schema: Schema, upgrade: Any = AdaptedMachine._upgrade) -> None:
+    upgrade(machine, schema)
+    machine._user_machine.upgrade(schema.version)
+
+
 # The complaint, and the arguments of setattr.
 BUGS: dict[str, tuple[str, Any, str, Any]] = {
     "sessions are not restored from a snapshot": ("twice", SessionTable, "restore", _nothing),
@@ -52,6 +120,23 @@ BUGS: dict[str, tuple[str, Any, str, Any]] = {
     "the hook misses a step-down": ("on_leadership", Adapter, "stepped_down", _nothing),
     "a digest depends on the order of a dict": ("another digest", frozen, "_hash", _hash_in_order),
     "a removal is only acknowledged": ("not committed", Membership, "remove", _acknowledge_removal),
+    "a resent batch gets a new number": ("twice", Dispatcher, "_send_batch", _renumber),
+    "a lease keeps its numbers": ("linearizable", leases, "NUMBERS_PER_LEASE", 0),
+    "a lost copy is not in doubt": ("twice", Dispatcher, "disconnected", _forget_copy),
+    "a client's call has no deadline": ("outlasts its timeout", Dispatcher, "_expire", _never_expire),
+    "a closed client leaves futures pending": ("outlasts its node or", Dispatcher, "give_up_all", _nothing),
+    "clients do not learn of a new leader": ("no result for", ClientService, "publish_view", _nothing),
+    "a new leader does not get the watches": ("no end of", Dispatcher, "_choose_leader", _resend_no_reads),
+    "a watch has no read index": ("linearizable", Reads, "gather", _watch_at_once),
+    "a watch does not wait": ("without a change", Calls, "_finish_watch", _end_watch),
+    "a waiting watch is never checked": ("no end of", Watches, "_is_check_due", _nothing),
+    "log time depends on the node": ("log_time_ms differs", AdaptedMachine, "begin_entry", _use_own_time),
+    "log time decreases": ("log_time_ms decreases", AdaptedMachine, "begin_entry", _let_time_fall),
+    "log time is not restored": ("log_time_ms differs", AdaptedMachine, "restore_loaded", _restore_no_time),
+    "an upgrade does not wait for the members": ("although member", Upgrades, "_common_schema", _own_schema),
+    "an upgrade is never proposed": ("no upgrade", Upgrades, "propose_if_due", _nothing),
+    "an upgrade runs twice": ("upgrade() runs twice", AdaptedMachine, "_upgrade", _upgrade_twice),
+    "a node that is ahead sends digests": ("another digest", AdaptedMachine, "is_comparable", lambda _: True),
 }
 
 

@@ -183,7 +183,7 @@ class LogClock:
             ahead = short_duration(round(ahead_ms / 1000))
             slowed = short_duration(round(ahead_ms / SLOWDOWN / 1000))
             text = f"the log's time is {ahead} ahead of the clocks and never goes back: for"
-            text += f" {slowed} it runs a tenth slower, so bans and keys last longer"
+            text += f" {slowed} it runs a tenth slower, so whatever expires lasts longer"
             self._meter.alert(CLOCK, text)
         return int(stamp)
 

@@ -368,7 +368,8 @@ class Loop:
         if self._stamped_ms != self.now or log_clock.held:
             self._stamped_ms = self.now
             leads = self._seen_role is Role.LEADER
-            self.at_ms = log_clock.stamp(self.now, self.machine.at_ms, leads=leads)
+            # After a slow step, `now` is so old that the wall clock would seem to have jumped ahead.
+            self.at_ms = log_clock.stamp(self.clock.monotonic_ms(), self.machine.at_ms, leads=leads)
         return self.at_ms
 
     def _notice_role(self) -> None:

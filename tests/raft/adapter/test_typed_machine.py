@@ -11,6 +11,7 @@ from typing import Any, Self
 import pytest
 
 from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode, ResultLostError, StateMachine
+from super_node.raft.worker.clock import SystemClock
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.support.waiting import eventually
 
@@ -171,6 +172,26 @@ def test_a_restart_keeps_types_shared_objects_and_log_time(nodes: Nodes, snapsho
     node = nodes.start(1, Bank())
     assert read(node) == (Decimal("1.10"), receipt.at_ms)
     assert write(node, Deposit(Decimal(1))).balance == Decimal("2.10")  # read through the other reference
+
+
+def test_a_slow_start_does_not_move_log_time_ahead(nodes: Nodes) -> None:
+    class SkippingClock(SystemClock):
+        skipped_ms = 0
+
+        def monotonic_ms(self) -> float:
+            return super().monotonic_ms() + self.skipped_ms
+
+        def wall_ms(self) -> int:
+            return super().wall_ms() + self.skipped_ms
+
+    class SlowBank(Bank):
+        def snapshot(self) -> Books:  # start() calls it where it would otherwise call restore()
+            clock.skipped_ms = 30_000
+            return self.books
+
+    clock = SkippingClock()
+    receipt = write(nodes.start_alone(SlowBank(), clock=clock), Deposit(Decimal(1)))
+    assert receipt.at_ms <= clock.wall_ms()
 
 
 def test_a_generic_base_class_passes_its_types_on(nodes: Nodes) -> None:

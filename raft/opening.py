@@ -10,13 +10,14 @@ from threading import current_thread
 from .core.state import CoreState
 from .modes import Mode
 from .peers.confirmations import Confirmations
-from .peers.handshake import Hello
+from .peers.handshake import Address, Hello
 from .peers.members import peer_addresses
 from .peers.network import PeerNetwork
 from .security.certificates import Certificates
 from .settings import Settings
 from .storage.confirmed import ConfirmedFile
 from .storage.disk import Disk
+from .storage.diverged import NAME as DIVERGED_NAME
 from .storage.diverged import mark_diverged, refuse_if_diverged
 from .storage.errors import DivergedError
 from .storage.identity import Identity
@@ -137,6 +138,7 @@ def _new_network(
         # identity.json has a cluster id only if the directory was restored from a backup.
         restored=bool(identity.cluster_id),
         on_second_cluster=partial(_stop_second_cluster, mode, on_fatal) if is_lone_founder else None,
+        on_superseded=partial(_stop_superseded, loop.node_id, on_fatal),
         listen_on=cluster.listen or member.host,
         certificates=certificates,
         listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},
@@ -154,5 +156,17 @@ def _stop_second_cluster(mode: Mode, on_fatal: OnFatal, hello: Hello) -> None:
         f"node {hello.to_id} has founded a cluster alone, but it belongs to the cluster of node "
         f"{hello.from_id} at {hello.host}:{hello.raft_port}, which lacks every write that this node has "
         f"accepted. List all members in its cluster.nodes, and then {fix}"
+    )
+    on_fatal(current_thread().name, error)
+
+
+def _stop_superseded(node_id: int, on_fatal: OnFatal, peer_id: int, address: Address) -> None:
+    """Stop a node whose cluster was given up. With other such nodes, it could otherwise serve old values."""
+    host, port = address
+    error = DivergedError(
+        f"the cluster of node {node_id} has been replaced by a restored one, whose node {peer_id} runs at "
+        f"{host}:{port}. To join that cluster, give this node its directory from the restore, or remove it "
+        "there and add it with an empty one. If the restore was a mistake, stop the restored nodes, and "
+        f"delete {DIVERGED_NAME} in the old nodes' directories"
     )
     on_fatal(current_thread().name, error)

@@ -1,8 +1,8 @@
 """Founds a new cluster from a backup, by writing the data directories of all its nodes.
 
 Every directory gets the backup's snapshot and log entries, and the nodes apply those entries when they start.
-The cluster's id and the nodes' identities are new and random. The nodes of the old cluster, and those of
-another restore of the same file, are therefore rejected (raft/peers/members.py).
+The cluster's id and the nodes' identities are new. The nodes of the old cluster, and those of an earlier
+restore, are therefore rejected, and stop once they reach a restored node (raft/peers/lineage.py).
 
 The snapshot's header and every CONFIGURATION entry get the new configuration. At no index does the log name
 an old member, and the other entries keep their indexes.
@@ -10,7 +10,7 @@ an old member, and the other entries keep their indexes.
 
 from __future__ import annotations
 
-import secrets
+import time
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from ..core.configuration import Configuration, encode_configuration
 from ..core.messages import Entry, EntryKind
 from ..modes import LIBRARY
+from ..peers.lineage import restored_id
 from ..settings import Settings
 from ..storage.confirmed import ConfirmedFile
 from ..storage.disk import Disk, ReadOnlyDisk
@@ -44,7 +45,8 @@ def restore(backup: BackupFile, settings: Settings, progress: Progress) -> Confi
     backup.verify(progress)
 
     cluster = LIBRARY.prefix + settings.cluster.name
-    configuration = founding_with_identities(settings.cluster.nodes, secrets.token_hex(16))
+    cluster_id = restored_id(backup.manifest.cluster_id, time.time_ns() // 1_000_000)
+    configuration = founding_with_identities(settings.cluster.nodes, cluster_id)
     encoded = encode_configuration(configuration)
     disk = Disk()
     with new_directories(disk, targets) as built:

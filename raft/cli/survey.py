@@ -10,6 +10,7 @@ from threading import Thread
 
 from ..adapter.client_messages import NodeReport
 from ..client.direct import NodeConnection
+from ..peers.lineage import supersedes
 from ..settings import Member, Settings
 from ..state_machine import NotAppliedError
 from ..status import NodeStatus
@@ -43,7 +44,7 @@ class Survey:
     """The answers of all nodes."""
 
     answers: tuple[Answer, ...]  # one for each node id, in ascending order
-    cluster_id: str  # the id that most nodes report
+    cluster_id: str  # the id that most nodes report, unless a restore has superseded that cluster
     newest: NodeStatus | None  # the most up-to-date status in that cluster; None if no node is reachable
 
     def is_foreign(self, answer: Answer) -> bool:
@@ -71,9 +72,10 @@ def survey_cluster(settings: Settings) -> Survey:
     answers = ask_nodes(settings, with_members=True)
 
     # A minority that works is a second cluster, such as a node that has founded one alone.
-    def support(cluster_id: str) -> tuple[int, bool]:
+    def support(cluster_id: str) -> tuple[bool, int, bool]:
+        is_current = not any(supersedes(answer.cluster_id, cluster_id) for answer in answers)
         nodes = [answer for answer in answers if answer.cluster_id == cluster_id]
-        return len({node.member.id for node in nodes}), any(node.is_serving for node in nodes)
+        return is_current, len({node.member.id for node in nodes}), any(node.is_serving for node in nodes)
 
     cluster_id = max((answer.cluster_id for answer in answers if answer.cluster_id), key=support, default="")
     own = [answer for answer in answers if answer.cluster_id == cluster_id]

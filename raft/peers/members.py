@@ -49,6 +49,7 @@ from .handshake import (
     introduce,
     wrap_outgoing,
 )
+from .lineage import supersedes
 from .links import PeerStatistics
 
 MAX_GUESTS = 16
@@ -85,6 +86,7 @@ class Peers:
         confirmations: Confirmations | None = None,
         restored: bool = False,
         on_second_cluster: Callable[[Hello], None] | None = None,
+        on_superseded: Callable[[int, Address], None] | None = None,
         dialed_in: Container[int] = (),
         mode: Mode = LIBRARY,
     ) -> None:
@@ -92,9 +94,10 @@ class Peers:
 
         `own` is the template for this node's Hello, without the fields about the recipient. `dialed_in`
         contains the ids of the peers that have an incoming connection. PeerNetwork describes `listed`,
-        `confirmations`, `restored` and `on_second_cluster`."""
+        `confirmations`, `restored`, `on_second_cluster` and `on_superseded`."""
         self._restored = restored
         self._on_second_cluster = on_second_cluster
+        self._on_superseded = on_superseded
         self._listed = listed or {}
         self._confirmations = confirmations or Confirmations(own.identity)
         self._dialed_in = dialed_in
@@ -275,6 +278,8 @@ class Peers:
         try:
             welcome = introduce(sock, hello)
         except RefusedByPeerError as refusal:
+            if refusal.cause == "superseded" and self._on_superseded is not None:
+                self._on_superseded(peer_id, dialed)
             # These refusals come from a member of an existing cluster. They mean that this node was never
             # added, has lost its disk, or runs a release that is too old.
             if refusal.cause in ("sender", "guests", "identity", "rules"):
@@ -569,8 +574,8 @@ OUTDATED_DISK = "has less than it once confirmed, as after a return to an older 
 def check_hello(hello: Hello, own: Hello, mode: Mode) -> None:
     """Raise HandshakeError unless the dialer belongs to this cluster, and has reached the node it intended.
 
-    The error's cause is "cluster", "target", "copy", "sender" or "identity". "identity" means that the dialer
-    expects a different data directory on this node."""
+    The error's cause is "cluster", "superseded", "target", "copy", "sender" or "identity". "identity" means
+    that the dialer expects a different data directory on this node."""
     # The super node program and a program that uses Raft as a library must not connect.
     if mode_mismatch := describe_mode_mismatch(hello.cluster, own.cluster):
         text = f"node {hello.from_id} belongs to {mode_mismatch}, as node {own.from_id} does"
@@ -582,6 +587,11 @@ def check_hello(hello: Hello, own: Hello, mode: Mode) -> None:
             f"{own.cluster[:100]!r}: correct cluster.name or the addresses in config.yaml",
             hello.from_id,
         )
+    # Without a recorded identity, the dialer's cluster is only adding this node, which may be a rehearsal's.
+    has_taken_place = hello.to_id == own.from_id and bool(hello.to_identity)
+    if has_taken_place and supersedes(own.cluster_id, hello.cluster_id):
+        text = f"node {own.from_id} belongs to a cluster that was restored in place of the dialer's cluster"
+        raise HandshakeError("superseded", text, hello.from_id)
     check_cluster_id(hello.from_id, hello.cluster_id, own, mode)
 
     if hello.to_id != own.from_id:

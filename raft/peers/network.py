@@ -69,6 +69,7 @@ class PeerNetwork:
         cluster_id: str = "",
         restored: bool = False,
         on_second_cluster: Callable[[Hello], None] | None = None,
+        on_superseded: Callable[[int, Address], None] | None = None,
         listen_on: str = "",
         certificates: Certificates | None = None,
         listed: Mapping[int, Address] | None = None,
@@ -89,6 +90,7 @@ class PeerNetwork:
         identity        The random id of this node's data directory.
         restored        Whether this node's data directory was created from a backup.
         on_second_cluster   Called if this node has no peers, and another cluster dials it as its member.
+        on_superseded   Called if a member's address has a node of this cluster's successor (lineage.py).
         listen_on       The address to listen on, if it differs from `host`, which the peers dial.
         certificates    The certificates for TLS, or None to run without TLS.
         listed          The nodes' addresses in config.yaml. They take precedence over those in `members`.
@@ -160,6 +162,7 @@ class PeerNetwork:
             confirmations=confirmations,
             restored=restored,
             on_second_cluster=on_second_cluster,
+            on_superseded=on_superseded,
             mode=mode,
             dialed_in=self._incoming,
         )

@@ -9,12 +9,13 @@ from pathlib import Path
 
 import pytest
 
+from super_node.raft import StorageError
 from super_node.raft.backup.errors import BackupError, RestoreError
 from super_node.raft.backup.file import BackupFile, quiet, write_backup
 from super_node.raft.backup.restore import restore
 from super_node.raft.backup.sources import contents_of_directory
 from super_node.raft.storage.disk import Disk
-from tests.raft.adapter.support import Nodes, read, write
+from tests.raft.adapter.support import PATIENT_S, Nodes, read, write
 from tests.raft.backup.support import contents_with
 from tests.support.waiting import eventually
 
@@ -107,13 +108,38 @@ def test_a_node_of_another_cluster_cannot_join(
     restore(backup, nodes.settings(), quiet)
     caplog.clear()
     nodes.start(1)
-    eventually(lambda: "different clusters" in caplog.text, "the refusal")
+    assert nodes[3].wait(PATIENT_S) and "replaced by a restored one" in caplog.text
     assert nodes[1].status().term == backup.term
 
     nodes.start(2)
     assert write(nodes[1], "new") == 3
     assert read(nodes[2]) == ["first", "last", "new"]
-    assert nodes[3].query(None, timeout=0.2).exception() is not None
+    nodes.stop(3)
+    nodes.sections["storage"] = {"data_dir": str(nodes.directory / stranger)}
+    with pytest.raises(StorageError, match="replaced by a restored one"):
+        nodes.start(3)
+
+
+@pytest.mark.slow
+def test_a_rehearsal_cannot_stop_the_cluster_that_adds_its_address(
+    nodes: Nodes, caplog: pytest.LogCaptureFixture
+) -> None:
+    write(nodes.start_alone(), "first")
+    nodes.stop(1)
+    backup = back_up(nodes.directory / "node-1", nodes.directory / "jobs.backup")
+    nodes.size = 2
+    own_port = nodes.ports[1]
+    nodes.ports[1] = nodes.ports[3]
+    nodes.sections["storage"] = {"data_dir": str(nodes.directory / "rehearsal")}
+    restore(backup, nodes.settings(), quiet)
+    nodes.start(2)
+
+    nodes.ports[1] = own_port
+    nodes.sections["storage"] = {}
+    nodes.start(1)
+    change(nodes, "add_member", 2, "127.0.0.1", nodes.ports[2])
+    eventually(lambda: "the peer refuses this node: node 1 and node 2 belong to different" in caplog.text)
+    assert write(nodes[1], "second") == 2
 
 
 def test_a_survivor_is_read_without_a_change(nodes: Nodes, tmp_path: Path) -> None:

@@ -131,7 +131,7 @@ class Adapter(Application):
             digest=digest.digest,
             machine_version=self.schema.version,
             cluster_version=self._machine.schema.version,
-            is_ahead=self.schema != self._machine.schema,
+            is_ahead=not self._machine.schema.covers(self.schema),
             clients=len(self.clients.clients),
             watches=self._watches.count,
         )

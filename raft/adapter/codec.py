@@ -36,12 +36,14 @@ class Codec:
         self.errors: tuple[type[Exception], ...] = ()
         self.schema = FIRST_SCHEMA  # what this code supports: see upgrades.py
         self._types: Types | None = None
+        self._defaults: dict[str, str] = {}
         if machine_class is not None:
             self.name = machine_class.__name__
             self.errors = machine_class._raft_errors
             self._types = _types_of(machine_class)
             names = FIRST_SCHEMA.names if self._types is None else self._types.names
             self.schema = Schema(machine_class._raft_version, names)
+            self._defaults = {} if self._types is None else self._types.simple_defaults()
 
     @property
     def has_types(self) -> bool:
@@ -130,6 +132,15 @@ class Codec:
         """Return whether this code has added something to one of the schema's classes."""
         return any(name.rpartition(".")[0] in schema.names for name in self.schema.names - schema.names)
 
+    def defaults_added_to(self, older: Schema, newer: Schema) -> dict[str, str]:
+        """Return the defaults of the fields that `newer` adds to the classes of `older`."""
+        added = newer.names - older.names
+        return {
+            name: default
+            for name, default in self._defaults.items()
+            if name in added and name.rpartition(".")[0] in older.names
+        }
+
     def require(self, schema: Schema) -> None:
         """Raise OutdatedMachineError unless this code can read the data that was written under the schema."""
         if self.schema.version < schema.version:
@@ -140,9 +151,16 @@ class Codec:
         if not self.schema.covers(schema):
             missing = ", ".join(sorted(schema.names - self.schema.names)[:_LISTED_NAMES])
             raise OutdatedMachineError(
-                f"{self.name} lacks {missing}, which its cluster uses: run the code that has it. To remove a "
-                f"field on purpose, give the machine version={schema.version + 1}"
+                f"{self.name} lacks {missing}, which its cluster uses: run the code that has it. Stored data "
+                "needs every class, field and type that it ever had, so add to them, but never remove, "
+                "rename or replace one"
             )
+        for name, default in schema.defaults.items():
+            if self._defaults.get(name) != default:
+                raise OutdatedMachineError(
+                    f"older data lacks {name}, and would change with that field's default: set the default "
+                    f"back to {default}"
+                )
 
         fields = [] if self._types is None else self._types.fields_without_default(schema.names)
         if fields:

@@ -98,17 +98,19 @@ class AdaptedMachine(ReplicatedMachine):
         schema = schema_in(command)
         if schema is None:
             raise self._unknown_command_error(command)  # a user's command is always inside ~ONCE
-        if schema != self.schema and schema.covers(self.schema):  # two leaders may propose the same upgrade
-            self._upgrade(schema)
+        if schema.covers(self.schema) and not self.schema.covers(schema):
+            self._upgrade(schema)  # unless another leader has proposed it too
         return OK
 
     def _upgrade(self, schema: Schema) -> None:
         """Put the schema into force. Raise StorageError if the user's code lacks it, or fails."""
         self._codec.require(schema)
         previous = self.schema
-        self.schema = schema
-        if schema.version > previous.version:
-            log.info("the machine has version %d from entry %d on", schema.version, self.applied_index)
+        self.schema = Schema(schema.version, schema.names, schema.defaults | previous.defaults)
+        log.info(
+            "upgrade in entry %d: the machine has version %d, and %d new names in its types",
+            self.applied_index, schema.version, len(schema.names - previous.names),
+        )  # fmt: skip
 
         _threads_in_machine.add(get_ident())
         try:
@@ -150,11 +152,11 @@ class AdaptedMachine(ReplicatedMachine):
         """Apply an encoded command, and return the encoded reply."""
         try:
             result = self._user_machine.apply(self._codec.decode(command))
-        except UnreadableError as error:  # the other nodes may be able to read it, so it must not be skipped
+        except UnreadableError as unreadable:  # the other nodes may read it, so it must not be skipped
             raise OutdatedMachineError(
-                f"{self._codec.name} cannot read a command in entry {self.applied_index}: {error}. "
+                f"{self._codec.name} cannot read a command in entry {self.applied_index}: {unreadable}. "
                 f"{_RESTART_FIX}"
-            ) from error
+            ) from unreadable
         except MemoryError:
             raise  # the other nodes may apply the whole command, so this node's state must not be used
         except BaseException as error:  # even SystemExit, which would otherwise stop every node
@@ -233,7 +235,7 @@ class AdaptedMachine(ReplicatedMachine):
 
     def is_comparable(self) -> bool:
         """Return whether the code has exactly the schema in force. Newer code may have more in its state."""
-        return self._codec.schema == self.schema
+        return self.schema.covers(self._codec.schema)
 
     def load(self, chunks: Iterable[bytes]) -> None:
         """Read a snapshot without calling the user's machine. Any thread may call this.

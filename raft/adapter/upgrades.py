@@ -11,6 +11,9 @@ Until then, the nodes with newer code are *ahead*:
 - A node that is ahead takes no part in the comparison of digests, because its state may have more fields.
 - The upgrade resets those fields to their defaults, so all states are equal again.
 
+A schema only grows. A node may replay any entry since the first, also from a backup, and code that lacked a
+field would silently compute another state from that entry.
+
 The replies to pings only decide when the leader proposes an upgrade. Safety does not depend on them: a node
 that lacks a schema stops at its entry or snapshot, and refuses to start with either of them on its disk.
 """
@@ -66,18 +69,19 @@ class Upgrades:
     def propose_if_due(self, now: float, at_ms: int) -> None:
         """Log the newest schema that all members support, unless it is logged. Only on the leader."""
         current = self.for_next_entry()
-        if self._codec.schema == current or self._raft.is_disputed or self._raft.lacks_space():
+        if current.covers(self._codec.schema) or self._raft.is_disputed or self._raft.lacks_space():
             return
 
         common = self._common_schema()
-        if common is not None and common != current and common.covers(current):
+        if common is not None and common.covers(current) and not current.covers(common):
             last_index = self._raft.last_index
-            self._raft.propose_internal(upgrade_command(common))
+            defaults = self._codec.defaults_added_to(current, common)
+            self._raft.propose_internal(upgrade_command(Schema(common.version, common.names, defaults)))
             if self._raft.append_proposed(now, at_ms) > last_index:
                 self._logged = common
 
     def _common_schema(self) -> Schema | None:
-        """Return what the members with the lowest version share, or None if a member has never replied."""
+        """Return what all members support, or None if a member has never replied."""
         schemas = [self._codec.schema]
         for peer in self._raft.peers:
             if peer not in self._schemas:
@@ -85,8 +89,7 @@ class Upgrades:
             schemas.append(self._schemas[peer])
 
         version = min(schema.version for schema in schemas)
-        names = [schema.names for schema in schemas if schema.version == version]
-        return Schema(version, names[0].intersection(*names))
+        return Schema(version, frozenset.intersection(*[schema.names for schema in schemas]))
 
 
 def _schemas_in(entry: Entry) -> list[Schema]:

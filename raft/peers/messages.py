@@ -36,12 +36,12 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
 
     version: int = 1
     names: frozenset[str] = frozenset()  # the classes, fields and constants in its commands and its state
+    # In a cluster's schema: the default of each field that older data lacks, by the field's name.
+    defaults: dict[str, str] = {}
 
     def covers(self, required: Schema) -> bool:
-        """Return whether this schema equals `required`, or is newer. Only a higher version may drop names."""
-        if self.version != required.version:
-            return self.version > required.version
-        return self.names >= required.names
+        """Return whether this schema has the version and the names of `required`, or more."""
+        return self.version >= required.version and self.names >= required.names
 
 
 FIRST_SCHEMA = Schema()  # in force until a cluster's first upgrade

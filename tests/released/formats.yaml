@@ -580,6 +580,7 @@ messages between nodes 2:
   Schema:
   - version int = 1
   - names frozenset[str] = …
+  - defaults dict[str, str] = …
   Server:
   - id int
   - host str
@@ -6739,6 +6740,7 @@ a user's state in a snapshot 3:
   Schema:
   - version int
   - names frozenset[str]
+  - defaults dict[str, str]
   Session:
   - last_ms int
   - size int

@@ -29,7 +29,8 @@ question, a field that has the sender's default is *marked*: its key is "?note" 
 that lacks a marked field may ignore it.
 
 The *names* of a machine are what its commands and its state can express: classes ("Take"), fields
-("Take.holder"), enum members ("Color.RED") and the values of a Literal ("Take.mode='shared'").
+("Take.holder"), the simple types in a field ("Take.holder:str"), enum members ("Color.RED") and the values of
+a Literal ("Take.mode='shared'").
 """
 
 from .machine_types import Types

@@ -31,6 +31,7 @@ from .shapes import (
     TupleShape,
     TypedDictShape,
     UnionShape,
+    ValueShape,
 )
 
 _ANY = AnyShape("Any")
@@ -82,7 +83,7 @@ class HintReader:
         if hint is Any or hint is object or hint is typing.Final:
             return _ANY
         if hint is None:
-            return Shape("None", (NoneType,))
+            return self._value("None", (NoneType,), owner)
         if isinstance(hint, typing.TypeVar):
             return self.read(hint.__bound__ or Any, owner)
         if isinstance(hint, typing.NewType):
@@ -105,9 +106,9 @@ class HintReader:
         text = _text(hint)
         arguments = get_args(hint)
         if cls in _EXACT:
-            return Shape(text, (cls,))
+            return self._value(text, (cls,), owner)
         if cls is float:
-            return Shape(text, (float, int))
+            return self._value(text, (float, int), owner)
         if cls is tuple and hasattr(hint, "__args__") and ... not in arguments:
             return TupleShape(text, [self.read(item, owner) for item in arguments])
         if cls in _COLLECTIONS:
@@ -125,10 +126,18 @@ class HintReader:
             return self._shapes.get(hint) or self._record(hint, cls)
         raise _UnsupportedError(f"{cls.__name__} cannot be stored: {SUPPORTED}")
 
+    def _value(self, text: str, classes: tuple[type, ...], owner: str) -> Shape:
+        """Return the shape of a type that contains no other values. In a field, each class has a name."""
+        if "." not in owner:
+            return Shape(text, classes)
+        names = {cls: f"{owner}:{cls.__name__}" for cls in classes}
+        self.names.update(names.values())
+        return ValueShape(text, names)
+
     def _literal(self, hint: Any, owner: str) -> Shape:
         names: dict[tuple[type, object], str] = {}
         for value in get_args(hint):
-            self.read(type(value), owner)
+            self.read(type(value), "a Literal")
             text = f"{type(value).__name__}.{value.name}" if isinstance(value, Enum) else ascii(value)
             names[type(value), value] = f"{owner}={text}"
         self.names.update(names.values())

@@ -6,9 +6,10 @@ from collections.abc import Iterable
 from typing import Any
 
 from ..plain import NO_LIMIT
-from .classes import MISSING
+from .classes import MISSING, is_scalar
 from .flatten import Flattener
 from .hints import HintReader
+from .leaves import LEAF_BY_CLASS
 from .rebuild import Rebuilder, UnreadableError
 from .shapes import Check
 
@@ -72,6 +73,17 @@ class Types:
         A field that the data lacks gets its default. So does a field outside `names` whose class is in
         `names`. With `keeps_shared`, a list or dict that occurs several times becomes one object."""
         return Rebuilder(self._classes, names, is_strict=False, keeps_shared=keeps_shared).rebuild(data)
+
+    def simple_defaults(self) -> dict[str, str]:
+        """Return a text for each constant default that contains no other value, by the name of its field."""
+        simple_classes = {*LEAF_BY_CLASS, *self._classes.enums_by_name.values()}
+        defaults: dict[str, str] = {}
+        for record in self._classes.records.values():
+            for field in record.fields:
+                default = field.default
+                if is_scalar(default) or type(default) in simple_classes:
+                    defaults[field.name] = ascii(self.flatten(default, field.name))
+        return defaults
 
     def fields_without_default(self, names: frozenset[str]) -> list[str]:
         """Return the fields that this code adds to the classes in `names` without a constant default."""

@@ -115,6 +115,20 @@ class UnionShape(Shape):
         return first_flaw
 
 
+class ValueShape(Shape):
+    """A field's type that contains no other values. `names` has the name of each of its classes."""
+
+    def __init__(self, text: str, names: dict[type, str]) -> None:
+        super().__init__(text, tuple(names))
+        self._names = names
+
+    def find_flaw(self, value: Any, check: Check, /) -> Flaw | None:
+        name = self._names[type(value)]
+        if check.names is not None and name not in check.names:
+            return Flaw(f": {name} {NOT_AGREED}")
+        return None
+
+
 class LiteralShape(Shape):
     """A Literal. `names` has the name of each value, by its class and the value."""
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, make_dataclass
+from decimal import Decimal
 from types import SimpleNamespace
 from typing import Any
 from uuid import UUID, uuid4
 
 import pytest
 
-from super_node.raft import NotAppliedError, StateMachine, StorageError
+from super_node.raft import NotAppliedError, RaftNode, StateMachine, StorageError
 from super_node.raft.node import report_of
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.support.waiting import eventually
@@ -76,6 +77,10 @@ def restart(nodes: Nodes, node_id: int, new_machine: Callable[[], StateMachine])
     nodes.start(node_id, new_machine())
 
 
+def wait_for_snapshot(node: RaftNode) -> None:
+    eventually(lambda: 0 < node.status().snapshot_index == node.status().last_log_index)
+
+
 def wait_for_agreement(nodes: Nodes, node_ids: tuple[int, ...]) -> None:
     """Wait until these nodes have compared a state that includes every write so far."""
     read(nodes[node_ids[0]])
@@ -114,7 +119,7 @@ def test_a_new_field_and_a_new_command_need_no_recipe(nodes: Nodes, snapshot_eve
     assert [guest.name for guest in read(old_client)] == ["a", "b", "c", "d"]
 
     nodes.stop(1)
-    with pytest.raises(StorageError, match=r"Guests lacks Add\.note, Clear, Guest\.added_ms"):
+    with pytest.raises(StorageError, match=r"Guests lacks Add\.note, .*Clear, Guest\.added_ms"):
         nodes.start(1, OLD.Guests())
     assert read(nodes.start(1, NEW.Guests())) == read(nodes[2])
 
@@ -172,7 +177,7 @@ def test_code_that_is_too_old_refuses_to_start(nodes: Nodes, snapshot_every_entr
     node = nodes.start_alone(Second())
     write(node, "a")
     if snapshot_every_entries == 1:
-        eventually(lambda: 0 < node.status().snapshot_index == node.status().last_log_index)
+        wait_for_snapshot(node)
     nodes.stop(1)
 
     with pytest.raises(StorageError, match=r"Notes has version 1, but .* version 2"):
@@ -210,11 +215,40 @@ def test_a_new_field_needs_a_constant_default(nodes: Nodes) -> None:
         nodes.start(1, with_random_id.Guests())
 
 
-def test_a_higher_version_may_remove_a_field(nodes: Nodes) -> None:
-    write(nodes.start_alone(NEW.Guests()), NEW.Add("a", note="dropped"))
+def test_not_even_a_higher_version_may_remove_a_field(nodes: Nodes) -> None:
+    write(nodes.start_alone(NEW.Guests()), NEW.Add("a", note="still in the log"))
     nodes.stop(1)
-    smaller = release(is_new=False, version=2)
-    assert write(nodes.start(1, smaller.Guests()), smaller.Add("b")) == 2
+    with pytest.raises(StorageError, match=r"lacks Add\.note.* never remove"):
+        nodes.start(1, release(is_new=False, version=2).Guests())
+
+
+def with_count(kind: object, default: object) -> SimpleNamespace:
+    return release(is_new=False, more_fields=(("count", kind, default),))
+
+
+def test_a_field_may_gain_a_type_but_not_lose_one(nodes: Nodes) -> None:
+    first = with_count(int, 0)
+    write(nodes.start_alone(first.Guests()), first.Add("a", 5))
+    nodes.stop(1)
+    with pytest.raises(StorageError, match=r"lacks Add\.count:int"):
+        nodes.start(1, with_count(Decimal, Decimal(0)).Guests())
+
+    wider = with_count(int | Decimal, 1)  # every stored command has this field, so its default may change
+    assert write(nodes.start(1, wider.Guests()), wider.Add("b", Decimal(5))) == 2
+
+
+@pytest.mark.parametrize("snapshot_every_entries", [1, 1000])
+def test_an_added_field_keeps_its_default(nodes: Nodes, snapshot_every_entries: int) -> None:
+    nodes.sections["storage"] = {"snapshot_every_entries": snapshot_every_entries}
+    for code in (OLD, with_count(int, 7), release(is_new=True, more_fields=(("count", int, 7),))):
+        node = nodes.start_alone(code.Guests())
+        write(node, code.Add("a"))
+        if snapshot_every_entries == 1:
+            wait_for_snapshot(node)
+        nodes.stop(1)
+
+    with pytest.raises(StorageError, match=r"older data lacks Add\.count.* back to 7"):
+        nodes.start(1, release(is_new=True, more_fields=(("count", int, 9),)).Guests())
 
 
 def test_an_upgrade_method_without_a_version_is_reported(

@@ -118,7 +118,8 @@ def _values_of(node: RaftNode) -> dict[str, Any]:
     meter = meter_of(node)
     status = report.status
     has_leader = status.leader_id is not None and status.has_quorum and status.leader_id not in status.silent
-    round_trips = meter.round_trips.copy()  # the worker may add a peer meanwhile
+    all_round_trips = meter.round_trips.copy()  # the worker may add a peer meanwhile
+    round_trips = {peer: times for peer, times in all_round_trips.items() if status.member(peer)}
     return {
         "up": status.state == NodeState.RUNNING,
         "build_info": {status.version: 1},

@@ -158,6 +158,7 @@ class Calls:
             )
 
         future = CallFuture()
+        future.pid = self._pid
         call.own_deadline = self._clock.monotonic_ms() + timeout_s * 1000
         self._begin(call, future)
         return future

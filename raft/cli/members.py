@@ -144,7 +144,7 @@ def _add(settings: Settings, options: argparse.Namespace) -> Change:
         return Change("add", node_id, message)
 
     steps = [
-        f'List all members in its config.yaml, with {{id: {node_id}, host: "{host}", raft_port: {port}}}.'
+        f'List all members in every config.yaml, with {{id: {node_id}, host: "{host}", raft_port: {port}}}.'
     ]
     if settings.security.tls.cert:
         steps.append(f"If it has no certificate, run `super-raft certs node {node_id}` with that file.")

@@ -195,7 +195,8 @@ def _upgrade_problems(survey: Survey) -> Iterator[Problem]:
             continue
         if answer.report is not None:
             outdated.update(answer.report.status.outdated)
-        if answer.report is not None and answer.report.is_ahead:
+        # A node that does not serve may only lack the entry with which its own schema came into force.
+        if answer.is_serving and answer.report is not None and answer.report.is_ahead:
             ahead.append(answer.member.id)
         else:
             others.append(answer.member.id)

@@ -6,6 +6,7 @@ from ..modes import LIBRARY
 from ..peers.handshake import CLIENT_PROTOCOL, Hello, Welcome, introduce
 from ..security.certificates import Certificates, files_of
 from ..settings import ConfigError, Settings
+from ..settings.paths import beside_config, with_absolute_paths
 from ..system.sockets import Stream
 
 _FIX = "run `super-raft certs client NAME`, and give this process the settings that it prints"
@@ -15,12 +16,14 @@ def client_certificates(settings: Settings) -> Certificates | None:
     """Load the files of `security.tls`, or return None without TLS. Raise ConfigError if they are unusable.
 
     If their names contain {id}, the settings are a node's. The first node whose key is on this machine then
-    lends its certificate."""
+    lends its certificate. A relative name is also looked up beside config.yaml."""
     tls = settings.security.tls
     if tls.cert is None:
         return None
 
-    candidates = [files_of(tls, member.id) for member in settings.cluster.nodes]
+    candidates = []
+    for anchored in (with_absolute_paths(settings), beside_config(settings)):
+        candidates += [files_of(anchored.security.tls, member.id) for member in settings.cluster.nodes]
     try:
         files = next((files for files in candidates if files.key.exists()), candidates[0])
         return Certificates(files, migrating=tls.migrating, fix="issue a new certificate")

@@ -15,7 +15,6 @@ from ..adapter.calls import Calls
 from ..adapter.codec import Codec
 from ..adapter.requests import REMOVE, TRANSFER
 from ..settings import Settings, load_settings
-from ..settings.paths import with_absolute_paths
 from ..state_machine import Machine, StateMachine
 from ..system.forks import no_fork
 from ..version import PACKAGE
@@ -42,7 +41,7 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
         machine: type[Machine[Command, Question, Result, Answer]] | None = None,
     ) -> None:
         _check_arguments(settings, machine)
-        self._settings = with_absolute_paths(load_settings("config.yaml") if settings is None else settings)
+        self._settings = load_settings("config.yaml") if settings is None else settings
         self._certificates = client_certificates(self._settings)
         self._codec = Codec(machine)
         self._connections: Connections | None = None

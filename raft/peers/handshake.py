@@ -54,6 +54,8 @@ USER_TIMEOUT_MS = 2000
 # TCP probes a connection after 2 s of silence, and then once a second, up to 3 times.
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 2), (socket.TCP_KEEPINTVL, 1), (socket.TCP_KEEPCNT, 3))
 
+_OWN_CERTIFICATE = "give each node its own certificate"
+_CORRECT_SETTINGS = "correct cluster.name or cluster.nodes in the client's settings"
 _CERTIFY_CLIENT = "run `super-raft certs client NAME`, and give the client the settings that it prints"
 
 Address = tuple[str, int]  # a host and a raft port
@@ -184,7 +186,7 @@ def check_dialer(sock: Stream, hello: Hello, certificates: Certificates | None) 
     A TLS dialer needs that node's certificate. A dialer without TLS is accepted only if this node has no TLS,
     or is migrating to TLS."""
     if isinstance(sock, TlsSocket):
-        _check_certificate(sock, hello.cluster, hello.from_id)
+        _check_certificate(sock, hello.cluster, hello.from_id, _OWN_CERTIFICATE)
     elif certificates is not None and not certificates.migrating:
         text = f"node {hello.from_id} connects without TLS, which this cluster requires: set security.tls"
         raise HandshakeError("plain", f"{text} in its config.yaml", hello.from_id)
@@ -214,18 +216,18 @@ def admit_client(
             f"the client expects node {hello.to_id} of cluster {configured_name(hello.cluster)[:100]!r}, but "
             f"this is node {own.from_id} of {cluster!r}"
         )
-        raise HandshakeError("target", f"{text}: correct cluster.name or cluster.nodes in its settings")
+        raise HandshakeError("target", f"{text}: {_CORRECT_SETTINGS}")
     return Welcome(own.from_id, own.run_id)
 
 
-def _check_certificate(sock: TlsSocket, cluster: str, node_id: int) -> None:
+def _check_certificate(sock: TlsSocket, cluster: str, node_id: int, fix: str) -> None:
     expected_name = node_name(configured_name(cluster), node_id)
     names = sock.names()
     if expected_name not in names:
         text = (
             f"the certificate is for {' and '.join(names)[:300] or 'nobody'}, not for {expected_name[:300]}"
         )
-        raise HandshakeError("certificate", f"{text}: give each node its own certificate", node_id)
+        raise HandshakeError("certificate", f"{text}: {fix}", node_id)
 
 
 def _set_socket_options(sock: socket.socket) -> None:
@@ -249,7 +251,8 @@ def introduce(sock: Stream, hello: Hello, deadline_s: float = DEADLINE_S) -> Wel
         sock.settimeout(deadline_s)
         if isinstance(sock, TlsSocket):
             _begin_tls(sock)
-            _check_certificate(sock, hello.cluster, hello.to_id)
+            fix = _CORRECT_SETTINGS if hello.is_client else _OWN_CERTIFICATE
+            _check_certificate(sock, hello.cluster, hello.to_id, fix)
         _send(sock, FrameType.HELLO, hello)
         frame_type, payload = _read_frame(sock, deadline)
 

@@ -41,6 +41,17 @@ def with_absolute_paths[S: Settings](settings: S) -> S:
     return anchored
 
 
+def beside_config[S: Settings](settings: S) -> S:
+    """Return a copy of the settings whose relative paths begin at their file's folder, if they have one."""
+    origin = vars(settings).get(_ATTRIBUTE)
+    if origin is None or origin.config is None:
+        return with_absolute_paths(settings)
+    folder = (origin.working_directory / origin.config).parent
+    moved = replace(settings)
+    vars(moved)[_ATTRIBUTE] = _Origin(origin.config, folder)
+    return with_absolute_paths(moved)
+
+
 def _anchor(section: Any, key: str, base: Path) -> Any:
     """Return the section with the path at the dotted `key` made absolute."""
     name, _, inner_key = key.partition(".")

@@ -17,6 +17,7 @@ from super_node.raft.cli import survey
 from super_node.raft.client.direct import NodeConnection
 from super_node.raft.version import VERSION
 from tests.raft.adapter.support import Nodes, Notes, read, write
+from tests.raft.adapter.test_upgrades import Second
 from tests.raft.cli.support import Shell
 from tests.support.waiting import eventually
 
@@ -121,6 +122,16 @@ def test_a_node_that_has_founded_its_own_cluster_does_not_count(
     status = shell.succeed("status --json").json()
     assert (status["cluster_id"], status["nodes"][3]["role"]) == (nodes[1].status().cluster_id, "foreign")
     assert ("other_cluster", 4) in problems_of(status)
+
+
+@pytest.mark.slow
+def test_a_node_that_has_not_applied_its_log_has_no_pending_upgrade(nodes: Nodes, shell: Shell) -> None:
+    nodes.start(1, Second())
+    assert {problem["code"] for problem in shell.run("status --json").json()["problems"]} == {
+        "founding",
+        "unreachable",
+        "no_majority",
+    }
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import json
 import os
 import subprocess
 import sys
@@ -203,9 +204,12 @@ def test_a_forked_child_connects_by_itself(nodes: Nodes) -> None:
     nodes.start_alone()
     client = nodes.client()
     write(client, "parent")
+    inherited = client.watch(None, seen=["parent"])
     if (pid := os.fork()) == 0:
         exit_code = 1
         try:
+            with pytest.raises(RuntimeError, match="before the fork"):
+                inherited.result()
             exit_code = 0 if write(client, "child") == 2 else 1
             client.close()
         finally:
@@ -290,6 +294,24 @@ def test_with_tls_a_client_needs_a_certificate_of_this_cluster(nodes: Nodes, tmp
     for reason, client in refused.items():
         eventually(lambda: reason in str(client.propose("b", timeout=0.1).exception()), reason)  # noqa: B023
     assert read(nodes[1]) == ["a"]
+
+
+def test_certificates_are_found_beside_the_config_from_any_folder(
+    nodes: Nodes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    authority = Authority(tmp_path / "certs", "super-node")
+    authority.node(1)
+    nodes.sections["security"] = tls_section(authority.directory, "node-{id}")
+    nodes.start_alone()
+    tree = {
+        "cluster": {"nodes": [{"id": 1, "host": "127.0.0.1", "raft_port": nodes.ports[1]}]},
+        "security": tls_section(Path("certs"), "node-{id}"),
+    }
+    (tmp_path / "config.yaml").write_text(json.dumps(tree, default=str))
+
+    monkeypatch.chdir("/")
+    with RaftClient(settings=load_settings(tmp_path / "config.yaml", {})) as client:
+        assert write(client, "from cron") == 1
 
 
 def test_a_missing_certificate_fails_at_once(tmp_path: Path) -> None:

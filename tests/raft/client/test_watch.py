@@ -10,6 +10,7 @@ from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode,
 from super_node.raft.adapter.channel import Channel
 from super_node.raft.node import report_of
 from tests.raft.adapter.support import PATIENT_S, Nodes, write
+from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
 Caller = RaftNode | RaftClient
@@ -102,11 +103,12 @@ def test_an_idle_watch_costs_no_entry_query_or_message(
     node.query("b").result()  # the node has checked its watches since the last entry
     sent: list[object] = []
     monkeypatch.setattr(Channel, "send", lambda _channel, message: sent.append(message) or 0)
-    before = (machine.questions, eventually(lambda: node.status().commit_index))
+    log = loop_of(node).core.state.log
+    before = (machine.questions, log.last_index)
 
     assert not node.wait(0.6)
-    assert (machine.questions, node.status().last_log_index) == before
-    assert node.status().pending_requests == 0
+    assert (machine.questions, log.last_index) == before
+    eventually(lambda: node.status().pending_requests == 0)
     assert sent == []
     assert not watch.done()
 

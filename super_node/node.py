@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from super_node.raft import node as raft
 from super_node.raft.access import Raft
@@ -19,11 +19,15 @@ from super_node.status.node_status import NodeStatus, extended
 if TYPE_CHECKING:
     from super_node.server.assembly import Assembly
 
+# With the syntax `class RaftNode[…]`, mypyc would put Generic before the base class, which Python refuses.
+Command = TypeVar("Command", default=Any)
+Question = TypeVar("Question", default=Any)
+Result = TypeVar("Result", default=Any)
+Answer = TypeVar("Answer", default=Any)
+
 
 @mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, and users subclass RaftNode
-class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](
-    raft.RaftNode[Command, Question, Result, Answer]
-):
+class RaftNode(raft.RaftNode[Command, Question, Result, Answer]):
     """The library's RaftNode, which runs the super node program unless it gets a `machine`."""
 
     settings: Settings

@@ -198,7 +198,7 @@ class Calls:
             future.set_exception(error)
             return
 
-        if is_unchanged:
+        if is_unchanged and self._clock.monotonic_ms() < watch.own_deadline:
             next_step = Watch(watch.commands[0][1], fingerprint_of(reply), result, self)
             next_step.own_deadline = watch.own_deadline
             self._begin(next_step, future)

@@ -333,6 +333,30 @@ def test_the_interfaces_only_render_a_payouts_concerns() -> None:
             )
 
 
+def compiled_sources() -> list[Path]:
+    """Return the modules that the two setup.py files compile with mypyc."""
+    paths = []
+    for setup, folder in ((ROOT / "setup.py", PACKAGE), (ROOT / "raft/setup.py", PACKAGE / "raft")):
+        listed = setup.read_text(encoding="utf-8").partition("COMPILED = (")[2].partition("# fmt: skip")[0]
+        paths += [folder / name for name in re.findall(r'"([\w/]+\.py)"', listed)]
+    return paths
+
+
+def test_a_compiled_function_does_not_reuse_the_name_of_a_compiled_exception() -> None:
+    """mypyc gives the name the class of its first handler, so a later handler would raise TypeError."""
+    nodes = [node for path in compiled_sources() for node in statements(parse(path))]
+    compiled_classes = {node.name for node in nodes if isinstance(node, ast.ClassDef)}
+    assert "UnreadableError" in compiled_classes
+
+    for function in (node for node in nodes if isinstance(node, ast.FunctionDef)):
+        first_classes: dict[str, str] = {}
+        for handler in statements(function):
+            if isinstance(handler, ast.ExceptHandler) and handler.name and handler.type:
+                caught = ast.unparse(handler.type)
+                first = first_classes.setdefault(handler.name, caught)
+                assert first == caught or first not in compiled_classes, function.name
+
+
 def test_every_module_and_public_class_says_what_it_is_for() -> None:
     for path in SOURCES:
         tree = parse(path)

@@ -177,8 +177,8 @@ class Rebuilder:
             value = self._value(data, depth)
         except MemoryError:
             raise
-        except UnreadableError as error:
-            raise UnreadableError(f"{field.name}: {error}") from None
+        except UnreadableError as unreadable:
+            raise UnreadableError(f"{field.name}: {unreadable}") from None
         except Exception as error:
             raise UnreadableError(f"{field.name} is malformed: {_describe(error)}") from error
         self._names = names

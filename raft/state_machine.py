@@ -25,7 +25,7 @@ def log_time_of(machine: object) -> LogTime:
     """Return the log time that this machine sees."""
     if id(machine) not in _log_times:
         _log_times[id(machine)] = LogTime()
-        weakref.finalize(machine, _log_times.pop, id(machine))
+        weakref.finalize(machine, _log_times.pop, id(machine)).atexit = False  # its node may still run
     return _log_times[id(machine)]
 
 

@@ -98,7 +98,7 @@ class Connections:
 
     def close(self) -> None:
         """End all calls within DRAIN_S, and disconnect. A callback that calls this does not wait."""
-        if self.pid != getpid():
+        if self.pid != getpid():  # a forked child's copy
             return
         self.calls.close("is closed")
         self._end_at(self._clock.monotonic_ms() + DRAIN_S * 1000)
@@ -111,12 +111,10 @@ class Connections:
     def _finish_before_exit(self) -> None:
         """Wait for the last writes, which the daemon thread would drop.
 
-        A pending read is left alone, because the daemon thread that waits for it would print its error."""
+        The client stays open, because the program's own exit handlers and daemon threads may still use it."""
         deadline = time.monotonic() + DRAIN_S
         while self.pid == getpid() and self.calls.has_pending_writes() and time.monotonic() < deadline:
             time.sleep(0.005)
-        if not self.calls.has_pending():
-            self.close()
 
     def _end_at(self, ends_ms: float) -> None:
         self._ends_ms = min(self._ends_ms, ends_ms)

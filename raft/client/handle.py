@@ -102,7 +102,7 @@ class RaftClient[Command = Any, Question = Any, Result = Any, Answer = Any]:
                     connections.close()
                 else:
                     connections.start()
-                    weakref.finalize(self, connections.end_when_idle)
+                    weakref.finalize(self, connections.end_when_idle).atexit = False
                 self._connections = connections
             return self._connections
 

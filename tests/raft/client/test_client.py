@@ -28,6 +28,8 @@ from tests.support.certificates import Authority
 from tests.support.loop import loop_of
 from tests.support.waiting import eventually
 
+ROOT = Path(__file__).parents[3]
+
 
 class Freezing(Notes):
     """Blocks its node at the command "freeze", after the commit and before the reply, if it is `armed`."""
@@ -196,8 +198,31 @@ def test_a_program_that_exits_finishes_its_last_call(nodes: Nodes) -> None:
         f"nodes = [dict(id=1, host='127.0.0.1', raft_port={nodes.ports[1]})]\n"
         "RaftClient(settings=load_settings({'cluster': {'nodes': nodes}}, {})).propose('last')"
     )
-    subprocess.run([sys.executable, "-c", program], cwd=Path(__file__).parents[3], check=True, timeout=60)
+    subprocess.run([sys.executable, "-c", program], cwd=ROOT, check=True, timeout=60)
     assert read(node) == ["first", "last"]
+
+
+EXIT_HANDLER = """
+import atexit, sys
+atexit.register(lambda: print(client.propose(None).result() > 0))
+from super_node.raft import RaftClient, RaftNode, StateMachine, load_settings
+
+class Times(StateMachine):
+    apply = query = restore = lambda self, value: self.log_time_ms
+    snapshot = lambda self: []
+
+nodes = [dict(id=1, host="127.0.0.1", raft_port=int(sys.argv[1]))]
+settings = load_settings({"cluster": {"nodes": nodes}, "storage": {"data_dir": sys.argv[2]}}, {})
+RaftNode(1, settings=settings, machine=Times()).start()
+client = RaftClient(settings=settings)
+client.query(None, timeout=60).result()
+"""
+
+
+@pytest.mark.slow
+def test_an_exit_handler_still_has_its_client_and_the_log_time(nodes: Nodes) -> None:
+    command = [sys.executable, "-c", EXIT_HANDLER, str(nodes.ports[1]), nodes.directory]
+    assert subprocess.check_output(command, cwd=ROOT, text=True, timeout=100) == "True\n"
 
 
 def test_a_forked_child_connects_by_itself(nodes: Nodes) -> None:

@@ -15,8 +15,8 @@ from ..client.direct import NodeConnection
 from ..formatting import listed
 from ..settings import Settings, load_settings
 from ..state_machine import NotAppliedError
-from .options import add_timeout, command_line
-from .output import ProgressBar, print_json
+from .options import add_timeout
+from .output import ProgressBar, command_line, print_json
 from .survey import Answer, survey_cluster
 
 TIMEOUT_S = 120.0

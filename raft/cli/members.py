@@ -15,8 +15,8 @@ from ..settings import ClusterSettings, Settings, load_settings
 from ..settings.conflicts import check_cluster
 from ..settings.keys import RaftMember
 from ..state_machine import IndeterminateError, NotAppliedError
-from .options import add_config, add_json, add_timeout, command_line, parse_node_id
-from .output import CommandFailedError, print_json, print_table, shown_address
+from .options import add_config, add_json, add_timeout, parse_node_id
+from .output import CommandFailedError, command_line, print_json, print_table, shown_address
 from .survey import Survey, survey_cluster
 
 TIMEOUT_S = 10.0

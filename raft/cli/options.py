@@ -5,10 +5,7 @@ from __future__ import annotations
 import argparse
 import math
 import os
-import shlex
 from pathlib import Path
-
-from ..settings import Settings
 
 MAX_NODE_ID = 2**31 - 1
 MAX_TIMEOUT_S = 86_400
@@ -56,8 +53,3 @@ def parse_node_id(text: str) -> int:
 def config_arguments(config: Path) -> tuple[str, ...]:
     """Return the arguments with which a command uses this file: none for the default file."""
     return () if config == config_file() else ("--config", str(config))
-
-
-def command_line(options: argparse.Namespace, *arguments: str) -> str:
-    """Return what a person types for another command with the same --config, in backticks."""
-    return f"`{shlex.join((Settings.program, *arguments, *config_arguments(options.config)))}`"

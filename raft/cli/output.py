@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import argparse
+import shlex
 import shutil
 import sys
 import time
 from collections.abc import Sequence
 
 import msgspec
+
+from ..settings import Settings
+from .options import config_arguments
 
 _QUIET_S = 0.5  # work that ends sooner shows no progress bar
 _REDRAW_S = 0.1
@@ -35,6 +40,11 @@ def print_table(rows: Sequence[Sequence[object]]) -> None:
 def shown_address(host: str, port: int) -> str:
     """Return HOST:PORT, with an IPv6 address in brackets."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def command_line(options: argparse.Namespace, *arguments: str) -> str:
+    """Return what a person types for another command with the same --config, in backticks."""
+    return f"`{shlex.join((Settings.program, *arguments, *config_arguments(options.config)))}`"
 
 
 class ProgressBar:

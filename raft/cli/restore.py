@@ -15,8 +15,7 @@ from ..formatting import numbered
 from ..settings import ConfigError, Settings, load_settings
 from ..settings.paths import with_absolute_paths
 from .backup import backup_fields, describe_backup
-from .options import command_line
-from .output import ProgressBar, print_json, print_table, shown_address
+from .output import ProgressBar, command_line, print_json, print_table, shown_address
 from .survey import ask_nodes
 
 

@@ -10,8 +10,7 @@ import msgspec
 from ..formatting import numbered
 from ..settings import load_settings
 from ..status import NodeStatus, describe_wait
-from .options import command_line
-from .output import print_json, print_table
+from .output import command_line, print_json, print_table
 from .survey import Answer, Survey, survey_cluster
 
 SHORT_DIGEST = 12  # hex digits

@@ -17,7 +17,7 @@ from tests.support.cluster import ROOT
 pytestmark = [pytest.mark.process, pytest.mark.timeout(600)]
 
 A_CLUSTER_WITH_TLS = """
-from jobs import Jobs
+from jobs import Add, Jobs
 from super_raft import RaftNode, load_settings
 
 settings = load_settings("config.yaml")
@@ -25,14 +25,14 @@ assert settings.security.tls.cert
 nodes = [RaftNode(n, settings=settings, machine=Jobs()) for n in (1, 2, 3)]
 for node in nodes:
     node.start()
-nodes[0].propose(["add", "report"], timeout=60).result()
-print(nodes[2].query("oldest", timeout=60).result())
+nodes[0].propose(Add("report"), timeout=60).result()
+print(nodes[2].query(None, timeout=60).result())
 for node in nodes:
     node.stop()
 """
 A_SUBCLASS = """
 import threading
-from jobs import Jobs
+from jobs import Add, Jobs
 from super_raft import RaftNode, load_settings
 
 class Mine(RaftNode):
@@ -52,7 +52,7 @@ elected, beaten = threading.Event(), threading.Event()
 nodes = [Mine(n) for n in (1, 2, 3)]
 for node in nodes:
     node.start()
-print(elected.wait(60), beaten.wait(60), nodes[0].propose(["add", "report"], timeout=60).result())
+print(elected.wait(60), beaten.wait(60), nodes[0].propose(Add("report"), timeout=60).result().number)
 for node in nodes:
     node.stop()
 """
@@ -68,7 +68,7 @@ nodes = [
 ]
 for node in nodes:
     node.start()
-print([node.propose(["add", "report"], timeout=60).result() for node in nodes])
+print([node.propose(kinds[node.node_id][1].Add("report"), timeout=60).result().number for node in nodes])
 for node in nodes:
     node.stop()
 """
@@ -141,7 +141,7 @@ def test_the_wheel_creates_the_certificates_of_a_cluster(installed: Environment)
     with (installed.folder / "config.yaml").open("a") as config:
         config.write(report[report.index("security:") :])
 
-    assert installed.python(A_CLUSTER_WITH_TLS) == "[1, 'report']\n"
+    assert installed.python(A_CLUSTER_WITH_TLS) == "1\n"
 
 
 def test_a_subclass_overrides_the_compiled_node_of_the_wheel(installed: Environment) -> None:

@@ -22,7 +22,7 @@ from super_node.restore.verification import load_file
 from super_node.server.backups import DAY_S, EXTRAS, AutomaticBackups, has_changed
 from super_node.server.retention import new_name
 from super_node.settings import BackupSettings, Settings
-from super_node.status import LOW_DISK_BYTES
+from super_node.status import LOW_DISK_BYTES, why_not_ready
 from tests.cli.backup.backup_support import write_snapshot
 from tests.support.loop import loop_of
 from tests.support.nodes import Nodes, through
@@ -44,6 +44,7 @@ class World:
             nodes.start()  # without a backup thread of its own
             self.node = nodes.leader()
         eventually(lambda: self.node.status().cluster_id, "the cluster's id", 10)
+        eventually(lambda: why_not_ready(self.node.status()) is None, "the first entries", 10)
         self.forget()
 
     def forget(self) -> None:

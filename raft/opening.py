@@ -138,7 +138,7 @@ def _new_network(
         # identity.json has a cluster id only if the directory was restored from a backup.
         restored=bool(identity.cluster_id),
         on_second_cluster=partial(_stop_second_cluster, mode, on_fatal) if is_lone_founder else None,
-        on_superseded=partial(_stop_superseded, loop.node_id, on_fatal),
+        on_superseded=partial(_stop_superseded, loop, on_fatal),
         listen_on=cluster.listen or member.host,
         certificates=certificates,
         listed={listed.id: (listed.host, listed.raft_port) for listed in cluster.nodes},
@@ -160,13 +160,17 @@ def _stop_second_cluster(mode: Mode, on_fatal: OnFatal, hello: Hello) -> None:
     on_fatal(current_thread().name, error)
 
 
-def _stop_superseded(node_id: int, on_fatal: OnFatal, peer_id: int, address: Address) -> None:
+def _stop_superseded(loop: Loop, on_fatal: OnFatal, peer_id: int, address: Address) -> None:
     """Stop a node whose cluster was given up. With other such nodes, it could otherwise serve old values."""
+    server = loop.core.state.configuration.server(peer_id)
+    if server is None or not server.identity or (server.host, server.raft_port) != address:
+        return  # no member is known to have run there, so that machine may only rehearse a restore
+
     host, port = address
     error = DivergedError(
-        f"the cluster of node {node_id} has been replaced by a restored one, whose node {peer_id} runs at "
-        f"{host}:{port}. To join that cluster, give this node its directory from the restore, or remove it "
-        "there and add it with an empty one. If the restore was a mistake, stop the restored nodes, and "
+        f"the cluster of node {loop.node_id} has been replaced by a restored one, whose node {peer_id} runs "
+        f"at {host}:{port}. To join that cluster, give this node its directory from the restore, or remove "
+        "it there and add it with an empty one. If the restore was a mistake, stop the restored nodes, and "
         f"delete {DIVERGED_NAME} in the old nodes' directories"
     )
     on_fatal(current_thread().name, error)

@@ -587,10 +587,8 @@ def check_hello(hello: Hello, own: Hello, mode: Mode) -> None:
             f"{own.cluster[:100]!r}: correct cluster.name or the addresses in config.yaml",
             hello.from_id,
         )
-    # Without a recorded identity, the dialer's cluster is only adding this node, which may be a rehearsal's.
-    has_taken_place = hello.to_id == own.from_id and bool(hello.to_identity)
-    if has_taken_place and supersedes(own.cluster_id, hello.cluster_id):
-        text = f"node {own.from_id} belongs to a cluster that was restored in place of the dialer's cluster"
+    if hello.to_id == own.from_id and supersedes(own.cluster_id, hello.cluster_id):
+        text = f"node {own.from_id} belongs to a cluster that was restored from a backup of the dialer's"
         raise HandshakeError("superseded", text, hello.from_id)
     check_cluster_id(hello.from_id, hello.cluster_id, own, mode)
 

@@ -121,6 +121,14 @@ def test_a_node_of_another_cluster_cannot_join(
 
 
 @pytest.mark.slow
+def test_an_old_node_that_returns_alone_stops_before_any_election(nodes: Nodes) -> None:
+    restore(lose_the_cluster(nodes, has_snapshot=False), nodes.settings(), quiet)
+    nodes.start(1)
+    nodes.sections["storage"] = {"data_dir": str(nodes.directory / "old")}
+    assert nodes.start(2).wait(PATIENT_S)
+
+
+@pytest.mark.slow
 def test_a_rehearsal_cannot_stop_the_cluster_that_adds_its_address(
     nodes: Nodes, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -138,7 +146,7 @@ def test_a_rehearsal_cannot_stop_the_cluster_that_adds_its_address(
     nodes.sections["storage"] = {}
     nodes.start(1)
     change(nodes, "add_member", 2, "127.0.0.1", nodes.ports[2])
-    eventually(lambda: "the peer refuses this node: node 1 and node 2 belong to different" in caplog.text)
+    eventually(lambda: "node 2 belongs to a cluster that was restored" in caplog.text)
     assert write(nodes[1], "second") == 2
 
 

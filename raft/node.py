@@ -20,8 +20,9 @@ The threads
     raft-handshake-N    Acceptor              an incoming connection, until its handshake is done
     raft-dial-N         Dialer                the connection to node N, until its handshake is done
     segment-preparer    SegmentPreparer       the log's next file, until it is used
-    snapshot            ThreadJob             a copy of a user's state, until its file or hash is complete
+    fork                fork_isolated         nothing; lives for the duration of one fork
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
+    free-state          free_in_background    a user's replaced state, while its memory is released
     unlink              Disk                  a deleted file, while its space is released
     release             LifeCycle             the files and sockets, if a blocked thread has outlived stop()
 
@@ -447,6 +448,8 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         """Open the data directory and build the loop, without starting a thread. stop() closes them."""
         self._life.begin_start()
         try:
+            if self._adapter is not None:
+                self._adapter.lifecycle.watch_collector(self._life.opened)
             self._network, self._confirmed = open_node(
                 self._raft_loop, self._disk, self._on_fatal, self._life.opened
             )

@@ -43,6 +43,8 @@ class ReplicatedMachine:
         # (raft/sessions.py). They are a part of the replicated state, so dump() must include them.
         self.sessions = SessionTable()
         self.digest_due = False  # the last entry asked for a digest: see apply_commands
+        # False while become() is being verified. No entry is applied meanwhile, and no read is served.
+        self.is_verified = True
 
     @property
     def at_ms(self) -> int:
@@ -94,13 +96,12 @@ class ReplicatedMachine:
         """Execute the commands inside ~ONCE for the first time. Their session stores the replies."""
         return [self.apply_command(command, True) for command in commands]
 
-    def freeze(self) -> ReplicatedMachine | None:
-        """Return a copy on which a background thread calls dump() or digest().
+    def freeze(self) -> ReplicatedMachine:
+        """Return the object whose dump() or digest() is called next, usually in a forked child.
 
-        If the result is None, the node forks instead, and the child process calls dump() or digest() on its
-        own copy of the machine (raft/worker/child.py). Raise NoSnapshotError if the state cannot be
-        copied."""
-        return None
+        It is valid only until the next entry is applied, so the caller forks at once (raft/worker/child.py).
+        This method, dump() and digest() raise NoSnapshotError if the state is not available."""
+        return self
 
     def dump(self) -> Iterator[bytes]:
         """Yield the whole state in chunks."""
@@ -116,6 +117,12 @@ class ReplicatedMachine:
         self.sessions = other.sessions
         self.digest_due = False
 
+    def poll_verification(self) -> None:
+        """Set `is_verified` if the verification has succeeded. Raise StorageError if it has failed."""
+
+    def cancel_verification(self) -> None:
+        """End a running verification, because the node stops."""
+
     def digest(self) -> str:
         """Return the state's SHA-256 in hex. Raise InvariantError if the state is inconsistent."""
         raise NotImplementedError
@@ -125,7 +132,7 @@ class ReplicatedMachine:
         return True
 
     def is_small(self) -> bool:
-        """Return whether digest() is so quick that the worker may call it without a thread or a fork."""
+        """Return whether digest() is so quick that the worker may call it without a fork."""
         return False
 
     def summary(self) -> str:

@@ -12,6 +12,8 @@ log = logging.getLogger(__name__)
 JOIN_S = 5.0  # how long a stopping node waits for its threads
 WORKER = "raft-worker"  # the name of the thread that runs a node's loop
 DISK_WATCH = "disk-watch"  # the name of the thread that acts for the worker while the disk blocks it
+LOADER = "snapshot-loader"  # the name of the thread that loads a leader's snapshot
+FREE_STATE = "free-state"  # the name of the thread that frees a user's state after such a snapshot
 CLIENT = "raft-client"  # the name of the thread that completes the futures of a RaftClient
 
 

@@ -122,11 +122,11 @@ class Codec:
         """Return the state as plain data. Raise TypeError if that is impossible."""
         return state if self._types is None else self._types.flatten(state, "snapshot()", keeps_shared=True)
 
-    def rebuild_state(self, data: object, only: Schema | None = None) -> Any:
-        """Reverse flatten_state(). Fields that `only` lacks get their defaults."""
+    def rebuild_state(self, parts: list[Any], only: Schema | None = None) -> Any:
+        """Return the state that plain_state.decode() has read. Fields outside `only` get their defaults."""
         if self._types is None:
-            return data
-        return self._types.rebuild(data, None if only is None else only.names, keeps_shared=True)
+            return parts[-1]
+        return self._types.rebuild(parts[-1], None if only is None else only.names, shared=parts[:-1])
 
     def has_new_fields(self, schema: Schema) -> bool:
         """Return whether this code has added something to one of the schema's classes."""

@@ -1,4 +1,4 @@
-"""A user's state at one log index, encoded, so that another thread can write it or compute its digest.
+"""A user's state at one log index: how a child process writes and hashes it, and how a node loads it.
 
 A *digest* is a hash of the replicated state, which the members compare.
 
@@ -6,19 +6,16 @@ The concatenated data of a snapshot's chunks (raft/storage/snapshot_format.py) h
 
     0  length  u32, little endian   the length of the header
     4  header  msgpack              MachineHeader
-       state   a tree or a table    the result of StateMachine.snapshot: see raft/adapter/plain.py
+       state   a tree or a table    the result of StateMachine.snapshot: see raft/adapter/plain_state.py
 
 A snapshot with a tree has format version 1, so that release 0.13.0 can load it. A snapshot with a table has
 version 2. Once the cluster has had an upgrade (upgrades.py), every snapshot has version 3.
-
-This module is not compiled with mypyc. Compiled code would keep the GIL for a whole digest, and so block the
-thread that runs the Raft loop.
 """
 
 from __future__ import annotations
 
-import hashlib
-import math
+import gc
+import sys
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -27,14 +24,16 @@ import msgspec
 from ..peers.messages import FIRST_SCHEMA, Schema
 from ..replicated import ReplicatedMachine
 from ..sessions import SavedSessions
-from ..storage.errors import SnapshotFormatError
+from ..storage.errors import NoSnapshotError, SnapshotFormatError
 from ..storage.snapshot_format import MAX_CHUNK
-from . import plain
+from . import plain_state
+from .codec import Codec
+from .state_hash import hash_state
 
 TREE_VERSION = 1
 TABLE_VERSION = 2
 VERSION = 3
-SMALL_BYTES = 16 << 10  # the digest of a state up to this size takes at most a few milliseconds
+SMALL_BYTES = 128 << 10  # in memory; hashing a state up to this size is about as quick as a fork
 _LENGTH_BYTES = 4
 
 
@@ -57,29 +56,37 @@ class _Versioned(msgspec.Struct):
 
 
 class FrozenMachine(ReplicatedMachine):
-    """A copy of the machine, with the encoded state of the user's class. Any thread may use it."""
+    """A machine together with the result of the user's snapshot(), which is not a copy.
 
-    def __init__(self, machine: ReplicatedMachine, state: bytes, schema: Schema, written_by: Schema) -> None:
+    The methods call none of the user's methods, so a forked child may use them. They raise NoSnapshotError if
+    the state cannot be encoded."""
+
+    def __init__(self, machine: ReplicatedMachine, state: object, schema: Schema, codec: Codec) -> None:
         super().__init__()
         self.applied_index = machine.applied_index
         self.applied_term = machine.applied_term
-        version = VERSION
-        if schema == FIRST_SCHEMA:
-            version = TABLE_VERSION if state.startswith(plain.TABLE) else TREE_VERSION
-        header = MachineHeader(
-            version,
-            machine.applied_index,
-            machine.applied_term,
-            machine.at_ms,
-            machine.sessions.save(),
-            schema,
-            written_by,
-        )
-        self._header = msgspec.msgpack.encode(header)
+        self._machine = machine
         self._state = state
+        self._schema = schema
+        self._codec = codec
 
     def dump(self) -> Iterator[bytes]:
-        for part in (len(self._header).to_bytes(_LENGTH_BYTES, "little"), self._header, self._state):
+        _, state = self._encode()
+        version = VERSION
+        if self._schema == FIRST_SCHEMA:
+            version = TABLE_VERSION if state.startswith(plain_state.TABLE) else TREE_VERSION
+        header = MachineHeader(
+            version,
+            self.applied_index,
+            self.applied_term,
+            self._machine.at_ms,
+            self._machine.sessions.save(),
+            self._schema,
+            self._codec.schema,
+        )
+
+        encoded_header = msgspec.msgpack.encode(header)
+        for part in (len(encoded_header).to_bytes(_LENGTH_BYTES, "little"), encoded_header, state):
             for start in range(0, len(part), MAX_CHUNK):
                 yield part[start : start + MAX_CHUNK]
 
@@ -88,25 +95,55 @@ class FrozenMachine(ReplicatedMachine):
 
         The sessions are left out. They store the commands' results, which may harmlessly differ between
         nodes, for example in the text of an exception."""
-        return _hash_state(self._state).hex()
+        data = self._encode()[0]  # only a state that can be encoded can be hashed
+        return _hash(data).hex()
+
+    def has_state(self, encoded: bytes) -> bool:
+        """Return whether the state has the same digest as this encoded one."""
+        data, own_encoded = self._encode()
+        return own_encoded == encoded or _hash(data) == _hash(plain_state.decode(encoded)[-1])
 
     def is_small(self) -> bool:
-        return len(self._state) <= SMALL_BYTES
+        return is_small(self._state)
+
+    def _encode(self) -> tuple[object, bytes]:
+        """Return the state as plain data, and encoded."""
+        try:
+            data = self._codec.flatten_state(self._state)
+            return data, plain_state.encode(data, "snapshot()")
+        except Exception as error:
+            raise NoSnapshotError(f"{type(error).__name__}: {error}") from error
 
 
-def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, bytes]:
-    """Return a snapshot's header, its decoded state and its encoded state.
+def _hash(data: object) -> bytes:
+    return hash_state(data, plain_state.find_shared(data) or ())
+
+
+def is_small(state: object) -> bool:
+    """Return whether the state takes at most SMALL_BYTES of memory. That is quick for any state."""
+    room = SMALL_BYTES
+    unvisited = [state]
+    while unvisited:
+        value = unvisited.pop()
+        if isinstance(value, type):  # a record's class
+            continue
+        room -= sys.getsizeof(value)
+        if room < 0:
+            return False
+        unvisited += gc.get_referents(value)
+    return True
+
+
+def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, list[Any], bytes]:
+    """Return a snapshot's header, its state as plain_state.decode() returns it, and its encoded state.
 
     Raise SnapshotFormatError if the data is invalid or has another format version."""
-    data = memoryview(b"".join(chunks))
-    end = _LENGTH_BYTES + int.from_bytes(data[:_LENGTH_BYTES], "little")
-    encoded_header = data[_LENGTH_BYTES:end]
+    encoded_header, state = _split(iter(chunks))
     try:
         version = msgspec.msgpack.decode(encoded_header, type=_Versioned).version
         if TREE_VERSION <= version <= VERSION:
             header = msgspec.msgpack.decode(encoded_header, type=MachineHeader)
-            state = bytes(data[end:])
-            return header, plain.decode_state(state)[-1], state
+            return header, plain_state.decode(state), state
     except (msgspec.DecodeError, ValueError, TypeError, RecursionError) as error:
         raise SnapshotFormatError(f"not a snapshot of a StateMachine: {error}") from error
     raise SnapshotFormatError(
@@ -115,41 +152,13 @@ def load(chunks: Iterable[bytes]) -> tuple[MachineHeader, Any, bytes]:
     )
 
 
-def are_equal(state: bytes, other: bytes) -> bool:
-    """Return whether two encoded states have the same digest."""
-    return state == other or _hash_state(state) == _hash_state(other)
-
-
-def _hash_state(state: bytes) -> bytes:
-    """Return the hash of an encoded state. Like `==`, it does not depend on what is shared."""
-    parts = plain.decode_state(state)
-    part_hashes: dict[int, bytes] = {}  # by id(), so that a shared part is hashed only once
-    for part in parts:
-        part_hashes[id(part)] = _hash(part, part_hashes)
-    return part_hashes[id(parts[-1])]
-
-
-def _hash(value: Any, part_hashes: dict[int, bytes]) -> bytes:
-    """Return a SHA-256 that is the same for equal values. Like `==`, it ignores the order of a dict."""
-    kind = type(value)
-    if kind is dict:
-        # Sum the items' hashes, so that their order does not matter. Sorting the items would achieve that
-        # too, but would hold the GIL for too long on a large dict.
-        total = sum(int.from_bytes(_hash([key, item], part_hashes)) for key, item in value.items())
-        return hashlib.sha256(b"dict%x" % total).digest()
-    if kind is list:
-        return hashlib.sha256(b"list" + b"".join([_comparable(item, part_hashes) for item in value])).digest()
-    return hashlib.sha256(_comparable(value, part_hashes)).digest()
-
-
-def _comparable(value: Any, part_hashes: dict[int, bytes]) -> bytes:
-    """Return a self-delimiting encoding that is the same for equal values, such as 1, 1.0 and True."""
-    kind = type(value)
-    if kind is dict or kind is list:
-        value_hash = part_hashes.get(id(value)) or _hash(value, part_hashes)
-        return b"\xc1" + value_hash  # no msgpack value begins with this byte
-    if kind is bool or (kind is float and value.is_integer()):
-        value = int(value)
-    elif kind is float and math.isnan(value):
-        value = math.nan  # the bits of a computed NaN differ between processors
-    return plain.encode_scalar(value)
+def _split(chunks: Iterator[bytes]) -> tuple[memoryview, bytes]:
+    """Return the encoded header and state. Unlike a slice, join() lets other threads run while it copies."""
+    start = bytearray()
+    header_end = _LENGTH_BYTES
+    for chunk in chunks:
+        start += chunk
+        header_end = _LENGTH_BYTES + int.from_bytes(start[:_LENGTH_BYTES], "little")
+        if len(start) >= header_end:
+            break
+    return memoryview(start)[_LENGTH_BYTES:header_end], b"".join([bytes(start[header_end:]), *chunks])

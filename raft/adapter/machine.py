@@ -8,6 +8,7 @@ into force (raft/adapter/upgrades.py).
 
 from __future__ import annotations
 
+import gc
 import logging
 from collections.abc import Iterable
 from threading import current_thread, get_ident, main_thread
@@ -25,10 +26,9 @@ from ..state_machine import StateMachine, log_time_of
 from ..storage.errors import NoSnapshotError, OutdatedMachineError, StorageError
 from ..system.quiet_log import QuietLog
 from ..worker.forwarded import MAX_REPLY_BYTES
-from . import frozen, plain
+from . import frozen, gradual, plain, plain_state
 from .codec import Codec
 from .replies import (
-    NONE,
     encode_declared_error,
     encode_exception,
     encode_lost_result,
@@ -36,6 +36,7 @@ from .replies import (
     place_of,
     text_of,
 )
+from .restore_check import RestoreCheck
 from .typed import UnreadableError
 
 log = logging.getLogger(__name__)
@@ -43,7 +44,6 @@ log = logging.getLogger(__name__)
 APPLY: Final = b"APPLY"
 UPGRADE: Final = b"UPGRADE"
 _RESTART_FIX: Final = "Correct the machine, and start the node again; no data is lost"
-BYTES_PER_ROW: Final = 100  # snapshots are scheduled by the state's `rows`; this many bytes count as one row
 # A session stores up to MAX_REPLY_BYTES of results, which is also the limit for the leader's reply to a
 # forwarded command. A command that is sent again after a failover therefore gets every result that its first
 # attempt could have returned.
@@ -73,20 +73,16 @@ class AdaptedMachine(ReplicatedMachine):
         self._checks_restore = checks_restore
         self._problems = QuietLog(log)
         self._at_ms = 0
-        self._state_bytes = 0  # the size of the encoded state at the last snapshot or digest
-        # A snapshot's header, its state as plain data, and its encoded state, until restore_loaded().
+        # A snapshot's header, its state for restore(), and its encoded state, until restore_loaded().
         self._loaded: tuple[frozen.MachineHeader, object, bytes] | None = None
+        self._check: RestoreCheck | None = None  # of the last restore(), until `is_verified`
 
     @property
     def at_ms(self) -> int:
         return self._at_ms
 
-    @property
-    def rows(self) -> int:
-        return self._state_bytes // BYTES_PER_ROW
-
     def summary(self) -> str:
-        return f"a state of {self._state_bytes} bytes"
+        return f"the state of {self._codec.name}"
 
     def begin_entry(self, index: int, at_ms: int, commands: list[list[bytes]]) -> None:  # noqa: ARG002
         self._at_ms = max(self._at_ms, at_ms)
@@ -116,8 +112,8 @@ class AdaptedMachine(ReplicatedMachine):
         try:
             if self._codec.has_new_fields(previous):
                 # Each node has filled the new fields since another entry, so all begin with the defaults now.
-                state = self._codec.flatten_state(self._user_machine.snapshot())
-                self._user_machine.restore(self._codec.rebuild_state(state, previous))
+                parts = plain_state.decode(self._encode(self._user_machine.snapshot()))
+                self._user_machine.restore(self._codec.rebuild_state(parts, previous))
             for version in range(previous.version + 1, schema.version + 1):
                 self._user_machine.upgrade(version)
         except Exception as error:
@@ -210,82 +206,124 @@ class AdaptedMachine(ReplicatedMachine):
         """Return the user's encoded state.
 
         Raise TypeError if the state cannot be encoded. An exception of snapshot() propagates."""
+        return self._encode(self._call_snapshot())
+
+    def _encode(self, state: object) -> bytes:
+        return plain_state.encode(self._codec.flatten_state(state), "snapshot()")
+
+    def _call_snapshot(self) -> object:
         _threads_in_machine.add(get_ident())
         try:
-            state = plain.encode_state(self._codec.flatten_state(self._user_machine.snapshot()), "snapshot()")
+            return self._user_machine.snapshot()
         finally:
             _threads_in_machine.discard(get_ident())
-        self._state_bytes = len(state)
-        return state
 
     def freeze(self) -> ReplicatedMachine:
+        if not self.is_verified:
+            raise NoSnapshotError("the result of restore() is still being verified")
         try:
-            state = self.encode_state()
+            state = self._call_snapshot()
         except BaseException as error:
             log.exception("the machine's snapshot() has failed at entry %d", self.applied_index)
             raise NoSnapshotError(f"snapshot() has failed with {type(error).__name__}") from error
 
         # snapshot() has returned None, so it probably lacks a return statement. If that were saved and the
         # log compacted, the state would be lost.
-        if state == NONE:
+        if state is None:
             raise NoSnapshotError(
                 "snapshot() returns None: add a return statement, or wrap the None in a list"
             )
-        return frozen.FrozenMachine(self, state, self.schema, self._codec.schema)
+        return frozen.FrozenMachine(self, state, self.schema, self._codec)
 
     def is_comparable(self) -> bool:
         """Return whether the code has exactly the schema in force. Newer code may have more in its state."""
-        return self.schema.covers(self._codec.schema)
+        return self.is_verified and self.schema.covers(self._codec.schema)
 
     def load(self, chunks: Iterable[bytes]) -> None:
         """Read a snapshot without calling the user's machine. Any thread may call this.
 
-        Raise SnapshotFormatError if the snapshot is invalid."""
-        header, state, encoded_state = frozen.load(chunks)
+        Raise SnapshotFormatError if the snapshot is invalid, and StorageError if the code cannot read it."""
+        header, parts, encoded_state = frozen.load(chunks)
         self.applied_index = header.applied_index
         self.applied_term = header.applied_term
         self._at_ms = header.at_ms
         self.schema = header.schema
         self.sessions.restore(header.sessions)
-        self._state_bytes = len(encoded_state)
-        self._loaded = (header, state, encoded_state)
+
+        self._codec.require(header.schema)
+        try:
+            self._loaded = (header, self._codec.rebuild_state(parts), encoded_state)
+        except UnreadableError as error:
+            raise self._restore_error(repr(error)) from error
+        gradual.free(parts)
 
     def become(self, other: ReplicatedMachine) -> None:
         assert isinstance(other, AdaptedMachine)
         super().become(other)
         self.schema = other.schema
         self._at_ms = other._at_ms
-        self._state_bytes = other._state_bytes
         self._loaded = other._loaded
-        self.restore_loaded()
+        other._loaded = None
+
+        # Without these references, the old state would be freed in one long step, and so would the loaded
+        # state if restore() copies it.
+        machine = self._user_machine
+        leftovers = [self._loaded, *gc.get_referents(machine), *vars(machine).values()]
+        self._restore()
+        if not frozen.is_small(leftovers):
+            gradual.free_in_background(leftovers)
 
     def restore_loaded(self) -> None:
-        """Pass the state that load() has read, if any, to the user's machine.
+        """Pass the state that load() has read, if any, to the user's machine, and wait for the verification.
 
-        Raise StorageError if the code is too old, or if restore() fails or is incomplete."""
+        Raise StorageError if restore() fails or is incomplete."""
+        self._restore()
+        if self._check is not None:
+            self._check.wait()
+            self.poll_verification()
+
+    def _restore(self) -> None:
         if self._loaded is None:
             return
         header, state, encoded_state = self._loaded
         self._loaded = None
-        self._codec.require(header.schema)
         self._log_time.at_ms = header.at_ms
+        self.cancel_verification()
 
-        # Code with another schema may rightly convert the state.
-        is_checked = self._checks_restore and header.written_by == self._codec.schema
-        problem = f"the machine's restore() has failed for the snapshot of entry {self.applied_index}"
         _threads_in_machine.add(get_ident())
         try:
-            self._user_machine.restore(self._codec.rebuild_state(state))
-            is_complete = not is_checked or frozen.are_equal(self.encode_state(), encoded_state)
+            self._user_machine.restore(state)
+            # Code with another schema may rightly convert the state.
+            if self._checks_restore and header.written_by == self._codec.schema:
+                restored = frozen.FrozenMachine(self, self._user_machine.snapshot(), self.schema, self._codec)
+                self._check = RestoreCheck(restored, encoded_state)
         except Exception as error:
-            raise StorageError(f"{problem}: {error!r}. {_RESTART_FIX}") from error
+            raise self._restore_error(repr(error)) from error
         finally:
             _threads_in_machine.discard(get_ident())
-        if not is_complete:
-            raise StorageError(
-                f"{problem}: snapshot() returns another state afterwards. {_RESTART_FIX}. If restore() "
-                "converts the state on purpose, raise the version, as in `class M(StateMachine, version=2)`"
-            )
+        self.is_verified = self._check is None
+        self.poll_verification()
+
+    def poll_verification(self) -> None:
+        problem = None if self._check is None else self._check.poll()
+        if problem is None:
+            return
+
+        self._check = None
+        if problem:
+            raise self._restore_error(problem)
+        self.is_verified = True
+
+    def cancel_verification(self) -> None:
+        if self._check is not None:
+            self._check.cancel()
+            self._check = None
+
+    def _restore_error(self, problem: str) -> StorageError:
+        return StorageError(
+            f"the machine's restore() has failed for the snapshot of entry {self.applied_index}: {problem}. "
+            f"{_RESTART_FIX}"
+        )
 
 
 def upgrade_command(schema: Schema) -> list[bytes]:

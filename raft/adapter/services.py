@@ -24,6 +24,7 @@ from ..threads import NodeThreads
 from .calls import Calls
 from .client_port import ClientPort
 from .clients import ClientService
+from .collector import COLLECTOR
 
 log = logging.getLogger(__name__)
 
@@ -66,6 +67,10 @@ class AdapterServices(Services):
         self._certificates = certificates_of(self._settings, self._node_id)
         return self._certificates
 
+    def watch_collector(self, opened: ExitStack) -> None:
+        """Keep garbage collections short, from before the snapshot is loaded until `opened` is closed."""
+        opened.enter_context(COLLECTOR.watching(self._machine))
+
     def open(self, port: PeerPort, opened: ExitStack) -> None:
         self._port = port
         # These callbacks fail the calls even if the port cannot be opened and the worker never runs.
@@ -105,6 +110,7 @@ class AdapterServices(Services):
             log.warning("%s", reason)
 
     def measure(self) -> None:
+        COLLECTOR.audit()
         if self._certificates is not None:
             self._watch_certificates(self._certificates)
 

@@ -82,7 +82,7 @@ class Watches:
 
     def _is_check_due(self) -> bool:
         has_changed = bool(self._unchecked) or self._machine.applied_index != self._checked_index
-        return has_changed and not self._raft.is_disputed
+        return has_changed and self._machine.is_verified and not self._raft.is_disputed
 
     def _check(self) -> None:
         """Ask the questions again, for at most STEP_MS."""

@@ -7,8 +7,8 @@ snapshot is damaged, the node falls back to the previous snapshot, or to no snap
 index 1. The fallback is allowed only if the log still has all entries in between. Otherwise the node would
 lose entries that it has acknowledged.
 
-The worker, the one thread that runs the Raft loop, owns the store. A forked child or another thread writes
-one snapshot through its own copy of the store. The worker then registers that snapshot with adopt().
+The worker, the one thread that runs the Raft loop, owns the store. A forked child writes one snapshot
+through its own copy of the store. The worker then registers that snapshot with adopt().
 """
 
 from __future__ import annotations
@@ -80,10 +80,6 @@ class SnapshotStore:
             store._recover()
         return store
 
-    def copy_for_writing(self) -> SnapshotStore:
-        """Return a store through which another thread writes one snapshot. Call adopt() afterwards."""
-        return SnapshotStore(self._disk, self._directory, self.cluster)
-
     def latest(self) -> SnapshotInfo | None:
         """Return the newest complete snapshot, or None if there is no snapshot."""
         return self._latest
@@ -150,7 +146,7 @@ class SnapshotStore:
         return self._latest
 
     def adopt(self, index: int) -> SnapshotInfo:
-        """Register the snapshot at `index`, which a child or a thread has finished. Return the newest one.
+        """Register the snapshot at `index`, which a child has finished. Return the newest one.
 
         Normally only the header and the footer are verified, because the file was written a moment ago. If
         a file with this name was damaged earlier, every byte is verified.

@@ -91,6 +91,9 @@ class Applier:
     def advance(self) -> bool:
         """Apply committed entries until the budget is used. Return whether more entries are left."""
         machine = self._machine
+        if not machine.is_verified:
+            return False
+
         inflight = self._proposals.inflight  # this leader's unapplied entries, with their requests
         cost = self._extra_cost
         while machine.applied_index < self._state.commit_index and cost < COMMANDS_PER_ITERATION:

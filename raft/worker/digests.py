@@ -34,9 +34,8 @@ from ..modes import LIBRARY, Mode
 from ..peers.messages import DigestReport
 from ..replicated import ReplicatedMachine
 from ..storage.errors import DivergedError, NoSnapshotError
-from .child import ChildResult, Job, fork_result
+from .child import Child, ChildResult, fork_result
 from .interfaces import Network
-from .thread_job import ThreadJob
 
 log = logging.getLogger(__name__)
 
@@ -45,14 +44,13 @@ log = logging.getLogger(__name__)
 COST_FACTOR = 100
 _DIGEST = re.compile(r"[0-9a-f]{64}")
 RETRY_MS = 60_000.0  # the time between two attempts to compute the digest of one index
-TIMEOUT_S = 120.0  # the time limit of a child process
 _POLL_INTERVAL_S = 0.005
 
 # The first field of a job's result: see _compute_digest.
 _SUCCEEDED = b"+"
 _FAILED = b"-"
 
-Fork = Callable[[Callable[[], bytes]], Job]
+Fork = Callable[[Callable[[], bytes]], Child]
 
 
 class DigestComparison:
@@ -92,8 +90,8 @@ class DigestComparison:
         self.agreed_index = 0  # the last index at which a majority of the voters had this node's digest
 
     @property
-    def child(self) -> Job | None:
-        """The child process or thread that is computing a digest, if any."""
+    def child(self) -> Child | None:
+        """The child process that is computing a digest, if any."""
         return self._digester.child
 
     @property
@@ -294,11 +292,6 @@ class DigestComparison:
         )
 
 
-def fork(compute: Callable[[], bytes]) -> Job:
-    """Fork a child that computes a digest. Raise OSError if the fork fails."""
-    return fork_result(compute, timeout_s=TIMEOUT_S)
-
-
 @dataclass(frozen=True, slots=True)
 class ComputedDigest:
     """A digest of this node's state."""
@@ -313,13 +306,12 @@ class Digester:
 
     A small state is hashed directly, which is quicker than a fork. A large state is hashed by a forked child,
     whose copy of the state does not change (raft/worker/child.py explains why that is safe). The worker then
-    pauses only while the kernel copies the page tables. If the machine's freeze() returns a copy, there is no
-    fork, and a thread hashes that copy. Only one digest is computed at a time."""
+    pauses only while the kernel copies the page tables. Only one digest is computed at a time."""
 
-    def __init__(self, machine: ReplicatedMachine, fork: Fork = fork) -> None:
+    def __init__(self, machine: ReplicatedMachine, fork: Fork = fork_result) -> None:
         self._machine = machine
         self._fork = fork
-        self.child: Job | None = None
+        self.child: Child | None = None
         self._index = 0  # the log index of the running job's digest
         self._poll_at_s = 0.0
 
@@ -341,23 +333,17 @@ class Digester:
         began = time.perf_counter()
         try:
             frozen = self._machine.freeze()
+            if frozen.is_small():
+                return ComputedDigest(index, frozen.digest(), time.perf_counter() - began)
+            self.child = self._fork(lambda: _compute_digest(frozen))
         except NoSnapshotError as error:
             log.warning("no digest of the state at %d: %s", index, error)
             return None
-
-        machine = self._machine if frozen is None else frozen
-        if machine.is_small():
-            digest = machine.digest()
-            return ComputedDigest(index, digest, time.perf_counter() - began)
-
-        try:
-            if frozen is None:
-                self.child = self._fork(lambda: _compute_digest(machine))
-            else:
-                self.child = ThreadJob(lambda _: _compute_digest(machine), time.perf_counter() - began)
         except OSError as error:
             log.warning("no digest of the state at %d: no child process: %s", index, error)
             return None
+
+        self.child.pause_s = time.perf_counter() - began  # includes a user's snapshot()
         self._index = index
         return None
 
@@ -376,7 +362,7 @@ class Digester:
 
         self.child = None
         if outcome.result is not ChildResult.DONE or child.result is None:
-            log.warning("no digest of the state at %d: the child %s", self._index, outcome.message)
+            log.warning("no digest of the state at %d: in the child: %s", self._index, outcome.message)
             return None
 
         status, cpu_us, text = child.result.split(b" ", 2)

@@ -188,6 +188,7 @@ class Parts:
         self.snapshots.close()
         self.snapshot_sender.close()
         self.snapshot_receiver.close()
+        self.machine.cancel_verification()
 
 
 def _new_core(

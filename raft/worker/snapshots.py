@@ -1,9 +1,9 @@
 """Decides when this node takes a snapshot, and compacts the log afterwards (thesis chapter 5).
 
-A forked child (raft/worker/child.py) or a thread (raft/worker/thread_job.py) writes the snapshot. Meanwhile
-the worker, the one thread that runs the Raft loop, continues. A snapshot begins on request, or when the
-entries since the last snapshot are too many, too large, or too slow to replay. The limits for the size and
-the replay time grow with the state, because a larger state makes a snapshot more expensive.
+A forked child (raft/worker/child.py) writes the snapshot. Meanwhile the worker, the one thread that runs the
+Raft loop, continues. A snapshot begins on request, or when the entries since the last snapshot are too many,
+too large, or too slow to replay. The limits for the size and the replay time grow with the state, because a
+larger state makes a snapshot more expensive.
 
 Once a snapshot is durable, the log is removed up to the *previous* snapshot, one file at a time. If the
 newest snapshot turns out to be damaged, the node can then start from the previous snapshot and the log. Also,
@@ -22,7 +22,6 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Iterator
-from functools import partial
 from itertools import islice
 
 from ..replicated import ReplicatedMachine
@@ -31,10 +30,9 @@ from ..request import NEVER, Request
 from ..storage.errors import CorruptSnapshotError, FormatVersionError, NoSnapshotError, StorageError
 from ..storage.snapshots import SnapshotInfo, SnapshotStore
 from .applier import Applier
-from .child import ChildResult, Job, Outcome, take_snapshot, write_snapshot
+from .child import Child, ChildResult, Outcome, take_snapshot
 from .interfaces import Log
 from .snapshot_sender import SnapshotSender
-from .thread_job import ThreadJob
 
 log = logging.getLogger(__name__)
 
@@ -43,6 +41,7 @@ log = logging.getLogger(__name__)
 # about the time that one row adds to writing a snapshot.
 REPLAY_MS = 1000.0
 REPLAY_MS_PER_ROW = 0.005
+BYTES_PER_ROW = 100  # of the last snapshot, if the machine does not count its rows
 
 # A *cooldown* follows each snapshot. During the cooldown, the time limit above is multiplied by
 # COOLDOWN_FACTOR. A cooldown does not forbid snapshots, because the log could then grow so long that a
@@ -54,15 +53,16 @@ COOLDOWN_FACTOR = 3
 # larger than this, its size is the limit instead.
 LOG_BYTES = 64 << 20
 
-POLL_MS = 20.0  # how often a running job is polled
+POLL_MS = 20.0  # how often a running child is polled
 COMPACT_EVERY_MS = 20.0  # the pause between removing two log files; each removal fsyncs the directory
 RETRY_MS = 60_000.0  # the pause after a failure that is not fatal, unless a client requests a snapshot
 CHUNKS_PER_STEP = 16  # how much of a snapshot one call of advance() verifies; a chunk has up to 256 KiB
 
-Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], Job]
+Fork = Callable[[ReplicatedMachine, SnapshotStore, bytes], Child]
 
 _ADVICE = {
     ChildResult.DISK_FULL: "free some space on this disk: until then the log keeps growing",
+    ChildResult.REFUSED: "correct it: until then the log keeps growing",
     ChildResult.KILLED: (
         "if the kernel did it because memory ran out (dmesg says so), give this machine more: a "
         "snapshot may take as much again as the state does. Until one succeeds the log keeps growing"
@@ -91,7 +91,7 @@ class Snapshots:
         sender: SnapshotSender,
     ) -> None:
         self.fork: Fork = take_snapshot
-        self.child: Job | None = None  # the process or thread that is writing a snapshot
+        self.child: Child | None = None  # the process that is writing a snapshot
         self.erased_index = 0  # set by the application: the latest entry that erased data from the state
         self._machine = machine
         self._store = store
@@ -142,7 +142,7 @@ class Snapshots:
         self._waiters.append((self._machine.applied_index, request))
 
     def advance(self, now: float) -> None:
-        """Poll the running job, begin a snapshot that is due, and remove at most one log file.
+        """Poll the running child, begin a snapshot that is due, and remove at most one log file.
 
         Raise StorageError if a snapshot has failed with a fatal error.
         """
@@ -234,7 +234,7 @@ class Snapshots:
         latest = self._store.latest()
         snapshot_index = 0 if latest is None else latest.index
         snapshot_bytes = 0 if latest is None else latest.bytes
-        limit_ms = REPLAY_MS + REPLAY_MS_PER_ROW * machine.rows
+        limit_ms = REPLAY_MS + REPLAY_MS_PER_ROW * (machine.rows or snapshot_bytes // BYTES_PER_ROW)
         if in_cooldown:
             limit_ms *= COOLDOWN_FACTOR
 
@@ -248,34 +248,23 @@ class Snapshots:
     def _begin(self, now: float) -> None:
         machine = self._machine
         index = machine.applied_index
+        began = time.monotonic()
         try:
-            self.child = self._start_job()
+            self.child = self.fork(machine.freeze(), self._store, self._applier.configuration)
         except OSError as error:
             self._postpone(index, f"there can be no child process: {error}", _ADVICE[ChildResult.KILLED], now)
             return
         except NoSnapshotError as error:
-            self._postpone(index, str(error), "correct it: until then the log keeps growing", now)
+            self._postpone(index, str(error), _ADVICE[ChildResult.REFUSED], now)
             return
 
+        self.child.pause_s = time.monotonic() - began  # includes a user's snapshot()
         self._running_snapshot = (index, machine.summary())
         self._work_at_start = (self._applier.spent_ms, self._applier.applied_bytes)
         self._poll_at = now + POLL_MS
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
-    def _start_job(self) -> Job:
-        """Start a child process or a thread that writes the snapshot.
-
-        Raise OSError if it cannot be started, and NoSnapshotError if the state cannot be copied."""
-        configuration = self._applier.configuration
-        began = time.monotonic()
-        frozen = self._machine.freeze()
-        if frozen is None:
-            return self.fork(self._machine, self._store, configuration)
-
-        write = partial(write_snapshot, frozen, self._store.copy_for_writing(), configuration)
-        return ThreadJob(write, time.monotonic() - began)
-
-    def _poll(self, child: Job, now: float) -> None:
+    def _poll(self, child: Child, now: float) -> None:
         outcome = child.poll()
         if outcome is None:
             self._poll_at = now + POLL_MS

@@ -49,7 +49,7 @@ class Types:
         """Return the "command" or "question" that an untrusted caller has sent, or raise UnreadableError.
 
         With `names`, the call may use only those names, except in a marked field."""
-        value = Rebuilder(self._classes, names, is_strict=True, keeps_shared=False).rebuild(data)
+        value = Rebuilder(self._classes, names, is_strict=True).rebuild(data)
         try:
             Check(self._records, role, names).run(self._shapes[role], value)
         except (TypeError, ValueError, RecursionError) as error:
@@ -66,13 +66,13 @@ class Types:
         return flattener.flatten(value)
 
     def rebuild(
-        self, data: object, names: frozenset[str] | None = None, *, keeps_shared: bool = False
+        self, data: object, names: frozenset[str] | None = None, *, shared: list[Any] | None = None
     ) -> Any:
         """Return the value of stored data without checking its types, or raise UnreadableError.
 
         A field that the data lacks gets its default. So does a field outside `names` whose class is in
-        `names`. With `keeps_shared`, a list or dict that occurs several times becomes one object."""
-        return Rebuilder(self._classes, names, is_strict=False, keeps_shared=keeps_shared).rebuild(data)
+        `names`. Each list or dict in `shared` becomes one object, wherever it occurs."""
+        return Rebuilder(self._classes, names, is_strict=False, shared=shared).rebuild(data)
 
     def simple_defaults(self) -> dict[str, str]:
         """Return a text for each constant default that contains no other value, by the name of its field."""

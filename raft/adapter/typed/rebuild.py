@@ -6,6 +6,7 @@ from enum import Enum, Flag
 from typing import Any, Final
 
 from .. import plain
+from ..gradual import STEP_VALUES, let_others_run
 from .classes import CONTENT, MARK, MISSING, TAG, Classes, Field, Record, is_scalar
 from .leaves import LEAF_BY_TAG
 
@@ -22,16 +23,26 @@ class Rebuilder:
     """One pass over plain data, which it does not change.
 
     A strict pass refuses what a lenient pass ignores: an unknown field that is not marked, a failing
-    __post_init__, and the use of a name outside `names`."""
+    __post_init__, and the use of a name outside `names`.
+
+    `shared` is given for a state. Each list or dict in it becomes one object, wherever it occurs. A state may
+    be large, so other threads run during its pass."""
 
     def __init__(
-        self, classes: Classes, names: frozenset[str] | None, *, is_strict: bool, keeps_shared: bool
+        self,
+        classes: Classes,
+        names: frozenset[str] | None,
+        *,
+        is_strict: bool,
+        shared: list[Any] | None = None,
     ) -> None:
         self._classes = classes
         self._names = names
         self._is_strict = is_strict
-        self._keeps_shared = keeps_shared
-        self._values_by_id: dict[int, object] = {}
+        self._shared_by_id: dict[int, object] | None = None  # MISSING until the value is rebuilt
+        if shared:
+            self._shared_by_id = dict.fromkeys(map(id, shared), MISSING)
+        self._values_until_pause = plain.NO_LIMIT if shared is None else STEP_VALUES
 
     def rebuild(self, data: object) -> Any:
         try:
@@ -42,6 +53,7 @@ class Rebuilder:
             raise UnreadableError(f"the data is malformed: {_describe(error)}") from error
 
     def _value(self, data: Any, depth: int) -> object:
+        self._count_value()
         kind = type(data)
         if kind is not dict and kind is not list:
             if not is_scalar(data):
@@ -49,15 +61,19 @@ class Rebuilder:
             return data
         if depth >= plain.MAX_DEPTH:
             raise UnreadableError(f"the data is nested more than {plain.MAX_DEPTH} deep")
-        if not self._keeps_shared:
+        shared_by_id = self._shared_by_id
+        if shared_by_id is None or id(data) not in shared_by_id:
             return self._convert(data, depth + 1)
 
-        identity = id(data)
-        value = self._values_by_id.get(identity)
-        if value is None:
-            value = self._convert(data, depth + 1)
-            self._values_by_id[identity] = value
-        return value
+        if shared_by_id[id(data)] is MISSING:
+            shared_by_id[id(data)] = self._convert(data, depth + 1)
+        return shared_by_id[id(data)]
+
+    def _count_value(self) -> None:
+        self._values_until_pause -= 1
+        if not self._values_until_pause:
+            self._values_until_pause = STEP_VALUES
+            let_others_run()
 
     def _convert(self, data: Any, depth: int) -> object:
         if type(data) is list:
@@ -92,11 +108,7 @@ class Rebuilder:
         raise UnreadableError(f"this code has no class {tag[:100]!r}: declare the class, or {_UPGRADE}")
 
     def _key(self, encoded: bytes, depth: int) -> object:
-        keeps_shared = self._keeps_shared
-        self._keeps_shared = False  # the decoded key is temporary, so its id will be used again
-        key = self._value(plain.decode(encoded), depth)
-        self._keeps_shared = keeps_shared
-        return key
+        return self._value(plain.decode(encoded), depth)
 
     def _member(self, enum: type[Enum], name: Any) -> Enum:
         _expect(enum.__name__, name, str)
@@ -169,6 +181,7 @@ class Rebuilder:
 
     def _field(self, field: Field, data: object, is_agreed: bool, depth: int) -> object:
         if is_scalar(data):
+            self._count_value()
             return data
         names = self._names
         if not is_agreed:

@@ -67,7 +67,7 @@ def typed_command(data: bytes) -> None:
     except msgspec.DecodeError, ValueError, TypeError, RecursionError:
         return
     with suppress(UnreadableError):
-        TYPES.rebuild(decoded, keeps_shared=True)
+        TYPES.rebuild(decoded, shared=[decoded])
 
     checked = TYPES.check_call(decoded, "command", TYPES.names)
     try:

@@ -414,7 +414,7 @@ class SimulatedNode:
         elif last.index <= self.disk.snapshot.index:
             return False
         configuration = self.applied_configuration or encode_configuration(self.founding)
-        frozen = process.machine.freeze() or process.machine
+        frozen = process.machine.freeze()
         dump = b"".join(frozen.dump())
         self.watcher.dumped(self, process.machine, dump)
         snapshot = Snapshot(last.index, last.term, configuration, tuple(self.applied), dump)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import random
 import re
 import shutil
@@ -148,10 +147,7 @@ def test_a_write_in_the_log_of_a_leader_without_a_majority_is_indeterminate(node
     eventually(is_indeterminate, "an indeterminate write")
 
 
-def test_a_node_that_was_down_gets_a_snapshot_without_a_fork(
-    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.delattr(os, "fork")
+def test_a_node_that_was_down_gets_a_snapshot(nodes: Nodes) -> None:
     nodes.sections["storage"] = {"snapshot_every_entries": 10}
     nodes.start_all()
     absent = nodes.follower()
@@ -217,7 +213,7 @@ class Gambling(Notes):
 @pytest.mark.parametrize(
     ("size", "padding"),
     [(3, 0), (3, SMALL_BYTES), (2, 0)],
-    ids=["on the worker", "on a thread", "two voters"],
+    ids=["on the worker", "in a child", "two voters"],
 )
 def test_differing_nodes_stop_and_name_a_way_back(
     nodes: Nodes, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch, size: int, padding: int

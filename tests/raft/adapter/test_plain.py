@@ -15,7 +15,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.raft.adapter import frozen, plain
+from super_node.raft.adapter import frozen, plain, plain_state
 from super_node.raft.adapter.machine import AdaptedMachine
 from super_node.raft.storage.errors import SnapshotFormatError
 from tests.raft.adapter.support import Notes, notes_with
@@ -37,7 +37,7 @@ def freeze(state: Any) -> Any:
 
 
 def restored(state: Any) -> Any:
-    return plain.decode_state(plain.encode_state(state, "state"))[-1]
+    return plain_state.decode(plain_state.encode(state, "state"))[-1]
 
 
 def doubled(times: int) -> Any:
@@ -95,11 +95,11 @@ def test_another_type_is_rejected_with_its_place(value: object) -> None:
         plain.encode([0, {"a": value}], "command")
     for state in ([0, {"a": value}], [0, {"a": value}, doubled(60)]):
         with pytest.raises(TypeError, match=rf"state\[1\]\['a'\] is of type {type(value).__name__}"):
-            plain.encode_state(state, "state")
+            plain_state.encode(state, "state")
 
 
 def test_a_key_must_be_plain_too() -> None:
-    for encode in (plain.encode, plain.encode_state):
+    for encode in (plain.encode, plain_state.encode):
         with pytest.raises(TypeError, match="key of type tuple"):
             encode({(1, 2): 3}, "command")
 
@@ -206,7 +206,7 @@ def test_the_previous_release_agrees_on_digests_and_on_an_unshared_snapshot() ->
 def test_a_damaged_table_is_refused(table: bytes) -> None:
     *header, _state = freeze(doubled(1)).dump()
     with pytest.raises(SnapshotFormatError):
-        AdaptedMachine(Notes()).load([*header, plain.TABLE + table])
+        AdaptedMachine(Notes()).load([*header, plain_state.TABLE + table])
 
 
 def test_a_lone_surrogate_stays_in_the_state_but_enters_no_log() -> None:

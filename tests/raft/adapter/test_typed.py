@@ -16,7 +16,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.raft.adapter import frozen, plain
+from super_node.raft.adapter import plain, plain_state
+from super_node.raft.adapter.state_hash import hash_state
 from super_node.raft.adapter.typed import Types
 
 LIMIT = 1 << 20
@@ -131,11 +132,17 @@ VALUES = st.recursive(
 
 
 def stored(state: object, types: Types = TYPES) -> bytes:
-    return plain.encode_state(types.flatten(state, "state", keeps_shared=True), "state")
+    return plain_state.encode(types.flatten(state, "state", keeps_shared=True), "state")
 
 
 def restored(state: object, types: Types = TYPES) -> Any:
-    return types.rebuild(plain.decode_state(stored(state, types))[-1], keeps_shared=True)
+    *shared, data = plain_state.decode(stored(state, types))
+    return types.rebuild(data, shared=shared)
+
+
+def digest(state: object) -> bytes:
+    *shared, data = plain_state.decode(stored(state))
+    return hash_state(data, map(id, shared))
 
 
 def sent(types: Types, command: object) -> Any:
@@ -277,7 +284,7 @@ def test_a_shared_mutable_object_stays_shared(part: object) -> None:
 @pytest.mark.parametrize("part", [(1, 2), Decimal(1), Color.RED, Seat(row=1), Point(1), frozenset([1])])
 def test_a_shared_immutable_object_needs_no_table(part: object) -> None:
     assert stored([part, part]) == stored([part, restored(part)])
-    assert not stored([part, part]).startswith(plain.TABLE)
+    assert not stored([part, part]).startswith(plain_state.TABLE)
 
 
 def test_shared_tuples_do_not_grow_exponentially() -> None:
@@ -287,12 +294,12 @@ def test_shared_tuples_do_not_grow_exponentially() -> None:
     assert len(stored(restored(state))) < 100_000
 
     large = tuple(range(2000))
-    assert frozen.are_equal(stored([large, large]), stored([large, tuple(range(2000))]))
+    assert digest([large, large]) == digest([large, tuple(range(2000))])
 
 
 def test_a_dict_keeps_its_order_but_the_digest_ignores_it() -> None:
     state = {UUID(int=2): 1, Color.RED: 2, Seat(row=1): 3, "$": 4}
     backwards = dict(reversed(state.items()))
     assert list(restored(backwards)) == list(backwards)
-    assert frozen.are_equal(stored(state), stored(backwards))
-    assert not frozen.are_equal(stored(state), stored(state | {"$": 5}))
+    assert digest(state) == digest(backwards)
+    assert digest(state) != digest(state | {"$": 5})

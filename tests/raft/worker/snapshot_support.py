@@ -8,7 +8,7 @@ from typing import Any
 
 from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome
+from super_node.raft.worker.child import Child, ChildResult, Outcome
 from tests.raft.worker.runtime_support import Bench
 
 ASK = [b"SNAPSHOT"]
@@ -21,7 +21,7 @@ def until(bench: Bench, condition: Callable[[], bool], after_ms: float = 1.0) ->
     deadline = time.monotonic() + 30
     while not condition():
         child = bench.snapshots.child
-        while isinstance(child, ChildSnapshot) and child.poll() is None:
+        while isinstance(child, Child) and child.poll() is None:
             assert time.monotonic() < deadline
             time.sleep(0.001)
         assert time.monotonic() < deadline
@@ -54,9 +54,7 @@ class Script:
         self.error: OSError | None = None
         self.check: Callable[[], None] = lambda: None
 
-    def __call__(
-        self, machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes
-    ) -> ChildSnapshot:
+    def __call__(self, machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> Child:
         self.check()
         if self.error is not None:
             raise self.error

@@ -17,7 +17,7 @@ import pytest
 
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, fork_result, take_snapshot
+from super_node.raft.worker.child import Child, ChildResult, Outcome, fork_result, take_snapshot
 from tests.raft.tiny import TinyMachine
 from tests.support.waiting import eventually
 
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.process
 
 ROOT = Path(__file__).resolve().parents[3]
 OPEN = Path("/proc/self/fd")
-children: list[ChildSnapshot] = []
+children: list[Child] = []
 
 
 def names(directory: Path) -> list[str]:
@@ -42,13 +42,13 @@ def no_child_stays() -> Iterator[None]:
     children.clear()
 
 
-def start(work: Callable[[], None], **options: float) -> ChildSnapshot:
+def start(work: Callable[[], None], **options: float) -> Child:
     child = fork_result(lambda: work() or b"", **options)
     children.append(child)
     return child
 
 
-def end_of(child: ChildSnapshot, limit_s: float = 20) -> Outcome:
+def end_of(child: Child, limit_s: float = 20) -> Outcome:
     deadline = time.monotonic() + limit_s
     while (outcome := child.poll()) is None:
         assert time.monotonic() < deadline
@@ -82,17 +82,18 @@ def test_the_snapshot_is_the_state_at_the_fork(tmp_path: Path) -> None:
     assert names(tmp_path) == ["snapshot-0000000000000001.snap"]
 
 
+class FullDisk(Disk):
+    def __init__(self, error: int) -> None:
+        super().__init__()
+        self.error = error
+
+    def pwrite(self, fd: int, data: bytes, offset: int) -> int:
+        if offset > 300_000:
+            raise OSError(self.error, os.strerror(self.error))
+        return os.pwrite(fd, data, offset)
+
+
 def test_errors_are_told_with_their_kind(tmp_path: Path) -> None:
-    class FullDisk(Disk):
-        def __init__(self, error: int) -> None:
-            super().__init__()
-            self.error = error
-
-        def pwrite(self, fd: int, data: bytes, offset: int) -> int:
-            if offset > 300_000:
-                raise OSError(self.error, os.strerror(self.error))
-            return os.pwrite(fd, data, offset)
-
     machine = filled()
     for error, result in ((errno.ENOSPC, ChildResult.DISK_FULL), (errno.EIO, ChildResult.FAILED)):
         store = SnapshotStore.open(tmp_path, "test", disk=FullDisk(error))
@@ -189,7 +190,8 @@ def test_the_child_has_none_of_the_parents_descriptors_and_a_low_priority(tmp_pa
 
     def write() -> None:
         found = names(OPEN)
-        answer.write_text(f"{len(found)} {os.nice(0)} {signal.getsignal(signal.SIGTERM).name}")  # type: ignore[union-attr]
+        blocked = signal.pthread_sigmask(signal.SIG_BLOCK, [])
+        answer.write_text(f"{len(found)} {os.nice(0)} {signal.SIGTERM in blocked}")
         signal.pause()
 
     child = start(write)
@@ -198,8 +200,8 @@ def test_the_child_has_none_of_the_parents_descriptors_and_a_low_priority(tmp_pa
     left.settimeout(5)
     assert left.recv(1) == b"", "the other end sees the close while the child runs"
     left.close()
-    fds, nice, handler = answer.read_text().split()
-    assert (fds, handler) == ("5", "SIG_DFL")  # 0, 1, 2, the pipe and the listing itself
+    fds, nice, blocks_signals = answer.read_text().split()
+    assert (fds, blocks_signals) == ("5", "True")  # 0, 1, 2, the pipe and the listing itself
     assert int(nice) >= 10
 
 
@@ -275,3 +277,53 @@ def test_the_child_is_the_first_to_end_when_memory_runs_out() -> None:
     children.append(child)
     assert end_of(child).result is ChildResult.DONE
     assert (child.result, score.read_bytes()) == (b"1000\n", before)
+
+
+GUEST = """
+import os, signal, sys, threading
+from super_node.raft.worker.child import fork_result
+
+def report(text):
+    os.mkdir(f"{sys.argv[1]}/{text} in {'the parent' if os.getpid() == parent else 'a child'}")
+
+class Session:
+    def __del__(self):
+        report("finalizer")
+
+def serve():
+    local.session = Session()
+    is_open.set()
+    may_end.wait()
+
+parent = os.getpid()
+local, is_open, may_end = threading.local(), threading.Event(), threading.Event()
+thread = threading.Thread(target=serve)
+thread.start()
+is_open.wait()
+os.register_at_fork(after_in_child=lambda: report("hook"))
+signal.signal(signal.SIGUSR1, lambda *_: report("handler"))
+signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+
+child = fork_result(lambda: os.kill(os.getpid(), signal.SIGUSR1) or b"result")
+print(child.wait().result.name, child.result, fork_result(lambda: os._exit(0)).wait().result.name)
+may_end.set()
+thread.join()
+"""
+
+
+def test_the_child_runs_nothing_of_a_program_that_ignores_its_children(tmp_path: Path) -> None:
+    command = [sys.executable, "-W", "error", "-c", GUEST, tmp_path]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False, timeout=60, text=True)
+    assert (done.stdout, done.stderr) == ("DONE b'result' KILLED\n", "")
+    assert names(tmp_path) == ["finalizer in the parent"]
+
+
+def test_a_child_removes_its_large_file_when_the_disk_is_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Removing a large file starts a thread, although the child has skipped Python's hooks after a fork."""
+    monkeypatch.setattr("super_node.raft.storage.disk.LARGE_FILE_BYTES", 1000)
+    store = SnapshotStore.open(tmp_path, "test", disk=FullDisk(errno.ENOSPC))
+    children.append(take_snapshot(filled(), store, b""))
+    assert end_of(children[-1]).result is ChildResult.DISK_FULL
+    assert names(tmp_path) == []

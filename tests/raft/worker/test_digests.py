@@ -19,14 +19,13 @@ from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, Ping
 from super_node.raft.storage.errors import DivergedError
 from super_node.raft.worker.applier import apply_stored
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome
+from super_node.raft.worker.child import Child, ChildResult, Outcome, fork_result
 from super_node.raft.worker.digests import (
     COST_FACTOR,
     RETRY_MS,
     ComputedDigest,
     DigestComparison,
     Digester,
-    fork,
 )
 from tests.raft.tiny import TINY, TinyMachine
 from tests.raft.worker.runtime_support import Bench, following, leading
@@ -569,10 +568,10 @@ class Forks:
     """Real children, counted; and ended with the test."""
 
     def __init__(self) -> None:
-        self.children: list[ChildSnapshot] = []
+        self.children: list[Child] = []
 
-    def __call__(self, compute: Callable[[], bytes]) -> ChildSnapshot:
-        child = fork(compute)
+    def __call__(self, compute: Callable[[], bytes]) -> Child:
+        child = fork_result(compute)
         self.children.append(child)
         return child
 
@@ -629,7 +628,7 @@ def test_one_child_at_a_time(forks: Forks, caplog: pytest.LogCaptureFixture) -> 
 
 
 def test_no_child_no_digest(caplog: pytest.LogCaptureFixture) -> None:
-    def refuse(_compute: Callable[[], bytes]) -> ChildSnapshot:
+    def refuse(_compute: Callable[[], bytes]) -> Child:
         raise OSError("cannot allocate memory")
 
     digester = Digester(machine_of(100), refuse)

@@ -29,7 +29,7 @@ from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker import snapshots as snapshots_module
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, fork_result
+from super_node.raft.worker.child import Child, ChildResult, Outcome, fork_result
 from super_node.raft.worker.snapshots import REPLAY_MS, RETRY_MS
 from tests.raft.tiny import TinyMachine
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
@@ -310,7 +310,7 @@ def test_a_real_child_is_killed(tmp_path: Path, caplog: pytest.LogCaptureFixture
     pids: list[int] = []
     written = tmp_path / "written"
 
-    def slow(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> ChildSnapshot:
+    def slow(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> Child:
         index, term = machine.applied_index, machine.applied_term
 
         def writing() -> None:

@@ -65,18 +65,27 @@ def check_data_dir(settings: Settings, node_id: int) -> None:
     """Raise ConfigError if the node would start empty, although it may have data in another directory.
 
     With a relative `storage.data_dir`, a node starts empty only in the folder of its configuration file. In
-    any other folder, a first start cannot be distinguished from a start in the wrong place. Settings that
-    come from no file have no such folder, and are not checked."""
+    any other folder, a first start cannot be distinguished from a start in the wrong place. A mapping has
+    no such folder, so it needs an absolute path."""
     origin: _Origin | None = vars(settings).get(_ATTRIBUTE)
-    if origin is None or origin.config is None:
+    if origin is None:
         return
     configured = settings.storage.node_dir(node_id)
     directory = origin.working_directory / configured
     if has_files(directory):
         return
 
-    config = origin.working_directory / origin.config
     problem = f"node {node_id} would start empty in {directory}"
+    if origin.config is None:
+        if configured.is_absolute():
+            return
+        problem += (
+            ", which depends on the working directory. Set data_dir to an absolute path, such as "
+            "Path(__file__).parent / 'data'"
+        )
+        raise ConfigError("storage.data_dir", problem, "settings")
+
+    config = origin.working_directory / origin.config
     for base in (origin.working_directory, config.parent, config.resolve().parent):
         for name in (configured, Path(meant_path(settings.storage.data_dir), configured.name)):
             other = base / name

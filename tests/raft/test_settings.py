@@ -121,7 +121,19 @@ def test_a_mappings_paths_are_below_the_directory_in_which_it_was_loaded(
     settings = load_settings({"security": {"tls": TLS}}, {})
     monkeypatch.chdir(tmp_path.parent)
 
-    check_data_dir(settings, 1)
     anchored = with_absolute_paths(settings)
     assert anchored.storage.node_dir(1) == tmp_path / "data" / "node-1"
     assert anchored.security.tls.ca == str(tmp_path / "ca.pem")
+
+
+def test_a_mapping_with_a_relative_data_dir_never_starts_empty(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(ConfigError, match=r"storage\.data_dir.*absolute path"):
+        check_data_dir(load_settings({}, {}), 1)
+    check_data_dir(load_settings({"storage": {"data_dir": tmp_path / "data"}}, {}), 1)
+
+    (tmp_path / "data/node-1").mkdir(parents=True)
+    (tmp_path / "data/node-1/identity.json").touch()
+    check_data_dir(load_settings({}, {}), 1)

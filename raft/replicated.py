@@ -20,6 +20,7 @@ from .version import FIRST_RULES
 
 ONCE: Final = b"~ONCE"  # `~ONCE session number commands` executes the commands, unless it is a resent copy
 DIGEST: Final = b"~DIGEST"  # `~DIGEST` makes all members compare their digests after this entry
+NICE: Final = 19  # the lowest scheduling priority
 
 
 class OutOfOrderError(Exception):
@@ -45,6 +46,7 @@ class ReplicatedMachine:
         self.digest_due = False  # the last entry asked for a digest: see apply_commands
         # False while become() is being verified. No entry is applied meanwhile, and no read is served.
         self.is_verified = True
+        self.snapshot_nice = NICE  # the scheduling priority of the child that calls dump()
 
     @property
     def at_ms(self) -> int:

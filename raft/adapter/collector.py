@@ -2,7 +2,8 @@
 
 A full collection visits every list, dict and record of the process, and no thread runs meanwhile. With
 millions of them, that takes longer than an election timeout. So the survivors of a slow full collection are
-*frozen* with gc.freeze(), and later collections skip them.
+*frozen* with gc.freeze(), and later collections skip them. From then on, full collections are more frequent,
+so that each has few new objects to visit.
 
 A frozen object is still freed once nothing refers to it, unless it is a part of a reference cycle. Such
 cycles must not pile up. An *audit* therefore counts the frozen objects outside the machines, in a forked
@@ -27,7 +28,7 @@ log = logging.getLogger(__name__)
 
 SLOW_S = 0.05  # the CPU time of a full collection from which on the process needs help
 SLOW_AGAIN_S = 0.02  # the same once objects are frozen
-OBJECTS_PER_FREEZE = 200_000  # about as many as a slow collection visits
+OBJECTS_PER_FREEZE = 100_000  # about as many as a slow collection visits
 _OLDEST_GENERATION = 2
 
 
@@ -38,7 +39,7 @@ class Collector:
         self._lock = threading.Lock()  # never taken during a collection, which can interrupt its holder
         self._machines: list[object] = []
         self._began_s = 0.0
-        self._has_frozen = False
+        self._threshold: int | None = None  # the program's threshold2; None while nothing is frozen
         self._freezes = 0  # since the last audit began
         self._frozen = 0  # how many objects were frozen at the last audit
         self._outside: int | None = None  # how many of them were outside the machines at the first audit
@@ -64,14 +65,15 @@ class Collector:
             if self._audit is not None:
                 self._audit.cancel()
                 self._audit = None
-            if self._has_frozen:
-                self._unfreeze()
+            self._unfreeze()
         self._machines = others
 
     def reset_in_child(self) -> None:
         """Forget the parent's machines, because nothing would audit the program's forked child."""
         if self._machines:
             gc.callbacks.remove(self._on_collection)
+        if self._threshold is not None:
+            _replace_threshold(self._threshold)
         Collector.__init__(self)
 
     def audit(self) -> None:
@@ -104,8 +106,11 @@ class Collector:
             self._unfreeze()
 
     def _unfreeze(self) -> None:
+        if self._threshold is None:
+            return
         gc.unfreeze()
-        self._has_frozen = False
+        _replace_threshold(self._threshold)
+        self._threshold = None
         self._freezes = 0
         self._frozen = 0
         self._outside = None
@@ -115,10 +120,11 @@ class Collector:
             return
         if phase == "start":
             self._began_s = time.thread_time()
-        elif time.thread_time() - self._began_s > (SLOW_AGAIN_S if self._has_frozen else SLOW_S):
+        elif time.thread_time() - self._began_s > (SLOW_S if self._threshold is None else SLOW_AGAIN_S):
             gc.freeze()
-            self._has_frozen = True
             self._freezes += 1
+            if self._threshold is None:
+                self._threshold = _replace_threshold(1)
 
     def _count(self) -> bytes:
         """Run in the child: return the number of frozen objects, and how many of them the machines reach."""
@@ -131,6 +137,13 @@ class Collector:
             reached_ids.update(new)
             level = list(filter(gc.is_tracked, gc.get_referents(*new.values())))
         return b"%d %d" % (frozen, len(reached_ids - unfrozen_ids))
+
+
+def _replace_threshold(new: int) -> int:
+    """Set how many middle collections precede a full one, and return the previous value."""
+    young, middle, previous = gc.get_threshold()
+    gc.set_threshold(young, middle, new)
+    return previous
 
 
 def _is_data(value: object) -> bool:

@@ -15,7 +15,7 @@ The child first closes every file descriptor except its pipe to the parent. raft
 the node's own lock and sockets, and not files, pipes or the connections of libraries such as pymongo. The
 child dies with its parent, and is killed after a time limit.
 
-To keep the clients' latency low, the child runs at the lowest priority and sleeps after each chunk. Its file
+To keep the clients' latency low, the child runs at a low priority and sleeps after each chunk. Its file
 is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log never waits for the whole file.
 """
 
@@ -30,14 +30,13 @@ from dataclasses import dataclass
 from enum import Enum
 from functools import partial
 
-from ..replicated import ReplicatedMachine
+from ..replicated import NICE, ReplicatedMachine
 from ..storage.errors import DiskFullError, NoSnapshotError
 from ..storage.snapshots import SnapshotStore
 from ..system.forks import fork_isolated
 from ..system.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
-NICE = 19  # the lowest scheduling priority
 # After each chunk (256 KiB), the child sleeps for as long as the chunk took plus SLEEP_S, up to MAX_SLEEP_S.
 # The child thus slows down further when the CPU or the disk is busy. While a chunk takes less than
 # MAX_SLEEP_S, the child uses at most about half a core. SLEEP_S limits its writes to about 40 MB/s.
@@ -157,7 +156,7 @@ def take_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configuratio
 
     `configuration` is the cluster's encoded configuration at the machine's applied_index. Once the child is
     DONE, call store.adopt(index). After any other outcome, call store.discard_unfinished()."""
-    return fork_result(partial(_write_snapshot, machine, store, configuration))
+    return fork_result(partial(_write_snapshot, machine, store, configuration), nice=machine.snapshot_nice)
 
 
 # --- in the child

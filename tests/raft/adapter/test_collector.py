@@ -36,7 +36,8 @@ def new_cycles(count):
     return holder
 
 gc.disable()
-collector.OBJECTS_PER_FREEZE = 100_000
+collector.fork_result = lambda count, fork=collector.fork_result: fork(count, nice=0)
+threshold = gc.get_threshold()
 machine = Holder()
 machine.rows = []
 with COLLECTOR.watching(machine):
@@ -65,7 +66,7 @@ with COLLECTOR.watching(machine):
     with COLLECTOR.watching(Holder()):
         pass
     assert gc.callbacks and gc.get_freeze_count(), "another node still runs"
-assert not gc.callbacks and not gc.get_freeze_count()
+assert not gc.callbacks and not gc.get_freeze_count() and gc.get_threshold() == threshold
 """
 
 

@@ -2,124 +2,40 @@
 
 from __future__ import annotations
 
-import json
-import os
 import random
-import shutil
-import signal
-import subprocess
-import sys
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from pathlib import Path
+from collections.abc import Mapping
 from statistics import median
-from typing import Any, NamedTuple
+from typing import Any
 
 from bench.figures import rounded
+from bench.machine_nodes import (
+    CHECKOUT,
+    INSTALLED,
+    PATIENCE_S,
+    PYSYNCOBJ_VERSION,
+    System,
+    builds,
+    cluster,
+    pysyncobj,
+)
 from bench.machine_program import IN_FLIGHT, KEYS, PYSYNCOBJ_SETTINGS
 from bench.markdown import number, spread, table
-from bench.run import ROOT, SOURCES, Run
-from bench.servers import until
-from tests.support.ports import free_ports
+from bench.run import Run
+from tests.support.usage import usage_of
 
-PYSYNCOBJ_VERSION = "0.3.17"
-INSTALLED = "installed"
-CHECKOUT = "checkout"
 LOADS = {
-    "1 caller": ("in_threads", 1),
-    "50 threads": ("in_threads", 50),
-    f"{IN_FLIGHT:,} in flight": ("in_flight",),
+    "1 caller": ("writes", 1),
+    "50 threads": ("writes", 50),
+    f"{IN_FLIGHT:,} in flight": ("writes_in_flight",),
 }
-PATIENCE_S = 30.0
 SLICES = 10  # of the writes over which memory is measured
-
-
-class System(NamedTuple):
-    """How bench/machine_program.py is started."""
-
-    name: str
-    python: str
-    import_path: str
-
-
-class Nodes:
-    """Three processes of bench/machine_program.py."""
-
-    def __init__(self, system: System, directory: Path) -> None:
-        self.processes: dict[int, subprocess.Popen[str]] = {}
-        self._system = system
-        self._directory = directory
-        self._ports = [str(port) for port in free_ports(3)]
-
-    def start(self, node_id: int) -> None:
-        system = self._system
-        program = [system.python, "-P", str(ROOT / "bench/machine_program.py"), system.name]
-        with (self._directory / f"node-{node_id}.log").open("ab") as log:
-            self.processes[node_id] = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *program, str(node_id), self._directory, *self._ports],
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=log,
-                env={**os.environ, "PYTHONPATH": system.import_path},
-                text=True,
-                process_group=0,
-            )
-
-    def kill(self, node_id: int) -> None:
-        """Kill the node, and any child that it has forked to write a snapshot."""
-        process = self.processes.pop(node_id)
-        os.killpg(process.pid, signal.SIGKILL)
-        process.communicate()  # the pipe stays open until the child has exited too
-
-    def send(self, node_id: int, *request: object) -> None:
-        print(json.dumps(request), file=self.processes[node_id].stdin, flush=True)
-
-    def receive(self, node_id: int) -> Any:
-        output = self.processes[node_id].stdout
-        if output is None or not (line := output.readline()):
-            raise RuntimeError(f"node {node_id} of {self._system.name} has exited")
-        return json.loads(line)
-
-    def ask(self, node_id: int, *request: object) -> Any:
-        self.send(node_id, *request)
-        return self.receive(node_id)
-
-    def leader(self) -> int:
-        """Return the leader, once every node has had a write acknowledged."""
-        for node_id in self.processes:
-            self.ask(node_id, "acknowledged_at", PATIENCE_S)
-        return until(lambda: [n for n in self.processes if self.ask(n, "leads")], "a leader")[0]
-
-    def memory_mib(self) -> float:
-        """Return the resident memory of the largest node."""
-        pages = (Path(f"/proc/{each.pid}/statm").read_text().split()[1] for each in self.processes.values())
-        return max(map(int, pages)) * os.sysconf("SC_PAGE_SIZE") / 2**20
-
-
-@contextmanager
-def cluster(system: System, parent: Path) -> Iterator[Nodes]:
-    """Run a new cluster. Only one runs at a time, because an idle PySyncObj uses the processor too."""
-    directory = parent / system.name
-    directory.mkdir()
-    nodes = Nodes(system, directory)
-    try:
-        for node_id in (1, 2, 3):
-            nodes.start(node_id)
-        yield nodes
-    finally:
-        for node_id in list(nodes.processes):
-            nodes.kill(node_id)
-    shutil.rmtree(directory)
 
 
 def beside_pysyncobj(run: Run) -> dict[str, Any]:
     """The systems take turns in each round."""
-    ours = [System(CHECKOUT, sys.executable, str(ROOT))]
-    if run.program != SOURCES:
-        ours.insert(0, System(INSTALLED, str(Path(run.program[0]).with_name("python")), ""))
-    path = _install_pysyncobj()
-    systems = [*ours, *(System(name, ours[0].python, path) for name in PYSYNCOBJ_SETTINGS)]
+    ours = builds(run)
+    systems = [*ours, *(pysyncobj(ours[0].python, name) for name in PYSYNCOBJ_SETTINGS)]
 
     rates: dict[str, dict[str, list[float]]] = {load: {each.name: [] for each in systems} for load in LOADS}
     rounds = (run.amounts.rounds + 1) // 2
@@ -136,20 +52,11 @@ def beside_pysyncobj(run: Run) -> dict[str, Any]:
     }
 
 
-def _install_pysyncobj() -> str:
-    """Return a directory with PySyncObj, which is no dependency of the project or its tests."""
-    directory = ROOT / ".libraries" / f"pysyncobj-{PYSYNCOBJ_VERSION}"
-    if not directory.exists():
-        pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-        subprocess.run([*pip, "--target", directory, f"pysyncobj=={PYSYNCOBJ_VERSION}"], check=True)
-    return str(directory)
-
-
 def _rates(run: Run, system: System) -> dict[str, float]:
     rates = {}
     with cluster(system, run.directory) as nodes:
         for load, (request, *arguments) in LOADS.items():
-            leader = nodes.leader()
+            leader = nodes.settled_leader()
             nodes.ask(leader, request, run.amounts.seconds / 2, *arguments)  # to warm up
             rates[load] = rounded(nodes.ask(leader, request, 2 * run.amounts.seconds, *arguments))
     return rates
@@ -160,7 +67,7 @@ def _failovers_ms(run: Run, system: System) -> list[float]:
     with cluster(system, run.directory) as nodes:
         for done in range(run.amounts.kills):
             run.tell(f"kill {done + 1}, {system.name}", done, run.amounts.kills)
-            leader = nodes.leader()
+            leader = nodes.settled_leader()
             time.sleep(random.uniform(0.3, 0.9))
             killed_at = time.monotonic()
             nodes.kill(leader)
@@ -177,8 +84,8 @@ def _memory_mib(run: Run, system: System) -> list[float]:
     with cluster(system, run.directory) as nodes:
         for done in range(SLICES):
             run.tell("memory", done, SLICES)
-            nodes.ask(nodes.leader(), "in_flight", 600, run.amounts.keys // SLICES)
-            samples.append(rounded(nodes.memory_mib()))
+            nodes.ask(nodes.settled_leader(), "writes_in_flight", 600, run.amounts.keys // SLICES)
+            samples.append(max(usage_of(process.pid).rss_mb for process in nodes.processes.values()))
     return samples
 
 

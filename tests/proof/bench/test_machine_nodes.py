@@ -1,9 +1,9 @@
-"""The processes of the comparison with PySyncObj."""
+"""The processes of the benchmarks of a StateMachine."""
 
 from contextlib import suppress
 from pathlib import Path
 
-from bench.own_machine import Nodes, System
+from bench.machine_nodes import Nodes, System
 
 
 def test_a_killed_node_leaves_no_child_that_could_write_to_its_directory(tmp_path: Path) -> None:

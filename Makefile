@@ -162,8 +162,8 @@ $(INSTALLED): dist
 	$(PYTHON) -m venv --clear .venv-installed
 	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock dist/*.whl
 
-# The previous release, 0.12.0, which the benchmarks run beside this one. It compiles only once its libraries are installed.
-PREVIOUS_COMMIT ?= 1b02af95
+# The previous release, 0.13.0, which the benchmarks run beside this one. It compiles only once its libraries are installed.
+PREVIOUS_COMMIT ?= 02189d34
 PREVIOUS_VENV := .venv-previous/$(PREVIOUS_COMMIT)
 PREVIOUS := $(PREVIOUS_VENV)/bin/super-node
 $(PREVIOUS):
@@ -174,7 +174,7 @@ $(PREVIOUS):
 
 BENCH ?=
 bench: bench-peers installed $(PREVIOUS)  ## run all benchmarks, and write docs/benchmarks.md; to select one: BENCH="--only million"
-	$(BIN)/python -m bench --program $(INSTALLED) --against $(PREVIOUS) $(BENCH)
+	$(BIN)/python -m bench --program $(INSTALLED) --against $(PREVIOUS) --against-commit $(PREVIOUS_COMMIT) $(BENCH)
 
 bench-quick: bench-peers installed  ## compare the throughput with redis-server; to add a build: BENCH="--against OTHER/super-node"
 	$(BIN)/python -m bench --program $(INSTALLED) --only speed $(BENCH)
@@ -190,8 +190,8 @@ sim: setup  ## simulate clusters under faults: SEEDS=20000 FIRST=0 JOBS= (defaul
 MINUTES ?= 5
 NODES ?= 3
 FAULTS ?= all
-chaos: setup  ## inject faults into a real cluster: MINUTES=5 NODES=3 FAULTS=all SEED= SECURE= OLDER= MACHINE= (requires root)
-	$(BIN)/python -m tests.proof.chaos --minutes $(MINUTES) --nodes $(NODES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure) $(if $(OLDER),--older $(OLDER)) $(if $(MACHINE),--machine)
+chaos: setup  ## inject faults into a real cluster: MINUTES=5 NODES=3 FAULTS=all SEED= SECURE= OLDER= MACHINE= ROWS= (requires root)
+	$(BIN)/python -m tests.proof.chaos --minutes $(MINUTES) --nodes $(NODES) --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(if $(SECURE),--secure) $(if $(OLDER),--older $(OLDER)) $(if $(MACHINE),--machine) $(if $(ROWS),--rows $(ROWS))
 
 MIXES ?= all
 chaos-mixes: setup  ## run each mix of faults in sequence: MINUTES=30 MIXES=all OUT=chaos-mixes SEED= SECURE= (requires root)

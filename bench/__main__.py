@@ -38,10 +38,13 @@ from bench import (
     failover,
     followers,
     idle,
+    large_state,
     loads,
+    machine_recovery,
     own_machine,
     periods,
     probes,
+    raft_client,
     scoring,
     small_machine,
 )
@@ -56,7 +59,10 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "cost": (cost.beside_prometheus, 1600),
     "speed": (loads.speed, 240),
     "etcd": (loads.beside_etcd, 40),
-    "machine": (own_machine.beside_pysyncobj, 600),
+    "machine": (own_machine.beside_pysyncobj, 480),
+    "raft-client": (raft_client.beside_etcd, 160),
+    "states": (large_state.large_states, 1500),
+    "recovery": (machine_recovery.failover_and_memory, 300),
     "sizes": (loads.sizes, 80),
     "scripts": (loads.scripts, 45),
     "keys": (loads.many_keys, 45),
@@ -95,6 +101,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     results: dict[str, Any] = {"machine": machine(options.program), "amounts": asdict(amounts), "cases": {}}
     if options.against:
         results["machine"]["against"] = _first_line(*options.against, "--version")
+        if options.against_commit:  # the version of a checkout is that of the previous release
+            results["machine"]["against"] += f", commit {options.against_commit}"
     names, began = options.only or list(CASES), time.monotonic()
     deadline = began
     try:
@@ -142,11 +150,12 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         help="an installed super-node; default: the sources",
     )
     add("--against", type=_program, default=(), metavar="FILE", help="another one, to compare with")
+    add("--against-commit", metavar="COMMIT", help="the commit of that one, for the page")
     add("--dir", default=tempfile.gettempdir(), help="where the servers' data goes; on a disk")
     add(
         "--minutes",
         type=float,
-        default=180.0,
+        default=210.0,
         metavar="N",
         help="for all cases together; default: %(default)s",
     )

@@ -1,4 +1,4 @@
-"""Compares two builds of super node. The result is printed, and is no part of the page."""
+"""Compares two builds of super node. All results are printed, and the page has those of the five loads."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from statistics import median
 from typing import Any
 
 from bench.loads import OTHER, OURS
-from bench.markdown import number, spread, table
+from bench.markdown import number, ratios, spread, table
 
 # The labels of CPU times, by case and figure.
 COSTS = {
@@ -37,6 +37,18 @@ def section(results: Mapping[str, Any]) -> str:
     return f"## Compared with the other build\n\n{table(head, _rows(results['cases']))}"
 
 
+def five_loads(found: Mapping[str, Any], against: str) -> list[str]:
+    """Return the page's comparison with `against`, the other build of the run that measured `found`."""
+    rows = []
+    for load, systems in found.items():
+        theirs = systems[OTHER]["rate"]
+        rows.append([load, number(median(theirs)), spread(ratios(systems[OURS]["rate"], theirs))])
+    return [
+        f"The same rounds also measured the release that was the previous one at that run: {against}.",
+        table(["load", "that release, per second", "super node ÷ that release"], rows),
+    ]
+
+
 def _rows(cases: Mapping[str, Any]) -> Iterator[list[str]]:
     both = {case: found for case, found in cases.items() if OTHER in found}
     for case in filter(both.get, COSTS):
@@ -56,5 +68,4 @@ def _rows(cases: Mapping[str, Any]) -> Iterator[list[str]]:
 
 
 def _row(label: str, ours: Sequence[float], theirs: Sequence[float]) -> list[str]:
-    ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
-    return [label, number(median(ours)), number(median(theirs)), spread(ratios)]
+    return [label, number(median(ours)), number(median(theirs)), spread(ratios(ours, theirs))]

@@ -15,15 +15,16 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import nullcontext, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from itertools import product
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from bench.figures import rounded
 from bench.machine_nodes import CHECKOUT, INSTALLED, Nodes, System, builds, cluster, pysyncobj
 from bench.machine_program import BATCH_BYTES, NOTE_BYTES, PLAIN, PYSYNCOBJ_SETTINGS, TYPED, Status
-from bench.run import ROOT, Amounts, Run
+from bench.run import ROOT, Run
 from bench.servers import until
 from tests.support.usage import usage_of
 
@@ -71,9 +72,9 @@ def large_states(run: Run) -> dict[str, Any]:
     sizes.append((max(1, LARGE_VALUES * min(most_rows, ROWS[-1]) // ROWS[-1]), BATCH_BYTES))
 
     states = []
-    for rows, note_bytes in sizes:
-        for kind in (PLAIN, TYPED):
-            states.append(State(ours._replace(name=f"{kind}-{rows}", kind=kind), rows, note_bytes))
+    for (rows, note_bytes), kind in product(sizes, (PLAIN, TYPED)):
+        system = ours._replace(name=f"{kind}-{rows}x{note_bytes}", kind=kind)
+        states.append(State(system, rows, note_bytes))
     states.append(State(pysyncobj(ours.python, PYSYNCOBJ_KIND), min(PYSYNCOBJ_ROWS, most_rows)))
 
     results = []
@@ -96,7 +97,7 @@ def measure(state: State, pace: Pace, directory: Path, phases: Sequence[str] = P
                     figures[name] = {}
                     phase(figures[name])
             trial.check_rows()
-    except (RuntimeError, OSError, subprocess.SubprocessError) as error:
+    except (RuntimeError, OSError) as error:
         figures["failed"] = str(error)
     return figures
 
@@ -130,9 +131,6 @@ class Trial:
     def _term(self) -> int:
         return max(status.term for status in self._statuses().values())
 
-    def _follower(self) -> int:
-        return min(self._nodes.processes.keys() - {self._nodes.leader(PATIENCE_S)})
-
     def _under_writer(self, figures: dict[str, Any], action: Callable[[], object]) -> None:
         """Run `action` while one caller writes at the leader."""
         self._writer_node = self._nodes.leader(PATIENCE_S)
@@ -141,14 +139,18 @@ class Trial:
         began = time.monotonic()
         try:
             action()
-            figures["seconds"] = rounded(time.monotonic() - began)
-        finally:
-            # After an interruption, the reply to an earlier request may still be in the pipe.
-            if isinstance(sys.exception(), RuntimeError | None):
-                writes, longest_wait_s = self._nodes.ask(self._writer_node, "stop_writer")
-                figures["writes"] = writes
-                figures["longest_wait_ms"] = rounded(1000 * longest_wait_s)
-                figures["elections"] = self._term() - term
+        except RuntimeError:
+            with suppress(RuntimeError, OSError):  # the first error has the cause
+                self._stop_writer(figures, term)
+            raise
+        figures["seconds"] = rounded(time.monotonic() - began)
+        self._stop_writer(figures, term)
+
+    def _stop_writer(self, figures: dict[str, Any], first_term: int) -> None:
+        writes, longest_wait_s = self._nodes.ask(self._writer_node, "stop_writer")
+        figures["writes"] = writes
+        figures["longest_wait_ms"] = rounded(1000 * longest_wait_s)
+        figures["elections"] = self._term() - first_term
 
     def _growth(self, figures: dict[str, Any]) -> None:
         def fill() -> None:
@@ -190,7 +192,7 @@ class Trial:
             figures.update(worst_of(memories))
 
     def _restart(self, figures: dict[str, Any]) -> None:
-        follower = self._follower()
+        follower = self._nodes.follower(PATIENCE_S)
         self._nodes.kill(follower)
         self._under_writer(figures, lambda: self._start_and_wait(follower))
 
@@ -210,7 +212,7 @@ class Trial:
         file.unlink()
 
     def _catch_up(self, figures: dict[str, Any]) -> None:
-        follower = self._follower()
+        follower = self._nodes.follower(PATIENCE_S)
         self._nodes.kill(follower)
         self._compact_logs()
         self._under_writer(figures, lambda: self._start_and_wait(follower))
@@ -284,9 +286,8 @@ def _mib_of(pid: int, file: str, field: str) -> float:
     return 0.0
 
 
-def worst_of(memories: Iterable[Memory]) -> Mapping[str, float]:
+def worst_of(memories: Sequence[Memory]) -> Mapping[str, float]:
     """Return the sizes of the node with the highest ratio of peak to resting size, and the largest child."""
-    memories = list(memories)
     worst = max(memories, key=lambda memory: memory.peak_mib / memory.resting_mib)
     return {
         "resting_mib": rounded(worst.resting_mib),
@@ -304,7 +305,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     add(
         "--python", type=Path, metavar="FILE", help="a Python with super node installed; default: the sources"
     )
-    add("--rows", type=int, default=Amounts().keys, metavar="N", help="default: %(default)s")
+    add("--rows", type=int, default=LONG_FROM_ROWS, metavar="N", help="default: %(default)s")
     add("--large-values", action="store_true", help="each row has 1 MB")
     kinds = parser.add_mutually_exclusive_group()
     kinds.add_argument("--typed", action="store_true", help="the rows are dataclasses")
@@ -313,6 +314,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     add("--phases", nargs="*", choices=PHASES[1:], default=PHASES, help="those after growth; default: all")
     add("--dir", type=Path, help="a directory for the data, which keeps the logs after a failure")
     options = parser.parse_args(arguments)
+    if options.rows < 1:
+        parser.error("--rows requires a positive number")
     if options.large_values and options.rows > 10 * LARGE_VALUES:
         parser.error(f"--large-values requires fewer rows, such as --rows {LARGE_VALUES}")
 
@@ -325,12 +328,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     state = State(system, options.rows, BATCH_BYTES if options.large_values else NOTE_BYTES)
     pace = SHORT if options.short else state.pace()
 
-    if options.dir:
-        place: Any = nullcontext(tempfile.mkdtemp(dir=options.dir.absolute()))
-    else:
-        place = tempfile.TemporaryDirectory(prefix="super-node-bench-")
-    with place as directory:
-        figures = measure(state, pace, Path(directory), [PHASES[0], *options.phases])
+    keeps_logs = options.dir is not None
+    with tempfile.TemporaryDirectory(
+        prefix="super-node-bench-", dir=options.dir, delete=not keeps_logs
+    ) as path:
+        figures = measure(state, pace, Path(path).absolute(), [PHASES[0], *options.phases])
     print(json.dumps(figures))
     return int("failed" in figures)
 

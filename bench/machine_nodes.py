@@ -109,6 +109,10 @@ class Nodes:
         """Return the node that leads now."""
         return until(lambda: [n for n in self.processes if self.status(n).leads], "a leader", patience_s)[0]
 
+    def follower(self, patience_s: float = PATIENCE_S) -> int:
+        """Return a node that does not lead now."""
+        return min(self.processes.keys() - {self.leader(patience_s)})
+
     def settled_leader(self) -> int:
         """Return the leader, once every node has had a write acknowledged."""
         for node_id in self.processes:

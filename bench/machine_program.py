@@ -116,8 +116,8 @@ class System:
         raise NotImplementedError
 
 
-def machine_class(is_typed: bool) -> Any:
-    """Return the StateMachine. The import is here, so that the other systems' processes do not load it."""
+def plain_machine() -> Any:
+    """Return a StateMachine class. The import is here, so that other systems' processes do not load it."""
     from super_node import StateMachine
 
     class PlainRows(StateMachine):
@@ -140,6 +140,13 @@ def machine_class(is_typed: bool) -> Any:
         def restore(self, state: Any) -> None:
             self.rows = state
 
+    return PlainRows
+
+
+def typed_machine() -> Any:
+    """Return the same StateMachine class with types."""
+    from super_node import StateMachine
+
     class TypedRows(StateMachine[Row | Batch, int, Table]):
         def __init__(self) -> None:
             self.rows: dict[int, Row] = {}
@@ -160,7 +167,7 @@ def machine_class(is_typed: bool) -> Any:
         def restore(self, state: Table) -> None:
             self.rows = state.rows
 
-    return TypedRows if is_typed else PlainRows
+    return TypedRows
 
 
 class SuperNode(System):
@@ -173,10 +180,11 @@ class SuperNode(System):
         self._is_typed = kind.startswith(TYPED)
         self._caller: Any
         settings = load_settings(directory / "config.yaml", {})
+        machine_class = typed_machine() if self._is_typed else plain_machine()
         if kind.endswith(CLIENT):
-            self._caller = RaftClient(settings=settings, machine=machine_class(self._is_typed))
+            self._caller = RaftClient(settings=settings, machine=machine_class)
         else:
-            self._machine = machine_class(self._is_typed)()
+            self._machine = machine_class()
             self._caller = RaftNode(node_id, settings=settings, machine=self._machine)
             self._caller.start()
 

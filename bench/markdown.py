@@ -8,10 +8,15 @@ from statistics import median
 from bench.figures import percentile
 
 
-def spread(ratios: Sequence[float]) -> str:
+def ratios(ours: Sequence[float], theirs: Sequence[float]) -> list[float]:
+    """Return the ratio within each round."""
+    return [one / other for one, other in zip(ours, theirs, strict=True)]
+
+
+def spread(values: Sequence[float]) -> str:
     """Return the median, with the quartiles of several values."""
-    quartiles = f" ({percentile(ratios, 25):.2f}–{percentile(ratios, 75):.2f})"
-    return f"**{median(ratios):.2f}**{quartiles * (len(ratios) > 1)}"
+    quartiles = f" ({percentile(values, 25):.2f}–{percentile(values, 75):.2f})"
+    return f"**{median(values):.2f}**{quartiles * (len(values) > 1)}"
 
 
 def number(value: float) -> str:

@@ -8,7 +8,17 @@ from statistics import median
 from textwrap import fill
 from typing import Any
 
-from bench import comparison, cost_page, distance, own_machine, probes, small_machine
+from bench import (
+    comparison,
+    cost_page,
+    distance,
+    large_state_page,
+    machine_recovery,
+    own_machine,
+    probes,
+    raft_client,
+    small_machine,
+)
 from bench.checks import A_MINUTE
 from bench.comeback import PATIENCE_S
 from bench.figures import percentile
@@ -50,18 +60,22 @@ AGAIN = """\
 ## Run the benchmarks
 
 ```sh
-make bench                                          # run everything and rewrite this page: up to 3 hours
+make bench                                          # run everything and rewrite this page: up to 3.5 hours
 make bench-quick                                    # only the five ratios to redis-server: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
 make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
 sudo make bench BENCH="--only cost"                 # beside Prometheus: 23 minutes
+make bench BENCH="--only machine,raft-client"       # a StateMachine and a RaftClient: 8 minutes
+make bench BENCH="--only states"                    # large states: 15 minutes
+.venv/bin/python -m bench.large_state --rows 1000000 --typed  # one large state, as JSON; see --help
 make bench BENCH="--only clients"                   # client failover: 4 minutes
 sudo make bench BENCH="--only probes --record"      # repeat one case, and rewrite its section
 sudo make bench BENCH="--only distance"             # three continents, beside etcd: 10 minutes
 .venv/bin/python -m bench --render                  # regenerate this page from bench/results.yaml
 ```
 
-`make bench` also measures the previous release, in alternating order, and prints the ratios."""
+`make bench` also measures the previous release, in alternating order, and prints the ratios. That release is
+`PREVIOUS_COMMIT` in the Makefile."""
 
 
 def page(results: Found) -> str:
@@ -78,7 +92,11 @@ def sections(results: Found) -> str:
         title, section = _SECTIONS[case]
         failed = [f"**Not measured:** `{found[key]}`" for key in ("failed", "skipped") if key in found]
         parts += [f"## {title}", *(failed or section(found, results["amounts"]))]
-        if run := results.get("repeated", {}).get(case):
+        run = results.get("repeated", {}).get(case)
+        against = (run or results.get("machine", {})).get("against")
+        if case == "speed" and against and not failed:
+            parts += comparison.five_loads(found, against)
+        if run:
             parts.append(
                 "Run: {started}, {program}, {cores} cores ({cpu}), load average {load}.".format(**run)
             )
@@ -522,6 +540,9 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "speed": ("Compared with redis-server", _speed),
     "etcd": ("Compared with etcd", _etcd),
     "machine": ("A state machine of your own, compared with PySyncObj", own_machine.section),
+    "raft-client": ("RaftClient, compared with a Python client of etcd", raft_client.section),
+    "states": ("Large states", large_state_page.section),
+    "recovery": ("Failover and memory of a state machine", machine_recovery.section),
     "sizes": ("Reads through a Raft follower, large values, five nodes", _sizes),
     "scripts": ("Scripts", _scripts),
     "keys": ("Many keys", _keys),

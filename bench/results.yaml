@@ -156,22 +156,91 @@ cases:
         cpu_us: [120.5, 90.67, 106.0, 105.7, 117.0, 102.7, 117.5, 120.9]
         others_us: [43.74, 34.74, 40.97, 39.53, 43.17, 39.23, 42.97, 47.63]
   machine:
-    rates:
-      1 caller:
-        installed: [2000, 1797, 2029, 1831, 1573, 2065, 1949, 2084]
-        checkout: [1639, 1593, 1638, 1422, 1382, 1793, 1493, 1734]
-        unbatched: [3872, 3029, 3135, 2904, 2786, 3380, 3134, 2789]
-        batched: [362.3, 356.6, 392.3, 352.3, 346.7, 352.1, 357.3, 357.9]
-      50 threads:
-        installed: [15057, 14180, 14850, 12712, 10721, 13755, 16767, 15713]
-        checkout: [14330, 11305, 13666, 10587, 12463, 17197, 12098, 16087]
-        unbatched: [7192, 5851, 4594, 4897, 5212, 6283, 7068, 6499]
-        batched: [8883, 7980, 8600, 7661, 7893, 7784, 7977, 8024]
-      1,000 in flight:
-        installed: [77974, 75689, 52113, 54376, 83565, 62204, 100558, 103923]
-        checkout: [46687, 41374, 40370, 39645, 43782, 101427, 41900, 50158]
-        unbatched: [14882, 10723, 10508, 9701, 12718, 10985, 9526, 10971]
-        batched: [38673, 39337, 42783, 24139, 31418, 27795, 28481, 28259]
+    leader:
+      write, 1 caller:
+        checkout: [963.8]
+        batched: [264.1]
+        unbatched: [780.5]
+        installed: [850.1]
+        watched: [472.1]
+        typed: [322.8]
+      write, 50 threads:
+        checkout: [8007]
+        batched: [3110]
+        unbatched: [704.0]
+        installed: [4930]
+        watched: [4978]
+        typed: [2588]
+      read, 1 caller:
+        checkout: [2784]
+        batched: [261.6]
+        unbatched: [407.0]
+        installed: [4965]
+        typed: [1502]
+      read, 50 threads:
+        checkout: [12636]
+        batched: [3406]
+        unbatched: [1695]
+        installed: [25872]
+        typed: [6368]
+      write, 1,000 in flight:
+        checkout: [21185]
+        batched: [9365]
+        unbatched: [3171]
+        installed: [34540]
+        typed: [11744]
+      write, 200 asyncio tasks:
+        checkout: [12590]
+        batched: [5740]
+        unbatched: [3260]
+        installed: [17147]
+        typed: [5983]
+      write of 100 KB, 4 threads:
+        checkout: [511.7]
+        batched: [227.6]
+        unbatched: [201.2]
+        installed: [271.0]
+        typed: [173.3]
+    follower:
+      write, 1 caller:
+        batched: [147.8]
+        unbatched: [572.0]
+        installed: [677.6]
+      write, 50 threads:
+        batched: [2222]
+        unbatched: [1127]
+        installed: [6423]
+      read, 1 caller:
+        batched: [134.2]
+        unbatched: [418.9]
+        installed: [2398]
+      read, 50 threads:
+        batched: [1387]
+        unbatched: [1161]
+        installed: [9587]
+      write, 1,000 in flight:
+        batched: [2047]
+        unbatched: [1693]
+        installed: [24087]
+    fired_ms: [26.2]
+  raft-client:
+    write, 1 caller:
+      etcd: [187.4]
+      plain: [240.4]
+      typed: [217.9]
+    write, 50 threads:
+      etcd: [655.3]
+      plain: [3098]
+      typed: [3240]
+    read, 1 caller:
+      etcd: [650.2]
+      plain: [1679]
+      typed: [1252]
+    read, 50 threads:
+      etcd: [1090]
+      plain: [5145]
+      typed: [6450]
+  recovery:
     failover_ms:
       installed: [49.15, 40.5, 43.67, 41.72, 27.57, 46.61, 52.16, 27.41, 55.46, 36.63, 40.32, 27.2, 19.24, 15.65, 33.79, 23.75, 34.5, 47.69, 44.99, 52.75, 43.85, 59.75, 59.38, 46.85, 23.48]
       checkout: [144.3, 70.17, 35.19, 41.33, 33.75, 45.04, 33.59, 35.75, 29.52, 23.14, 74.09, 25.53, 77.67, 32.32, 73.89, 43.04, 38.62, 24.82, 38.58, 38.87, 54.2, 71.71, 27.13, 30.52, 54.36]
@@ -629,5 +698,9 @@ cases:
       step_ms: 85.6
       step_cpu_ms: 39.0
 repeated:
-  machine: {started: '2027-01-05 12:48 UTC', commit: 09e548e2, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
+  recovery: {started: '2027-01-05 12:48 UTC', commit: 09e548e2, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
       v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.32, against: 'super-node 0.12.0, compiled', minutes: 5.7}
+  machine: {started: '2027-01-08 16:31 UTC', commit: 1cc88b9f-dirty, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis
+      server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.88, minutes: 1.3}
+  raft-client: {started: '2027-01-08 16:37 UTC', commit: 1cc88b9f-dirty, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis
+      server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 9.91, minutes: 0.5}

@@ -101,6 +101,31 @@ def test_another_build_is_compared_outside_the_page() -> None:
     assert OTHER not in page(recorded())
 
 
+def test_the_previous_release_is_that_of_the_run_which_measured_the_loads() -> None:
+    results = recorded()
+    results["machine"]["against"] = "release A"
+    results["repeated"].pop("speed", None)
+    assert "release A" in sections(results)
+
+    results["repeated"]["speed"] = results["machine"] | {"against": "release B"}
+    assert "release B" in sections(results) and "release A" not in sections(results)
+
+
+def test_a_large_state_that_fails_keeps_the_figures_before_the_failure() -> None:
+    growth = {"seconds": 9.0, "longest_wait_ms": 700.0, "elections": 2}
+    state = {
+        "kind": "plain",
+        "rows": 5000,
+        "note_bytes": 16,
+        "growth": growth,
+        "steady": {},
+        "failed": "stuck",
+    }
+    text = sections({"amounts": {}, "cases": {"states": {"states": [state]}}})
+    assert "| 5,000 rows, plain | 9.0 / 700 / 2 | – | – | – |" in text
+    assert "`stuck`" in text
+
+
 def test_repeated_runs_alternate_and_hide_no_loss(tmp_path: Path) -> None:
     order: list[str] = []
     steps = {"new": [90, 10, 20], "old": [1, 2, 3]}

@@ -12,9 +12,11 @@ from typing import Any
 
 import pytest
 
-from bench import comparison, distance, etcd_client
+from bench import comparison, distance, etcd_client, large_state
 from bench.__main__ import CASES
 from bench.loads import OTHER, OURS, REDIS
+from bench.machine_nodes import builds
+from bench.machine_program import TYPED
 from bench.page import sections
 from bench.probes import KINDS
 from bench.run import ROOT, SOURCES, Amounts, Run
@@ -27,7 +29,7 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 SMALL = Amounts(
     rounds=1, seconds=0.05, keys=1000, kills=1, followers=40, interval_s=1.5, million=500,
     million_interval_s=1.0, checks_interval_s=2.0, intervals=2, services=100, runs=1, cost_interval_s=5,
-    cost_services=25,
+    cost_services=25, machine_rounds=1,
 )  # fmt: skip
 
 
@@ -61,7 +63,9 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
     ("case", "row"),
     [
         ("etcd", "|  | etcd |"),
-        ("machine", "| 1,000 in flight |"),
+        ("machine", "| write, 1,000 in flight |"),
+        ("raft-client", "| read, 50 threads |"),
+        ("recovery", "| PySyncObj, batched |"),
         ("scripts", "| unlock, by EVAL, pipeline 16 |"),
         ("sizes", "| SET, 50 clients, 5 nodes |"),
         ("keys", "| SET, 50 clients, 1,000 keys |"),
@@ -76,6 +80,15 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
 )
 def test_a_case_fills_its_table(tmp_path: Path, case: str, row: str) -> None:
     assert row in measured(case, tmp_path)[1]
+
+
+def test_a_large_state_has_every_phase(tmp_path: Path) -> None:
+    system = builds(Run(SMALL, tmp_path, print))[0]._replace(kind=TYPED)
+    figures = large_state.measure(large_state.State(system, 1000), large_state.Pace(1, 1, 200), tmp_path)
+
+    assert "failed" not in figures and "missing" not in figures["steady"]
+    assert all(figures[phase]["longest_wait_ms"] > 0 for phase in large_state.PHASES)
+    assert figures["steady"]["peak_mib"] >= figures["steady"]["resting_mib"] > 0
 
 
 @pytest.mark.needs_tool("redis-benchmark")

@@ -240,6 +240,45 @@ cases:
       etcd: [1090]
       plain: [5145]
       typed: [6450]
+  states:
+    states:
+    - kind: plain
+      rows: 10000
+      note_bytes: 16
+      growth: {seconds: 0.3372, writes: 147, longest_wait_ms: 17.12, elections: 0}
+      steady: {seconds: 12.46, writes: 10016, longest_wait_ms: 206.3, elections: 0, resting_mib: 50.2, peak_mib: 57.4, child_mib: 0.0}
+      restart: {seconds: 0.4628, writes: 130, longest_wait_ms: 11.81, elections: 0}
+      backup: {seconds: 0.8102, writes: 226, longest_wait_ms: 159.2, elections: 0, megabytes: 0.6668}
+      catch-up: {seconds: 1.05, writes: 551, longest_wait_ms: 24.07, elections: 0}
+    - kind: typed
+      rows: 10000
+      note_bytes: 16
+      growth: {seconds: 0.5946, writes: 146, longest_wait_ms: 31.86, elections: 0}
+      steady: {seconds: 12.16, writes: 11671, longest_wait_ms: 240.0, elections: 0, resting_mib: 49.3, peak_mib: 59.2, child_mib: 0.0}
+      restart: {seconds: 0.4712, writes: 506, longest_wait_ms: 17.42, elections: 0}
+      backup: {seconds: 0.4349, writes: 399, longest_wait_ms: 14.27, elections: 0, megabytes: 0.7278}
+      catch-up: {seconds: 1.201, writes: 888, longest_wait_ms: 39.65, elections: 0}
+    - kind: plain
+      rows: 1
+      note_bytes: 1000000
+      growth: {seconds: 0.03189, writes: 2, longest_wait_ms: 28.59, elections: 0}
+      steady: {seconds: 12.1, writes: 17718, longest_wait_ms: 15.09, elections: 0, resting_mib: 48.8, peak_mib: 54.86, child_mib: 0.0}
+      restart: {seconds: 0.5654, writes: 571, longest_wait_ms: 14.28, elections: 0}
+      backup: {seconds: 0.4973, writes: 511, longest_wait_ms: 6.453, elections: 0, megabytes: 1.007}
+      catch-up: {seconds: 1.147, writes: 1079, longest_wait_ms: 39.03, elections: 0}
+    - kind: typed
+      rows: 1
+      note_bytes: 1000000
+      growth: {seconds: 0.03838, writes: 3, longest_wait_ms: 26.62, elections: 0}
+      steady: {seconds: 12.1, writes: 13089, longest_wait_ms: 12.36, elections: 0, resting_mib: 48.7, peak_mib: 55.3, child_mib: 0.0}
+      restart: {seconds: 0.6664, writes: 217, longest_wait_ms: 16.66, elections: 0}
+      backup: {seconds: 0.7618, writes: 375, longest_wait_ms: 17.52, elections: 0, megabytes: 1.009}
+      catch-up: {seconds: 1.027, writes: 1101, longest_wait_ms: 27.4, elections: 0}
+    - kind: unbatched
+      rows: 10000
+      note_bytes: 16
+      growth: {seconds: 0.1324, writes: 56, longest_wait_ms: 4.539, elections: 0}
+      steady: {seconds: 12.18, writes: 19919, longest_wait_ms: 37.11, elections: 0, resting_mib: 38.6, peak_mib: 41.51, child_mib: 8.598}
   recovery:
     failover_ms:
       installed: [49.15, 40.5, 43.67, 41.72, 27.57, 46.61, 52.16, 27.41, 55.46, 36.63, 40.32, 27.2, 19.24, 15.65, 33.79, 23.75, 34.5, 47.69, 44.99, 52.75, 43.85, 59.75, 59.38, 46.85, 23.48]
@@ -704,3 +743,5 @@ repeated:
       server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.88, minutes: 1.3}
   raft-client: {started: '2027-01-08 16:37 UTC', commit: 1cc88b9f-dirty, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis
       server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 9.91, minutes: 0.5}
+  states: {started: '2027-01-08 16:38 UTC', commit: 78e07c99-dirty, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis
+      server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 8.44, minutes: 1.5}

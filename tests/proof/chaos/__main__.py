@@ -3,6 +3,7 @@
 python -m tests.proof.chaos --minutes 5 [--nodes 3|5] [--faults disk,…] [--seed S]     one run
 python -m tests.proof.chaos --minutes 30 --mixes all [--out DIR]     all mixes, one after the other
 python -m tests.proof.chaos --minutes 5 --machine     the nodes replicate a user's StateMachine
+python -m tests.proof.chaos --minutes 5 --machine --rows 100000     with a large state
 """
 
 from __future__ import annotations
@@ -28,6 +29,8 @@ def main() -> int:
     nodes, disks and namespaces are taken away."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     given, parser = _arguments()
+    if given.rows < 0 or (given.rows and not given.machine):
+        parser.error("--rows requires a positive number, and --machine (MACHINE=1)")
     out = (given.out or Path(tempfile.mkdtemp(prefix="super-node-chaos-"))).resolve()
     failed = []
     try:
@@ -41,6 +44,7 @@ def main() -> int:
         options = Options(
             out / name, given.minutes * 60, given.seed + number, mix.nodes, kinds[name],
             lease_reads=mix.lease_reads, power=mix.power, secure=given.secure, older=given.older,
+            rows=given.rows,
         )  # fmt: skip
         if mix.claims:
             options.period_s = 0
@@ -104,6 +108,7 @@ def _arguments() -> tuple[argparse.Namespace, argparse.ArgumentParser]:
     program.add_argument(
         "--machine", action="store_true", help="each node is a program with its own StateMachine"
     )
+    parser.add_argument("--rows", type=int, default=0, help="with --machine: the size of a large state")
     parser.add_argument("--out", type=Path, metavar="DIR", help="for the runs in which something was wrong")
     return parser.parse_args(), parser
 

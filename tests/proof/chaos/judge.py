@@ -67,15 +67,18 @@ def check_heard(books: Sequence[Book], heard: dict[tuple[str, int], tuple[str, i
     ][:5]
 
 
-def check_growth(growth: Sequence[dict[str, float]]) -> list[str]:
+def check_growth(growth: Sequence[dict[str, float]], state_mb: float = 0.0) -> list[str]:
     """What nodes took in the last quarter of a long run, against the first; medians, so that one large moment
-    is no growth. The state itself grows a little (keys of each round, claims)."""
+    is no growth. The state itself grows a little (keys of each round, claims).
+
+    state_mb: the size of a large state, whose old pages a node may keep after it installs a snapshot."""
     if len(growth) < LONG:
         return []
     quarter = len(growth) // 4
     first, last = growth[:quarter], growth[-quarter:]
     wrong = []
-    for what, most in MOST_GROWTH.items():
+    limits = MOST_GROWTH | {"node_mb": MOST_GROWTH["node_mb"] + state_mb}
+    for what, most in limits.items():
         before, after = (median(each[what] for each in part) for part in (first, last))
         if after - before > most:
             wrong.append(f"{what} of the largest node grew from {before:g} to {after:g}")

@@ -5,6 +5,8 @@ counts. After each round, the counts must agree with what the clients were told.
 
 Half of the workers call a node directly. The others use a RaftClient: either one in a node's program, whose
 connections the network's faults strike, or one in this process, which outlives the nodes.
+
+With `rows`, the machine is filled before the first fault. At the end, every node must have each row intact.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import wait
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -32,7 +35,7 @@ from tests.proof.chaos.history import FAILED, OK, UNKNOWN, History, Operation
 from tests.proof.chaos.judge import check_growth
 from tests.proof.chaos.members import Rot
 from tests.proof.chaos.node_program import DRIFT
-from tests.proof.chaos.nodes import RAFT_THREADS, ChaosCluster
+from tests.proof.chaos.nodes import DIGEST_INTERVAL_S, RAFT_THREADS, ChaosCluster
 from tests.proof.chaos.run import Options, Run
 from tests.proof.chaos.work import Work
 from tests.support.cluster import NAME, written
@@ -45,9 +48,13 @@ ALLOWED_APPLICATIONS = {OK: (1,), FAILED: (0,), UNKNOWN: (0, 1)}
 DIGEST_REPORT = re.compile(r".*(?:has diverged|differs?:? at index).*")
 EXTRA_ROUNDS = 10  # for a run that has not seen everything in REQUIRED when its time is over
 REPLACED = "members replaced after a lost disk"
+INSTALLED = "snapshots installed on lagging nodes"
 CLIENT_WRITES = "writes acknowledged to RaftClients"
 PATIENCE_S = 20.0  # how long the harness, which may lack the processor, waits for a future that must end
 RENEWAL_CHANCE = 0.02  # that a short-lived RaftClient is replaced before a call
+ROWS_PER_CALL = 2000  # so that apply() and query() take a few milliseconds
+ROW_BYTES = 500  # in memory; a snapshot needs about a sixth of that
+ROWS_PER_DIGEST_S = 25_000  # nodes that skip different digests, because one still runs, may never compare any
 # What a run must have seen if it has all of these kinds of faults.
 REQUIRED = {
     "agreed digest index": (),
@@ -55,12 +62,32 @@ REQUIRED = {
     CLIENT_WRITES: (),
     "watches that fired on nodes": (),
     "watches that fired on RaftClients": (),
-    "snapshots installed on lagging nodes": ("kill",),
+    INSTALLED: ("kill",),
     "members added": ("grow",),
     "members removed": ("grow", "shrink"),
     REPLACED: ("rot",),
     "leadership transfers": ("transfer",),
 }
+
+
+def state_mb(rows: int) -> int:
+    """Return about the memory that the rows take."""
+    return rows * ROW_BYTES // 2**20
+
+
+def row_ranges(rows: int) -> list[tuple[int, int]]:
+    """Return the first key and the end of each call's rows."""
+    return [(first, min(rows, first + ROWS_PER_CALL)) for first in range(0, rows, ROWS_PER_CALL)]
+
+
+def check_rows(node: int, rows: int, ask: Callable[[int, int], Sequence[int]]) -> list[str]:
+    """Return a violation unless the node has exactly the filled rows. `ask` returns its reply to ROWS."""
+    replies = [ask(first, end) for first, end in row_ranges(rows)]
+    intact = sum(count for _, count in replies)
+    total = max((count for count, _ in replies), default=0)
+    if intact == total == rows:
+        return []
+    return [f"node {node} has {total} rows, of which {intact} are intact, instead of {rows}"]
 
 
 class MachineCluster(ChaosCluster):
@@ -69,6 +96,13 @@ class MachineCluster(ChaosCluster):
     threads = RAFT_THREADS | {"server"}
     outlasts_hangs = True
     replace_advice = "call remove_member({id})"
+    digest_interval_s = DIGEST_INTERVAL_S
+
+    def make_room(self, rows: int) -> None:
+        """Raise the limits for a large state. Call it before start()."""
+        self.disk_mb += state_mb(rows)
+        self.max_rss_mb += 4 * state_mb(rows)  # a node that installs a snapshot has two states, and copies
+        self.digest_interval_s += rows // ROWS_PER_DIGEST_S
 
     def protect(self, secure: bool, settings: dict[str, Any]) -> None:
         """Use TLS between the nodes only."""
@@ -95,7 +129,7 @@ class MachineCluster(ChaosCluster):
         shared = yaml.safe_load(self.config.read_text())
         settings = {
             "cluster": self._cluster_section(),
-            "raft": shared["raft"],
+            "raft": shared["raft"] | {"digest_interval_s": self.digest_interval_s},
             "storage": shared["storage"] | STORAGE,
             "security": shared["security"],
         }
@@ -325,9 +359,13 @@ class MachineRun(Run):
             lease_reads=options.lease_reads,
         )
         stack.callback(cluster.stop)
+        cluster.make_room(options.rows)
         cluster.start()
         cluster.ready()
         cluster.founded()
+        for first, end in row_ranges(options.rows):
+            self._progress(f"filling: {first} rows")
+            cluster.execute(cluster.leader(), "FILL", first, end, idempotent=True)
         return cluster
 
     def _new_work(self, file: Path) -> MachineWork:
@@ -348,6 +386,8 @@ class MachineRun(Run):
         key = f"signal:{self.report.rounds}"
         watch = self._watcher.watch(["GET", key], seen=None, timeout=3600)
         super()._strike_and_heal(seconds)
+        if self.options.rows and "kill" in self.options.kinds and not self.report.machine.get(INSTALLED):
+            self._leave_a_follower_behind()
         if "transfer" in self.options.kinds:  # most transfers fail while there are other faults
             target = self.rng.choice(self.cluster.followers())
             eventually(lambda: self._transfer(target), f"node {target} leads")
@@ -355,6 +395,25 @@ class MachineRun(Run):
         self.cluster.execute(self.rng.choice(self.cluster.ids), "SET", key, "set", idempotent=True)
         if not wait([watch], PATIENCE_S).done or watch.result() != "set":
             self._violation(f"a watch from before the round's faults has missed the change of {key}")
+
+    def _leave_a_follower_behind(self) -> None:
+        """Keep a Raft follower down until it needs a snapshot.
+
+        Snapshots of a large state take so long that the log is seldom compacted during a random fault."""
+        cluster = self.cluster
+        follower = self.rng.choice(cluster.followers())
+        cluster.crash(follower)
+        others = [node for node in cluster.ids if node != follower]
+        last_index = max(int(cluster.info(node)["last_log_index"]) for node in others)
+
+        def is_compacted() -> bool:
+            for _ in range(20):
+                cluster.execute(others[0], "SET", "ballast", "x" * 1000, idempotent=True)
+            return all(int(cluster.info(node)["first_log_index"]) > last_index + 1 for node in others)
+
+        eventually(is_compacted, f"the log is compacted beyond that of node {follower}")
+        cluster.start(follower)
+        cluster.ready()
 
     def _transfer(self, target: int) -> bool:
         """Ask any node for the transfer, and return whether the target leads."""
@@ -402,7 +461,7 @@ class MachineRun(Run):
             "agreed digest index": max(map(cluster.agreed_index, cluster.ids)),
             "snapshots taken": len(re.findall(r"snapshot of entry \d+ done", logs)),
             "snapshots received": logs.count("received the snapshot"),
-            "snapshots installed on lagging nodes": logs.count(machine_program.CAUGHT_UP),
+            INSTALLED: logs.count(machine_program.CAUGHT_UP),
             "members added": len(cluster.ever) - self.options.nodes,
             "members removed": len(cluster.ever) - len(cluster.ids),
             REPLACED: self.scene.tally[REPLACED],
@@ -416,10 +475,28 @@ class MachineRun(Run):
                 missing.append(name)
         return missing
 
+    def _question_rows(self) -> None:
+        """Read every row on every node, and wait for a digest that includes the rows."""
+        cluster = self.cluster
+        for node in cluster.ids:
+            ask = partial(cluster.execute, node, "ROWS")
+            self.report.violations += check_rows(node, self.options.rows, ask)
+        self.report.machine["rows checked on each node"] = self.options.rows
+
+        index = int(cluster.info(cluster.leader())["commit_index"])
+        cluster.execute(
+            cluster.leader(), "SET", "last", "set", idempotent=True
+        )  # an idle cluster has no digests
+        timeout_s = 60 + 3 * cluster.digest_interval_s
+        eventually(lambda: min(map(cluster.agreed_index, cluster.ids)) > index, "a last digest", timeout_s)
+
     def _last_questions(self) -> None:
         if not self.report.violations:
             self._question()  # the clients have continued since the last round
         self.work.stop()
-        self.report.violations += check_growth(self.report.growth) + self.work.findings.wrong
+        self.report.violations += check_growth(self.report.growth, state_mb(self.options.rows))
+        self.report.violations += self.work.findings.wrong
+        if self.options.rows and not self.report.violations:
+            self._question_rows()
         if not self.report.violations and self._not_seen():
             self._violation(f"the run proves little, because it has no {', no '.join(self._not_seen())}")

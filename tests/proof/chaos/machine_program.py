@@ -8,6 +8,8 @@ ordinary clients and faults:
     TAGGED tag SET|INCR …                  propose(), and the machine counts how often it applies the tag
     REMOTE GET|WATCH|TAGGED …              the same call on a RaftClient in this process
     APPLIED, FORGET round                  return those counts as JSON; clear them, once for each round
+    FILL first end                         propose() that the machine stores this range of rows
+    ROWS first end                         the number of all rows, and of the intact ones in this range
     RAFT ADD, REMOVE, TRANSFER             add_member(), remove_member() and transfer_leadership()
     RAFT INFO, RAFT DIGEST, PING           status(); the number of applied commands and a hash of the state
 
@@ -48,11 +50,17 @@ CAUGHT_UP = "a snapshot has replaced an older state"
 TRANSFERRED = "transfer_leadership() has succeeded"
 
 
+def row_of(key: int) -> dict[str, Any]:
+    """Return the row of a large state that belongs to `key`."""
+    return {"id": key, "name": f"user-{key}", "tag": b"%x" % key, "balance": key / 8, "active": key % 2 == 0}
+
+
 class Store(StateMachine):
-    """Registers and counters, and how often each tag was applied."""
+    """Registers and counters, how often each tag was applied, and the rows of a large state."""
 
     def __init__(self) -> None:
         self.state: dict[str, Any] = {"commands": 0, "values": {}, "applied": {}, "round": 0}
+        self.rows: dict[int, dict[str, Any]] = {}
 
     def apply(self, command: list[str]) -> Any:
         self.state["commands"] += 1
@@ -66,7 +74,14 @@ class Store(StateMachine):
             return self._set(*arguments)
         if name == "INCR":
             return self._increment(*arguments)
+        if name == "FILL":
+            return self._fill(*arguments)
         return self._forget(*arguments)
+
+    def _fill(self, first: str, end: str) -> str:
+        for key in range(int(first), int(end)):
+            self.rows[key] = row_of(key)
+        return "OK"
 
     def _set(self, key: str, value: str, condition: str = "", expected: str | None = None) -> str | None:
         values = self.state["values"]
@@ -91,16 +106,19 @@ class Store(StateMachine):
             return self.state["values"].get(question[1])
         if question[0] == "APPLIED":
             return json.dumps(self.state["applied"])
-        text = json.dumps(self.state, sort_keys=True)
+        if question[0] == "ROWS":
+            keys = range(int(question[1]), int(question[2]))
+            return [len(self.rows), sum(self.rows.get(key) == row_of(key) for key in keys)]
+        text = json.dumps(self.state, sort_keys=True)  # without the rows, whose hash would block the node
         return [self.state["commands"], hashlib.sha256(text.encode()).hexdigest()]
 
     def snapshot(self) -> Any:
-        return self.state
+        return [self.state, self.rows]
 
     def restore(self, state: Any) -> None:
         if self.state["commands"]:
             log.info(CAUGHT_UP)
-        self.state = state
+        self.state, self.rows = state
 
 
 # --- commands ---------------------------------------------------------------------------------------------
@@ -108,7 +126,7 @@ class Store(StateMachine):
 
 def begin_call(caller: RaftNode | RaftClient, words: list[str]) -> tuple[Future[Any], float]:
     """Make the call for a command of the machine. Return its future and its timeout."""
-    if words[0] in ("GET", "APPLIED"):
+    if words[0] in ("GET", "APPLIED", "ROWS"):
         return caller.query(words, timeout=TIMEOUT_S), TIMEOUT_S
     if words[0] == "WATCH":
         seen = json.loads(words[2])
@@ -184,6 +202,7 @@ def info_of(node: RaftNode) -> str:
         "voters": ",".join(map(str, status.voters)),
         "commit_index": status.commit_index,
         "applied_index": status.applied_index,
+        "first_log_index": status.first_log_index,
         "last_log_index": status.last_log_index,
         "last_digest_index": status.last_digest_index,
         "threads": ",".join(threads_of_node()),

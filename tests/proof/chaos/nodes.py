@@ -24,8 +24,8 @@ from tests.support.usage import Usage, usage_of
 from tests.support.waiting import eventually
 
 ELECTION_S = 0.6  # the longest election timeout
-DISK = "256m"
-MAX_RSS_MB, MAX_DESCRIPTORS, MAX_THREADS = 200, 150, 50
+DIGEST_INTERVAL_S = 2
+MAX_DESCRIPTORS, MAX_THREADS = 150, 50
 RAFT_THREADS = {  # what every node must have, beside a dialer for each peer
     "MainThread", "raft-worker", "election", "heartbeat", "disk-watch", "ping", "meter", "segment-preparer",
     "raft-accept",
@@ -37,7 +37,7 @@ _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT[\d:.]+Z")
 TIMING = {
     "election_timeout_ms": [300, int(ELECTION_S * 1000)],
     "ping_interval_ms": 500,
-    "digest_interval_s": 2,
+    "digest_interval_s": DIGEST_INTERVAL_S,
 }
 
 
@@ -69,6 +69,8 @@ class ChaosCluster(Cluster):
     checkout of another release, which the nodes with odd ids run."""
 
     threads = RAFT_THREADS | PRODUCT_THREADS
+    disk_mb = 256
+    max_rss_mb = 200
     outlasts_hangs = False  # whether a node keeps running when its disk stalls for seconds
     replace_advice = "replace --id {id}"  # in the log of a node that the others refuse
 
@@ -131,7 +133,7 @@ class ChaosCluster(Cluster):
         place = self.data(node)
         if self.disks and place not in self._mounted:
             place.mkdir(parents=True)
-            command = ["mount", "-t", "tmpfs", "-o", f"size={DISK}", "super-node-chaos", str(place)]
+            command = ["mount", "-t", "tmpfs", "-o", f"size={self.disk_mb}m", "super-node-chaos", str(place)]
             subprocess.run(command, check=True)
             self._mounted.append(place)
 
@@ -219,7 +221,9 @@ class ChaosCluster(Cluster):
         return [
             f"node {n} took {usage}"
             for n, usage in self.watch.usage.items()
-            if usage.rss_mb > MAX_RSS_MB or usage.descriptors > MAX_DESCRIPTORS or usage.threads > MAX_THREADS
+            if usage.rss_mb > self.max_rss_mb
+            or usage.descriptors > MAX_DESCRIPTORS
+            or usage.threads > MAX_THREADS
         ]
 
     def missing_threads(self, timeout_s: float = 10.0) -> list[str]:

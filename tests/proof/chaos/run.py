@@ -51,7 +51,8 @@ SILENCE_EXCUSE_NS = 3_000_000_000  # after a node was struck it may still have t
 class Options:
     """What to run. kinds: of faults; power: a kill loses what was not synced; secure: see Cluster;
     least_rounds: however long they take; period_s: the length of a pay period, or 0 for a run without health
-    checks, fleet changes and payouts; older: the commit of a release that the nodes with odd ids run."""
+    checks, fleet changes and payouts; older: the commit of a release that the nodes with odd ids run;
+    rows: with which a MachineRun fills its machine first."""
 
     directory: Path
     seconds: float
@@ -67,6 +68,7 @@ class Options:
     clients: int = 10
     period_s: float = 15.0
     older: str = ""
+    rows: int = 0
 
 
 @dataclass

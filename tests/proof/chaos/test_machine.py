@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.proof.chaos.history import FAILED, OK, UNKNOWN, Operation
-from tests.proof.chaos.machine import REQUIRED, MachineRun, check_applications
+from tests.proof.chaos.machine import REQUIRED, MachineRun, check_applications, check_rows
+from tests.proof.chaos.machine_program import Store
 from tests.proof.chaos.run import Options
 
 KINDS = ("kill", "pause", "alone", "halves", "transfer", "grow", "shrink", "rot")
@@ -19,11 +20,14 @@ KINDS = ("kill", "pause", "alone", "halves", "transfer", "grow", "shrink", "rot"
 @pytest.mark.needs_tool("ip")
 @pytest.mark.needs_tool("iptables")
 def test_a_users_machine_survives_a_short_run_with_tls(tmp_path: Path) -> None:
-    options = Options(tmp_path / "run", 25, seed=4, kinds=KINDS, round_s=9, power=True, secure=True)
+    options = Options(
+        tmp_path / "run", 25, seed=4, kinds=KINDS, round_s=9, power=True, secure=True, rows=3000
+    )
     report = MachineRun(options, lambda _: None).run()
 
     assert report.violations == [], f"look at {options.directory}/timeline.txt"
     assert report.machine["writes acknowledged"] > 200
+    assert report.machine["rows checked on each node"] == 3000
     for name in REQUIRED:
         assert report.machine[name] > 0, name
 
@@ -34,3 +38,20 @@ def test_the_outcome_of_a_write_limits_its_applications(outcome: str, allowed: l
     writes = {"c1.0": Operation("c:0:0", "incr", 1, 0, outcome=outcome)}
     wrong = check_applications(writes, Counter({"c1.0": times}))
     assert bool(wrong) == (times not in allowed)
+
+
+@pytest.mark.parametrize("damage", ["none", "lost", "changed", "added"])
+def test_the_rows_of_a_snapshot_must_be_intact(damage: str) -> None:
+    filled = Store()
+    filled.apply(["FILL", "0", "2500"])
+    store = Store()
+    store.restore(filled.snapshot())
+    if damage == "lost":
+        del store.rows[2499]
+    elif damage == "changed":
+        store.rows[7]["balance"] += 1
+    elif damage == "added":
+        store.apply(["FILL", "2500", "2501"])
+
+    wrong = check_rows(1, 2500, lambda first, end: store.query(["ROWS", str(first), str(end)]))
+    assert bool(wrong) == (damage != "none")

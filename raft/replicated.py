@@ -20,7 +20,7 @@ from .version import FIRST_RULES
 
 ONCE: Final = b"~ONCE"  # `~ONCE session number commands` executes the commands, unless it is a resent copy
 DIGEST: Final = b"~DIGEST"  # `~DIGEST` makes all members compare their digests after this entry
-NICE: Final = 19  # the lowest scheduling priority
+NICE = 19  # the lowest scheduling priority
 
 
 class OutOfOrderError(Exception):

@@ -22,9 +22,10 @@ JOBS = 5
 
 
 def library_example() -> str:
-    """Return the program of raft/README.md as it is printed, except for the ports."""
+    """Return the program of raft/README.md for `python -c`, with other ports."""
     (example,) = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "raft/README.md").read_text(encoding="utf-8"))
     assert "7100 + n" in example
+    example = f"import os; __file__ = os.path.abspath('counter.py')\n{example}"
     return example.replace("7100 + n", f"{[free_port() for _ in range(3)]}[n - 1]")
 
 

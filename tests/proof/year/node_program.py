@@ -29,7 +29,7 @@ from super_node.cli.main import main
 from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.machine.snapshot import GETTERS, REPLICATED
 from super_node.node import assembly_of
-from super_node.raft.worker import child
+from super_node.raft import replicated
 from super_node.raft.worker.clock import LogClock, SystemClock
 from super_node.server import notifier
 from super_node.server.backups import AutomaticBackups
@@ -74,7 +74,7 @@ class FastForward:
         SystemClock.monotonic_ms = lambda clock: monotonic_ms(clock) + self._skipped_ms
         LogClock.stamp = lambda *_, **__: self._at_ms
         LogClock.ahead_s = lambda _clock: ()
-        child.NICE = 0  # the run waits for each backup's snapshot
+        replicated.NICE = 0  # the run waits for each backup's snapshot
         ChildTester.begin = lambda tester, tests: setattr(self, "_round", (tester, tests))
         RaftNode.start, RaftNode.turn = started, turned
         AutomaticBackups.run = started_backups

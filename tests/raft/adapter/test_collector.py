@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import ROOT
-
 pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).parents[3]
 
 # A process of its own, because freezing affects all objects. The injected clock decides what is slow.
 PROGRAM = """

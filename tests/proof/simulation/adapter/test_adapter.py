@@ -36,7 +36,7 @@ def _read_at_once(reads: Reads, request: Request) -> None:
     reads.confirmed.append((0, deque([request])))
 
 
-def _hash_in_order(value: object, _known: object) -> bytes:
+def _hash_in_order(value: object) -> bytes:
     return hashlib.sha256(repr(value).encode()).digest()
 
 
@@ -85,7 +85,7 @@ def _end_watch(_calls: Calls, _watch: Watch, future: CallFuture, _reply: bytes, 
 
 
 def _use_own_time(machine: AdaptedMachine, index: int, at_ms: int, _commands: object) -> None:
-    machine._log_time.at_ms = at_ms + machine._state_bytes  # which depends on the node's last snapshot
+    machine._log_time.at_ms = at_ms + id(machine) // 16 % 1000
 
 
 def _let_time_fall(machine: AdaptedMachine, index: int, at_ms: int, _commands: object) -> None:
@@ -93,7 +93,7 @@ def _let_time_fall(machine: AdaptedMachine, index: int, at_ms: int, _commands: o
     machine._log_time.at_ms = machine._at_ms
 
 
-def _restore_no_time(machine: AdaptedMachine, restore: Any = AdaptedMachine.restore_loaded) -> None:
+def _restore_no_time(machine: AdaptedMachine, restore: Any = AdaptedMachine._restore) -> None:
     at_ms = machine._log_time.at_ms
     restore(machine)
     machine._log_time.at_ms = at_ms
@@ -112,7 +112,7 @@ def _upgrade_twice(machine: AdaptedMachine, schema: Schema, upgrade: Any = Adapt
 BUGS: dict[str, tuple[str, Any, str, Any]] = {
     "sessions are not restored from a snapshot": ("twice", SessionTable, "restore", _nothing),
     "a repeated Forward is applied again": ("twice", SessionTable, "recall", _nothing),
-    "restore() is not called": ("differs", AdaptedMachine, "restore_loaded", _nothing),
+    "restore() is not called": ("differs", AdaptedMachine, "_restore", _nothing),
     "a query has no read index": ("linearizable", Reads, "gather", _read_at_once),
     "a command that may have run is refused": ("in spite of", Request, "give_up", Request.fail),
     "a write has no deadline": ("outlasts its timeout", Requests, "extend_deadline", _extend_for_ever),
@@ -132,7 +132,7 @@ BUGS: dict[str, tuple[str, Any, str, Any]] = {
     "a waiting watch is never checked": ("no end of", Watches, "_is_check_due", _nothing),
     "log time depends on the node": ("log_time_ms differs", AdaptedMachine, "begin_entry", _use_own_time),
     "log time decreases": ("log_time_ms decreases", AdaptedMachine, "begin_entry", _let_time_fall),
-    "log time is not restored": ("log_time_ms differs", AdaptedMachine, "restore_loaded", _restore_no_time),
+    "log time is not restored": ("log_time_ms differs", AdaptedMachine, "_restore", _restore_no_time),
     "an upgrade does not wait for the members": ("although member", Upgrades, "_common_schema", _own_schema),
     "an upgrade is never proposed": ("no upgrade", Upgrades, "propose_if_due", _nothing),
     "an upgrade runs twice": ("upgrade() runs twice", AdaptedMachine, "_upgrade", _upgrade_twice),

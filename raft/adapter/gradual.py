@@ -9,19 +9,19 @@ from __future__ import annotations
 import gc
 import sys
 import threading
-import time
+from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
 
-from ..threads import FREE_STATE
+from ..threads import FREE_STATE, let_others_run
 from .plain import MAX_DEPTH
 
 STEP_BYTES: Final = 128 << 10  # of msgpack
 STEP_VALUES: Final = 10_000
-_PAUSE_S: Final = 0.0001  # long enough for a waiting thread to wake up and take the lock
+_FEW_ITEMS: Final = 1000
 _MAP_32: Final = b"\xdf"
 _ARRAY_32: Final = b"\xdd"
 
@@ -29,11 +29,6 @@ _ARRAY_32: Final = b"\xdd"
 # further bytes the value has at least. From 0xdc on, that length counts items instead of bytes.
 _LENGTH_BYTES: Final = bytes([0, 0, 0, 0, 1, 2, 4, 1, 2, 4, *[0] * 15, 1, 2, 4, 2, 4, 2, 4])
 _FIXED_BYTES: Final = bytes([*[0] * 7, 1, 1, 1, 4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17, *[0] * 7])
-
-
-def let_others_run() -> None:
-    """Release the interpreter's lock for a moment."""
-    time.sleep(_PAUSE_S)
 
 
 class Reader:
@@ -155,17 +150,30 @@ def _is_array(head: int) -> bool:
 
 
 def free(objects: list[object]) -> None:
-    """Empty the list. Free what nothing else refers to, one object at a time. No object is changed."""
+    """Empty the list. Free what nothing else refers to, one object at a time, and change nothing else."""
     steps = 0
     while objects:
         if _references_to_last(objects) == _ONLY_IN_LIST:
-            objects.extend(gc.get_referents(objects.pop()))  # the parts outlive their container
+            _take_apart_last(objects)
         else:
             objects.pop()
 
         steps += 1
         if steps % STEP_VALUES == 0:
             let_others_run()
+
+
+def _take_apart_last(objects: list[object]) -> None:
+    """Replace the last object with its parts. A large container stays, and gives up one item."""
+    last: Any = objects[-1]
+    kind = type(last)
+    if (kind is dict or kind is OrderedDict or kind is defaultdict) and len(last) > _FEW_ITEMS:
+        objects.append(last.popitem())
+    elif (kind is list or kind is set or kind is deque) and len(last) > _FEW_ITEMS:
+        objects.append(last.pop())
+    else:
+        objects.pop()
+        objects.extend(gc.get_referents(last))
 
 
 def free_in_background(objects: list[object]) -> None:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from enum import Enum, Flag
 from typing import Any, Final
 
+from ...threads import let_others_run
 from .. import plain
-from ..gradual import STEP_VALUES, let_others_run
+from ..gradual import STEP_VALUES
 from .classes import CONTENT, MARK, MISSING, TAG, Classes, Field, Record, is_scalar
 from .leaves import LEAF_BY_TAG
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import OrderedDict, deque
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
@@ -96,7 +97,10 @@ def test_only_a_state_is_rebuilt_with_pauses(pauses: list[float], item: object) 
     assert types.rebuild(data, shared=[]) == state and len(pauses) >= 3
 
 
-def test_freeing_pauses_and_spares_what_is_still_used(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("new_container", [list, tuple, set, deque, dict.fromkeys, OrderedDict.fromkeys])
+def test_freeing_pauses_and_spares_what_is_still_used(
+    monkeypatch: pytest.MonkeyPatch, new_container: Any
+) -> None:
     freed: list[None] = []
     freed_at_pauses = [0]
     monkeypatch.setattr(time, "sleep", lambda _: freed_at_pauses.append(len(freed)))
@@ -106,10 +110,10 @@ def test_freeing_pauses_and_spares_what_is_still_used(monkeypatch: pytest.Monkey
             freed.append(None)
 
     count = 3 * gradual.STEP_VALUES
-    used = {"rows": [[1], [2]]}
-    objects: list[object] = [{"nested": [{number: Leaf() for number in range(count)}], "used": used}]
+    used = {"rows": list(range(count))}
+    objects: list[object] = [{"nested": [new_container(Leaf() for _ in range(count))], "used": used}]
     gradual.free(objects)
 
     freed_at_pauses.append(len(freed))
-    assert (objects, len(freed), used) == ([], count, {"rows": [[1], [2]]})
+    assert (objects, len(freed), used) == ([], count, {"rows": list(range(count))})
     assert all(after - before <= gradual.STEP_VALUES for before, after in pairwise(freed_at_pauses))

@@ -128,9 +128,11 @@ def is_small(state: object) -> bool:
     unvisited = [state]
     while unvisited:
         value = unvisited.pop()
-        if isinstance(value, type):  # a record's class
+        kind = type(value)
+        if issubclass(kind, type):  # a record's class
             continue
-        room -= sys.getsizeof(value)
+        # Another class' __sizeof__ may be slow, or raise.
+        room -= sys.getsizeof(value) if kind.__module__ in ("builtins", "collections") else kind.__basicsize__
         if room < 0:
             return False
         unvisited += gc.get_referents(value)

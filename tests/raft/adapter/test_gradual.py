@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.raft.adapter import gradual, plain_state
+from super_node.raft.adapter import frozen, gradual, plain_state
 from super_node.raft.adapter.typed import Types
 from tests.raft.adapter.test_plain import VALUES
 
@@ -117,3 +117,15 @@ def test_freeing_pauses_and_spares_what_is_still_used(
     freed_at_pauses.append(len(freed))
     assert (objects, len(freed), used) == ([], count, {"rows": list(range(count))})
     assert all(after - before <= gradual.STEP_VALUES for before, after in pairwise(freed_at_pauses))
+
+
+def test_the_size_of_a_state_is_judged_without_the_users_code() -> None:
+    class Odd:
+        def __sizeof__(self) -> int:
+            raise NotImplementedError
+
+    cycle: list[object] = []
+    cycle.append(cycle)
+    assert frozen.is_small({"rows": [Row(1), Odd()]})
+    for large in (Row(2**2_000_000), [Row(number) for number in range(10_000)], deque(range(10**5)), cycle):
+        assert not frozen.is_small({"nested": [large]})

@@ -81,6 +81,7 @@ class Proposals:
         self._requests = requests
         self._gather_until = NEVER  # monotonic ms
         self._expected = 0.0  # how many requests the next entry waits for
+        self._expected_commands = 0.0  # or how many commands in them
         self._urgent = False  # the next flush() must not wait for more requests
 
     def add_system(self, command: list[bytes]) -> None:
@@ -92,11 +93,12 @@ class Proposals:
         """Note that the last entry in flight is applied, so the clients of its requests may send more."""
         clients = [request for request in requests if not isinstance(request, _OwnCommand)]
         self._expected = EXPECTED_SHARE * (len(clients) + len(self.gathered))
+        self._expected_commands = EXPECTED_SHARE * (_commands_in(clients) + _commands_in(self.gathered))
         self._gather_until = self._core.state.now + GATHER_MS
 
     def flush(self, now: float, at_ms: int) -> None:
         """Propose the gathered requests, unless more may join them. Several entries share one fsync."""
-        if not self._urgent and (self.inflight or len(self.gathered) < self._expected):
+        if not self._urgent and (self.inflight or self._expects_more()):
             self._gather_until = min(self._gather_until, now + GATHER_MS)
             if now < self._gather_until:
                 return
@@ -107,6 +109,13 @@ class Proposals:
         while self.gathered:
             self._propose_entry(now, at_ms)
 
+    def _expects_more(self) -> bool:
+        """Return whether fewer requests and fewer commands are gathered than expected.
+
+        Either number alone would mislead: a pipeline may be shorter than the last, and the same callers may
+        need fewer Forwards than before."""
+        return len(self.gathered) < self._expected and _commands_in(self.gathered) < self._expected_commands
+
     def _propose_entry(self, now: float, at_ms: int) -> None:
         """Append one entry with the first gathered requests, as many as fit."""
         commands: list[list[bytes]] = []
@@ -116,9 +125,7 @@ class Proposals:
 
         for request in self.gathered:
             weight += request.weight()
-            for command in request.commands:
-                for argument in command:
-                    size += len(argument) + ARGUMENT_OVERHEAD
+            size += size_of(request.commands)
             # The first request is always taken, even if it exceeds a limit by itself.
             if count and (size > MAX_ENTRY_BYTES or weight > MAX_ENTRY_COMMANDS):
                 break
@@ -155,3 +162,19 @@ class Proposals:
         self._urgent = False
         for request in gathered:
             self._requests.hold(request)
+
+
+def size_of(commands: list[list[bytes]]) -> int:
+    """Return an upper bound of the bytes that the commands' arguments take in an entry."""
+    size = 0
+    for command in commands:
+        for argument in command:
+            size += len(argument) + ARGUMENT_OVERHEAD
+    return size
+
+
+def _commands_in(requests: list[Request]) -> int:
+    commands = 0
+    for request in requests:
+        commands += request.count
+    return commands

@@ -118,6 +118,29 @@ def test_the_next_entry_waits_a_moment_for_most_of_the_clients_that_were_answere
     assert [len(commands) for commands in bench.logged()[before:]] == [come_back]
 
 
+def test_the_next_entry_does_not_wait_if_as_many_commands_come_back_in_fewer_requests() -> None:
+    bench = leading()
+    for _ in range(4):
+        bench.submit([b"INCR", b"n"])
+    bench.turn()
+    bench.ack()
+    before = len(bench.logged())
+    bench.submit(*[[b"INCR", b"n"]] * 4)
+    bench.turn(after_ms=0.01)
+    assert len(bench.logged()) == before + 1
+
+
+def test_the_next_entry_does_not_wait_if_a_client_comes_back_with_fewer_commands() -> None:
+    bench = leading()
+    bench.submit(*[[b"INCR", b"n"]] * 4)
+    bench.turn()
+    bench.ack()
+    before = len(bench.logged())
+    bench.submit([b"INCR", b"n"])
+    bench.turn(after_ms=0.01)
+    assert len(bench.logged()) == before + 1
+
+
 def test_a_client_that_is_alone_waits_for_no_other() -> None:
     bench = leading()
     for _ in range(3):

@@ -123,6 +123,10 @@ class Raft:
         """Pass a client's request to the next iteration. Return False if there is no room. Any thread."""
         return self._loop.router.requests.submit(request)
 
+    def enqueue(self, request: Request) -> bool:
+        """Like submit(), but the caller must call wake() soon afterwards. Any thread."""
+        return self._loop.router.requests.enqueue(request)
+
     def repeat_read(self, request: Request) -> None:
         """Let a read that Application.read has not answered wait for a new read index."""
         self._loop.router.reads.repeat(request)

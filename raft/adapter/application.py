@@ -83,7 +83,13 @@ class Adapter(Application):
         self.uses_sessions_on_leader = True  # the leader's own commands are resent after a failover too
         self.serves_raft_clients = True
         self.calls = Calls(
-            f"node {raft.node_id}", self._codec, raft.settings.limits, raft.clock, raft.submit, is_local=True
+            f"node {raft.node_id}",
+            self._codec,
+            raft.settings.limits,
+            raft.clock,
+            raft.enqueue,
+            raft.wake,
+            is_local=True,
         )
         # The same object as `services`, under a name whose type has the adapter's additional methods.
         self.lifecycle = AdapterServices(raft, user_machine, self.calls)

@@ -21,7 +21,7 @@ from ..state_machine import CommandError, IndeterminateError, NotAppliedError, R
 from ..worker.clock import Clock
 from . import plain
 from .codec import COMMAND, QUESTION, Codec
-from .future import CallFuture
+from .future import CallFuture, Wakeups
 from .machine import APPLY, is_inside_machine
 from .replies import FAILED, decode_failure
 from .requests import ADD, QUERY, TARGETS, WATCH, CommandWeight, MachineRequest, fingerprint_of
@@ -61,8 +61,9 @@ class Watch(Call):
 class Calls:
     """The pending calls of a node or a client. Any thread may use this class.
 
-    `owner` names that node or client in messages. submit(call) queues a call, or returns False. The thread
-    that removes a call from `_pending` completes the call's future."""
+    `owner` names that node or client in messages. submit(call) queues a call, or returns False. wake()
+    wakes the thread that takes the queued calls. The thread that removes a call from `_pending` completes the
+    call's future."""
 
     def __init__(
         self,
@@ -71,6 +72,7 @@ class Calls:
         limits: LimitSettings,
         clock: Clock,
         submit: Callable[[Call], bool],
+        wake: Callable[[], None],
         *,
         is_local: bool,
     ) -> None:
@@ -81,6 +83,7 @@ class Calls:
         self._max_pending = limits.max_pending_requests
         self._clock = clock
         self._queue = submit
+        self._wakeups = Wakeups(wake)
         self._is_local = is_local  # questions stay in this process
         self._pending: dict[Call, CallFuture] = {}
         self._pid = 0  # the id of the process that executes the calls; 0 until open()
@@ -157,8 +160,7 @@ class Calls:
                 "raise limits.max_pending_requests"
             )
 
-        future = CallFuture()
-        future.pid = self._pid
+        future = CallFuture(self._pid, self._wakeups)
         call.own_deadline = self._clock.monotonic_ms() + timeout_s * 1000
         self._begin(call, future)
         return future
@@ -168,6 +170,8 @@ class Calls:
         if self._closed_because or not self._queue(call):
             reason = self._closed_because or "is stopping or blocked"
             self._fail(call, NotAppliedError(f"{self._owner} {reason}"))
+        else:
+            self._wakeups.call_queued()
 
     # --- ending ---------------------------------------------------------------------------------------
 

@@ -1,11 +1,17 @@
-"""The future that RaftNode.propose and the user's other calls return."""
+"""The future that RaftNode.propose and the user's other calls return.
+
+The *owner* is the thread that takes the calls and completes their futures: a node's worker, or the thread of
+a RaftClient.
+"""
 
 from __future__ import annotations
 
 import logging
+import threading
+from _thread import RLock
 from collections.abc import Callable
-from concurrent.futures import Future
-from functools import partial
+from concurrent.futures import Future, InvalidStateError
+from concurrent.futures._base import FINISHED, PENDING
 from os import getpid
 from threading import current_thread, main_thread
 from typing import Any
@@ -17,44 +23,160 @@ log = logging.getLogger(__name__)
 Callback = Callable[[Future[Any]], object]
 
 
-class CallFuture(Future[Any]):
-    """A future that cannot be cancelled, and that refuses to block the thread which has to complete it."""
+class Wakeups:
+    """Wakes the callers and their owner, so that they take turns. Any thread may use it.
 
-    pid: int | None = None  # the process that completes it
+    Callers that get their results together usually call again at once. If the first of them woke the owner,
+    the owner would compete with the others for the GIL, and handle their calls in many small batches. So the
+    owner is woken when the last of them has resumed."""
+
+    def __init__(self, wake_owner: Callable[[], None]) -> None:
+        self._wake_owner = wake_owner
+        self._resuming: set[threading.Lock] = set()  # the locks of the woken callers that have not run yet
+        self._has_calls = False  # the owner has not been woken for a queued call
+
+    def call_queued(self) -> None:
+        """Wake the owner, now or when the woken callers have resumed."""
+        self._has_calls = True  # before `_resuming` is read; caller_resumed() has the opposite order
+        if not self._resuming:
+            self._has_calls = False
+            self._wake_owner()
+
+    def wake_caller(self, lock: threading.Lock, thread: threading.Thread) -> None:
+        """Wake the thread that waits for this lock. That thread must call caller_resumed()."""
+        if thread is not main_thread():  # KeyboardInterrupt could prevent its call
+            self._resuming.add(lock)
+        lock.release()
+
+    def caller_resumed(self, lock: threading.Lock) -> None:
+        """Note that the caller runs again."""
+        self._resuming.discard(lock)
+        if self._has_calls and not self._resuming:
+            self._has_calls = False
+            self._wake_owner()
+
+
+class CallFuture(Future[Any]):
+    """A future that cannot be cancelled, and that refuses to block the thread which has to complete it.
+
+    Future's own Condition costs more than the rest of a call. So this class replaces every method that waits
+    for it or notifies it. concurrent.futures.wait() and as_completed() use `_condition` only as a lock, under
+    which they read `_state` and change `_waiters`."""
+
+    def __init__(self, pid: int, wakeups: Wakeups) -> None:
+        self._condition = RLock()  # type: ignore[assignment]
+        self._state = PENDING
+        self._result = None
+        self._exception = None
+        self._waiters = []
+        self._callbacks: list[Callback] | None = None
+        self._sleepers: dict[threading.Lock, threading.Thread] | None = None  # the threads in _wait()
+        self._pid = pid  # the process that completes it
+        self._wakeups = wakeups
 
     def cancel(self) -> bool:
         """Return False, because the command may be in the log already."""
         return False
 
+    def cancelled(self) -> bool:
+        return False
+
+    def done(self) -> bool:
+        return self._state is FINISHED
+
     def result(self, timeout: float | None = None) -> Any:
-        self._refuse_endless_wait()
-        return super().result(timeout)
+        if self._state is not FINISHED:
+            self._wait(timeout)
+        if self._exception is None:
+            return self._result
+        try:
+            raise self._exception
+        finally:
+            del self  # the traceback would otherwise form a cycle with the future
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
-        self._refuse_endless_wait()
-        return super().exception(timeout)
+        if self._state is not FINISHED:
+            self._wait(timeout)
+        return self._exception
 
     def add_done_callback(self, fn: Callback) -> None:
-        super().add_done_callback(partial(_call_back, fn))
+        with self._condition:
+            if self._state is not FINISHED:
+                if self._callbacks is None:
+                    self._callbacks = []
+                self._callbacks.append(fn)
+                return
+        self._call_back(fn)
 
-    def _refuse_endless_wait(self) -> None:
+    def set_result(self, result: Any) -> None:
+        self._finish(result, None)
+
+    def set_exception(self, exception: BaseException | None) -> None:
+        self._finish(None, exception)
+
+    def _finish(self, result: object, exception: BaseException | None) -> None:
+        with self._condition:
+            if self._state is FINISHED:
+                raise InvalidStateError(f"{self!r} has ended already")
+            self._result = result
+            self._exception = exception
+            self._state = FINISHED  # last, because result() and exception() take no lock
+
+            for waiter in self._waiters:
+                if exception is None:
+                    waiter.add_result(self)
+                else:
+                    waiter.add_exception(self)
+            if self._sleepers:
+                for lock, thread in self._sleepers.items():
+                    self._wakeups.wake_caller(lock, thread)
+
+        for callback in self._callbacks or ():
+            self._call_back(callback)
+        self._callbacks = None  # a callback often refers to its future, which would be a cycle
+
+    def _wait(self, timeout: float | None) -> None:
+        """Return once the future has ended. Raise TimeoutError after `timeout` seconds."""
+        thread = current_thread()
+        self._refuse_endless_wait(thread)
+        lock = threading.Lock()
+        lock.acquire()
+        with self._condition:
+            if self._state is FINISHED:
+                return
+            if self._sleepers is None:
+                self._sleepers = {}
+            sleepers = self._sleepers
+            sleepers[lock] = thread
+
+        is_woken = False
+        try:
+            is_woken = lock.acquire(True, -1 if timeout is None else max(timeout, 0))
+        finally:
+            if not is_woken:
+                with self._condition:
+                    del sleepers[lock]
+            self._wakeups.caller_resumed(lock)
+        if self._state is not FINISHED:
+            raise TimeoutError
+
+    def _refuse_endless_wait(self, thread: threading.Thread) -> None:
         """Raise RuntimeError in a forked child, and on a thread that would wait for itself."""
-        if self.pid not in (None, getpid()) and not self.done():
+        if self._pid != getpid():
             raise RuntimeError(
                 "this call was made before the fork, so only the parent process gets its result"
             )
-        if current_thread().name in (WORKER, DISK_WATCH, CLIENT) and not self.done():
+        if thread.name in (WORKER, DISK_WATCH, CLIENT):
             raise RuntimeError(
                 "cannot wait for a result inside a StateMachine's method, on_leadership or a future's "
                 "callback: no future ends until that returns. Wait on another thread"
             )
 
-
-def _call_back(callback: Callback, future: Future[Any]) -> None:
-    """Call a callback, and log its error. Future itself lets SystemExit and CancelledError stop the node."""
-    try:
-        callback(future)
-    except BaseException as error:
-        if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
-            raise  # Ctrl-C during RaftNode.stop
-        log.exception("a future's callback has raised an exception")
+    def _call_back(self, callback: Callback) -> None:
+        """Call a callback, and log its error. Future lets SystemExit and CancelledError stop the node."""
+        try:
+            callback(self)
+        except BaseException as error:
+            if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
+                raise  # Ctrl-C during RaftNode.stop
+            log.exception("a future's callback has raised an exception")

@@ -70,10 +70,12 @@ class Connections:
         self._settings = settings
         self._certificates = certificates
         self._clock = SystemClock()
-        self.calls = Calls("the client", codec, settings.limits, self._clock, self._submit, is_local=False)
+        self._poller = Poller()
+        self.calls = Calls(
+            "the client", codec, settings.limits, self._clock, self._submit, self._poller.wake, is_local=False
+        )
         self.calls.open()
         self._dispatcher = Dispatcher(self._send, self.calls.command_weight)
-        self._poller = Poller()
         self._handover = Handover(self._poller.wake)
         self._buffer = Buffer(READ_BYTES)
         self._submitted: deque[Call] = deque()
@@ -122,7 +124,6 @@ class Connections:
 
     def _submit(self, call: Call) -> bool:
         self._submitted.append(call)
-        self._poller.wake()
         return True
 
     def _on_fatal(self, thread: str, error: BaseException) -> None:

@@ -6,7 +6,7 @@ machine and the clients (raft/application.py). Start reading at Loop.iterate.
 
 The path of a write
 -------------------
-1. RaftNode.propose calls Calls.propose (raft/adapter/calls.py), which queues a Request with Requests.submit.
+1. RaftNode.propose calls Calls.propose (raft/adapter/calls.py), which queues a Request with Requests.enqueue.
    An application may instead read its clients' requests from their sockets, in run().
 2. _route_requests takes the Request, and sends its commands to the leader in a Forward (forwarding.py), which
    arrives in _receive. The leader passes its own Forward to itself, so that it can be resent after a

@@ -46,8 +46,8 @@ LAST_RETRY_MS = 100.0
 class Requests:
     """The pending requests of this node. `limit` is the maximum number of commands without a reply.
 
-    It is owned by the worker, the thread that runs the Raft loop, but any thread may call submit(). An
-    iteration is one pass of that loop."""
+    It is owned by the worker, the thread that runs the Raft loop, but any thread may call submit() and
+    enqueue(). An iteration is one pass of that loop."""
 
     def __init__(
         self, state: CoreState, machine: ReplicatedMachine, versions: Versions, poller: Poller, limit: int
@@ -80,11 +80,17 @@ class Requests:
         """Queue a request for the next iteration. Any thread may call this.
 
         Return False if too many requests are queued, or if the node is stopping."""
+        if not self.enqueue(request):
+            return False
+        self._poller.wake()
+        return True
+
+    def enqueue(self, request: Request) -> bool:
+        """Like submit(), but without waking the worker."""
         with self._lock:
             if self._closed or len(self.submitted) >= self._limit:
                 return False
             self.submitted.append(request)
-        self._poller.wake()
         return True
 
     def take_submitted(self) -> list[Request]:

@@ -359,7 +359,9 @@ class Client:
         self._clock = FakeClock()
         self._submitted: list[Any] = []
         limits = LimitSettings()
-        self._calls = Calls("the client", _codec(is_typed), limits, self._clock, self._submit, is_local=False)
+        self._calls = Calls(
+            "the client", _codec(is_typed), limits, self._clock, self._submit, lambda: None, is_local=False
+        )
         self._calls.open()
         self._dispatcher = Dispatcher(self._send, self._calls.command_weight)
         for node_id in range(CONNECTIONS):

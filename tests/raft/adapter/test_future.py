@@ -3,17 +3,27 @@
 from __future__ import annotations
 
 import asyncio
+import gc
+import os
 import threading
-from concurrent.futures import FIRST_EXCEPTION, as_completed, wait
+import weakref
+from collections import deque
+from concurrent.futures import FIRST_EXCEPTION, InvalidStateError, ThreadPoolExecutor, as_completed, wait
+from contextlib import suppress
+from queue import SimpleQueue
 
 import pytest
 
-from super_node.raft.adapter.future import CallFuture
+from super_node.raft.adapter.future import CallFuture, Wakeups
+
+
+def new_future() -> CallFuture:
+    return CallFuture(os.getpid(), Wakeups(lambda: None))
 
 
 def test_it_works_with_wait_and_as_completed() -> None:
-    failing = CallFuture()
-    pending = CallFuture()
+    failing = new_future()
+    pending = new_future()
     threading.Timer(0.01, failing.set_exception, [KeyError()]).start()
     assert wait([failing, pending], 60, FIRST_EXCEPTION) == ({failing}, {pending})
 
@@ -23,7 +33,7 @@ def test_it_works_with_wait_and_as_completed() -> None:
 
 
 def test_it_works_with_asyncio_and_cannot_be_cancelled() -> None:
-    future = CallFuture()
+    future = new_future()
 
     async def main() -> object:
         with pytest.raises(TimeoutError):
@@ -39,9 +49,111 @@ def test_a_callback_that_raises_is_logged(error: BaseException, caplog: pytest.L
     def fail(_future: object) -> None:
         raise error
 
-    future = CallFuture()
+    future = new_future()
     called: list[object] = []
     future.add_done_callback(fail)
     future.add_done_callback(called.append)
     future.set_result(1)
     assert called == [future] and type(error).__name__ in caplog.text
+
+
+def test_it_ends_only_once_and_calls_a_late_callback_at_once() -> None:
+    future = new_future()
+    assert not (future.done() or future.running() or future.cancelled()) and "pending" in repr(future)
+    future.set_result(1)
+    with pytest.raises(InvalidStateError):
+        future.set_exception(KeyError())
+
+    called: list[object] = []
+    future.add_done_callback(called.append)
+    assert called == [future] and future.result() == 1 and future.exception() is None
+
+
+@pytest.mark.parametrize("timeout", [-1, 0, 0.001])
+def test_a_wait_times_out_and_can_be_repeated(timeout: float) -> None:
+    future = new_future()
+    with pytest.raises(TimeoutError):
+        future.result(timeout)
+    with pytest.raises(TimeoutError):
+        future.exception(timeout)
+
+    threading.Timer(0.01, future.set_exception, [KeyError()]).start()
+    with pytest.raises(KeyError):
+        future.result(60)
+
+
+def test_an_ended_future_is_freed_without_the_garbage_collector() -> None:
+    future = new_future()
+    future.add_done_callback(lambda _, itself=future: itself)  # type: ignore[misc]
+    future.set_exception(KeyError())
+    reference = weakref.ref(future)
+    gc.disable()
+    try:
+        with suppress(KeyError):
+            future.result()
+        del future
+        assert reference() is None
+    finally:
+        gc.enable()
+
+
+def test_the_owner_is_woken_once_when_all_woken_callers_have_resumed() -> None:
+    wakes: list[None] = []
+    wakeups = Wakeups(lambda: wakes.append(None))
+    locks = [threading.Lock(), threading.Lock()]
+    for lock in locks:
+        lock.acquire()
+        wakeups.wake_caller(lock, threading.Thread())
+    assert not any(lock.locked() for lock in locks)
+
+    wakeups.caller_resumed(locks[0])
+    wakeups.call_queued()
+    wakeups.call_queued()
+    assert len(wakes) == 0
+    wakeups.caller_resumed(locks[1])
+    assert len(wakes) == 1
+    wakeups.call_queued()
+    assert len(wakes) == 2
+
+
+def test_the_owner_never_waits_for_the_main_thread() -> None:
+    wakes: list[None] = []
+    wakeups = Wakeups(lambda: wakes.append(None))
+    lock = threading.Lock()
+    lock.acquire()
+    wakeups.wake_caller(lock, threading.main_thread())
+    wakeups.call_queued()
+    assert len(wakes) == 1 and not lock.locked()
+
+
+def test_no_wakeup_is_lost_among_threads_whose_waits_time_out() -> None:
+    queued: deque[CallFuture] = deque()
+    wakes: SimpleQueue[bool] = SimpleQueue()
+    wakeups = Wakeups(lambda: wakes.put(True))
+
+    def own() -> None:
+        while wakes.get():
+            while queued:
+                queued.popleft().set_result(1)
+
+    def call(number: int) -> int:
+        future = CallFuture(os.getpid(), wakeups)
+        queued.append(future)
+        wakeups.call_queued()
+        with suppress(TimeoutError):
+            future.result(number % 20 * 1e-5)
+        return int(future.result(30))
+
+    with ThreadPoolExecutor(9) as pool:
+        pool.submit(own)
+        try:
+            assert sum(pool.map(call, range(2000))) == 2000
+        finally:
+            wakes.put(False)
+
+
+def test_all_threads_that_wait_get_the_result() -> None:
+    future = new_future()
+    with ThreadPoolExecutor(4) as pool:
+        threading.Timer(0.05, future.set_result, [1]).start()
+        assert list(pool.map(future.exception, [None] * 4, timeout=30)) == [None] * 4

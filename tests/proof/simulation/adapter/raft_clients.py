@@ -58,7 +58,9 @@ class SimulatedClient:
         self._simulation = simulation
         self._rng = simulation.plan.stream(f"raft client {number}")
         clock: Any = self
-        self._calls = Calls(self.name, Codec(Registers), LimitSettings(), clock, self._submit, is_local=False)
+        self._calls = Calls(
+            self.name, Codec(Registers), LimitSettings(), clock, self._submit, lambda: None, is_local=False
+        )
         self._calls.open()
         self.handle = _Handle(self._calls)
         self._dispatcher = Dispatcher(self._send, self._calls.command_weight)

@@ -311,6 +311,8 @@ def _to_msgpack_value(reply: Reply) -> Any:
         text = reply.encode("utf-8", "backslashreplace")
         return msgspec.msgpack.Ext(_ERROR if isinstance(reply, Error) else _SIMPLE, text)
     if isinstance(reply, list):
+        if _NATIVE_TYPES.issuperset(map(type, reply)):
+            return reply
         return [_to_msgpack_value(item) for item in reply]
     if isinstance(reply, dict):
         return {field: _to_msgpack_value(value) for field, value in reply.items()}

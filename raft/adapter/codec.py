@@ -19,7 +19,9 @@ from ..state_machine import StateMachine
 from ..storage.errors import OutdatedMachineError
 from ..worker.forwarded import MAX_REPLY_BYTES
 from . import plain
+from .replies import NONE
 from .typed import Types
+from .typed.classes import is_scalar
 
 COMMAND: Final = "command"
 QUESTION: Final = "question"
@@ -73,14 +75,18 @@ class Codec:
 
     def encode_result(self, result: object, max_bytes: int, *, is_local: bool = False) -> bytes:
         """Encode a result. Raise TypeError or ValueError if that is impossible."""
-        if self._types is not None:
+        if result is None:
+            return NONE
+        if self._types is not None and not is_scalar(result):
             result = self._types.flatten(result, "result", max_bytes=max_bytes)
         return plain.encode(result, "result", max_bytes, is_result=True, is_local=is_local)
 
     def decode(self, data: bytes) -> Any:
         """Decode a command, a question or a result. Raise UnreadableError if this code lacks its type."""
+        if data == NONE:
+            return None
         value = plain.decode(data)
-        return value if self._types is None else self._types.rebuild(value)
+        return value if self._types is None or is_scalar(value) else self._types.rebuild(value)
 
     # --- declared errors ------------------------------------------------------------------------------
 

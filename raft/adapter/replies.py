@@ -15,6 +15,7 @@ from __future__ import annotations
 import os
 import traceback
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Any, Final
 
 from ..replies import Error, Reply
@@ -35,9 +36,14 @@ def encode_reply(reply: Reply) -> bytes:
     if isinstance(reply, bytes):
         return reply
     if isinstance(reply, Error):
-        code, _, text = reply.partition(" ")
-        return _failure([code, text])
+        return _encode_error(reply)
     return NONE
+
+
+@lru_cache(maxsize=32)  # the leader encodes REPLY_TOO_LARGE in advance for every Forward
+def _encode_error(error: Error) -> bytes:
+    code, _, text = error.partition(" ")
+    return _failure([code, text])
 
 
 def encode_exception(error: BaseException) -> bytes:

@@ -18,7 +18,7 @@ from ..replicated import ONCE
 from ..replies import Error, Reply
 from ..request import Request, Target
 from ..sessions import is_node_session
-from .writes import ARGUMENT_OVERHEAD
+from .writes import size_of
 
 MAX_COMMANDS = 4096  # in one Forward
 # The commands become one log entry. That entry must fit into a frame, even behind other entries in the same
@@ -35,8 +35,7 @@ def request_in(message: Forward, application: Application, send_reply: SendReply
     commands = message.commands
     if not 0 < len(commands) <= MAX_COMMANDS or not all(commands):
         return None
-    size = sum([sum(map(len, command)) + ARGUMENT_OVERHEAD * len(command) for command in commands])
-    if size > MAX_FORWARD_BYTES:
+    if size_of(commands) > MAX_FORWARD_BYTES:
         return None
 
     request = application.new_request(commands, message.protocol)

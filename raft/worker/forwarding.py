@@ -187,15 +187,17 @@ class Forwarding:
         requests = [first]
         weight = first.weight()
         size = 0
-        while queue and queue[0].protocol == first.protocol:
+        while queue:
+            request = queue.popleft()
             for command in requests[-1].commands:
                 for argument in command:
                     size += len(argument)
             # `size` covers the requests already taken. `weight` counts their commands and the next one's.
-            weight += queue[0].weight()
-            if size >= MAX_JOINED_BYTES or weight > MAX_ENTRY_COMMANDS:
+            weight += request.weight()
+            if request.protocol != first.protocol or size >= MAX_JOINED_BYTES or weight > MAX_ENTRY_COMMANDS:
+                queue.appendleft(request)
                 break
-            requests.append(queue.popleft())
+            requests.append(request)
         return requests
 
     def _send_copy(self, session: _Session, now: float) -> None:

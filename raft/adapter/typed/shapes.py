@@ -38,7 +38,8 @@ class Check:
         self._visited: list[object] = []  # keeps the ids valid
 
     def run(self, shape: Shape, value: object) -> None:
-        flaw = self.find_flaw(shape, value)
+        self._depth = 1  # nothing asks for the whole value again, so its result is not stored
+        flaw = shape.find_flaw(value, self) if shape.admits(value) else shape.mismatch(value)
         if flaw is not None:
             raise flaw.error(self._name + flaw.text)
 

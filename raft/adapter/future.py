@@ -9,18 +9,59 @@ from __future__ import annotations
 import logging
 import threading
 from _thread import RLock
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, InvalidStateError
 from concurrent.futures._base import FINISHED, PENDING
+from contextlib import suppress
 from os import getpid
 from threading import current_thread, main_thread
-from typing import Any
+from types import FunctionType
+from typing import TYPE_CHECKING, Any
 
 from ..threads import CLIENT, DISK_WATCH, WORKER
+
+if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop
 
 log = logging.getLogger(__name__)
 
 Callback = Callable[[Future[Any]], object]
+
+
+class _LoopCallbacks:
+    """The callbacks of asyncio.wrap_future for one event loop, which that loop runs in batches.
+
+    On any other thread, each of them would wake the loop with a system call, and lose the GIL to it."""
+
+    def __init__(self, loop: AbstractEventLoop) -> None:
+        self.loop = loop
+        self._due: deque[tuple[Callback, CallFuture]] = deque()
+        self._is_scheduled = False
+
+    def add(self, callback: Callback, future: CallFuture) -> None:
+        self._due.append((callback, future))
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            with suppress(RuntimeError):  # the loop is closed, so nothing awaits the result
+                self.loop.call_soon_threadsafe(self._run)
+
+    def _run(self) -> None:
+        self._is_scheduled = False
+        for _ in range(len(self._due)):
+            callback, future = self._due.popleft()
+            _call_back(callback, future)
+
+
+def _event_loop_of(callback: Any) -> AbstractEventLoop | None:
+    """Return the loop to which a callback of asyncio.wrap_future passes the result, or else None."""
+    if type(callback) is not FunctionType or callback.__module__ != "asyncio.futures":
+        return None
+    names = callback.__code__.co_freevars
+    if callback.__closure__ is None or "dest_loop" not in names:
+        return None
+    loop: AbstractEventLoop | None = callback.__closure__[names.index("dest_loop")].cell_contents
+    return loop
 
 
 class Wakeups:
@@ -34,6 +75,7 @@ class Wakeups:
         self._wake_owner = wake_owner
         self._resuming: set[threading.Lock] = set()  # the locks of the woken callers that have not run yet
         self._has_calls = False  # the owner has not been woken for a queued call
+        self._loop_callbacks: _LoopCallbacks | None = None  # for the latest loop; most programs have one
 
     def call_queued(self) -> None:
         """Wake the owner, now or when the woken callers have resumed."""
@@ -54,6 +96,14 @@ class Wakeups:
         if self._has_calls and not self._resuming:
             self._has_calls = False
             self._wake_owner()
+
+    def call_on_loop(self, loop: AbstractEventLoop, callback: Callback, future: CallFuture) -> None:
+        """Have the event loop run callback(future)."""
+        callbacks = self._loop_callbacks
+        if callbacks is None or callbacks.loop is not loop:
+            callbacks = _LoopCallbacks(loop)
+            self._loop_callbacks = callbacks
+        callbacks.add(callback, future)
 
 
 class CallFuture(Future[Any]):
@@ -106,7 +156,7 @@ class CallFuture(Future[Any]):
                     self._callbacks = []
                 self._callbacks.append(fn)
                 return
-        self._call_back(fn)
+        _call_back(fn, self)
 
     def set_result(self, result: Any) -> None:
         self._finish(result, None)
@@ -132,7 +182,11 @@ class CallFuture(Future[Any]):
                     self._wakeups.wake_caller(lock, thread)
 
         for callback in self._callbacks or ():
-            self._call_back(callback)
+            loop = _event_loop_of(callback)
+            if loop is None:
+                _call_back(callback, self)
+            else:
+                self._wakeups.call_on_loop(loop, callback, self)
         self._callbacks = None  # a callback often refers to its future, which would be a cycle
 
     def _wait(self, timeout: float | None) -> None:
@@ -172,11 +226,12 @@ class CallFuture(Future[Any]):
                 "callback: no future ends until that returns. Wait on another thread"
             )
 
-    def _call_back(self, callback: Callback) -> None:
-        """Call a callback, and log its error. Future lets SystemExit and CancelledError stop the node."""
-        try:
-            callback(self)
-        except BaseException as error:
-            if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
-                raise  # Ctrl-C during RaftNode.stop
-            log.exception("a future's callback has raised an exception")
+
+def _call_back(callback: Callback, future: Future[Any]) -> None:
+    """Call a callback, and log its error. Future itself lets SystemExit and CancelledError stop the node."""
+    try:
+        callback(future)
+    except BaseException as error:
+        if isinstance(error, KeyboardInterrupt) and current_thread() is main_thread():
+            raise  # Ctrl-C during RaftNode.stop
+        log.exception("a future's callback has raised an exception")

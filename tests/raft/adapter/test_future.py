@@ -9,8 +9,9 @@ import threading
 import weakref
 from collections import deque
 from concurrent.futures import FIRST_EXCEPTION, InvalidStateError, ThreadPoolExecutor, as_completed, wait
-from contextlib import suppress
+from contextlib import closing, suppress
 from queue import SimpleQueue
+from unittest.mock import patch
 
 import pytest
 
@@ -157,3 +158,43 @@ def test_all_threads_that_wait_get_the_result() -> None:
     with ThreadPoolExecutor(4) as pool:
         threading.Timer(0.05, future.set_result, [1]).start()
         assert list(pool.map(future.exception, [None] * 4, timeout=30)) == [None] * 4
+
+
+def test_an_event_loop_is_woken_once_for_many_results() -> None:
+    wakeups = Wakeups(lambda: None)
+    futures = [CallFuture(os.getpid(), wakeups) for _ in range(10)]
+
+    def finish() -> None:
+        futures[0].set_exception(KeyError())
+        for number, future in enumerate(futures[1:]):
+            future.set_result(number)
+
+    async def main() -> None:
+        loop = asyncio.get_running_loop()
+        wrapped = [asyncio.wrap_future(future) for future in futures]
+        with patch.object(loop, "call_soon_threadsafe", wraps=loop.call_soon_threadsafe) as wake:
+            thread = threading.Thread(target=finish)
+            thread.start()
+            thread.join()
+        error, *results = await asyncio.gather(*wrapped, return_exceptions=True)
+        assert wake.call_count == 1 and isinstance(error, KeyError) and results == list(range(9))
+
+    asyncio.run(main())
+
+
+def test_each_event_loop_gets_its_results_and_a_closed_one_is_skipped(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    wakeups = Wakeups(lambda: None)
+    closed = asyncio.new_event_loop()
+    with closing(asyncio.new_event_loop()) as first, closing(asyncio.new_event_loop()) as second:
+        loops = [first, closed, second, first]
+        futures = [CallFuture(os.getpid(), wakeups) for _ in loops]
+        wrapped = [
+            asyncio.wrap_future(future, loop=loop) for future, loop in zip(futures, loops, strict=True)
+        ]
+        closed.close()
+        for number, future in enumerate(futures):
+            future.set_result(number)
+        assert [loops[number].run_until_complete(wrapped[number]) for number in (2, 3, 0)] == [2, 3, 0]
+    assert not caplog.records

@@ -16,6 +16,7 @@ from concurrent.futures._base import FINISHED, PENDING
 from contextlib import suppress
 from os import getpid
 from threading import current_thread, main_thread
+from time import monotonic
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
 
 log = logging.getLogger(__name__)
+
+SLOW_TURN_S = 0.002  # below the interval at which a busy thread has to give up the GIL
 
 Callback = Callable[[Future[Any]], object]
 
@@ -67,35 +70,61 @@ def _event_loop_of(callback: Any) -> AbstractEventLoop | None:
 class Wakeups:
     """Wakes the callers and their owner, so that they take turns. Any thread may use it.
 
-    Callers that get their results together usually call again at once. If the first of them woke the owner,
-    the owner would compete with the others for the GIL, and handle their calls in many small batches. So the
-    owner is woken when the last of them has resumed."""
+    Only one thread can have the GIL. Callers that were woken together would only wait for it, and each would
+    have to be woken a second time. So they form a line, in which each wakes the next as soon as it resumes,
+    before it returns to the user's code. If a turn is slow, a busy thread takes the GIL between the turns.
+    All remaining callers are then woken at once.
+
+    Those callers usually call again. The owner is woken after the last of them, so that it takes their calls
+    as one batch."""
 
     def __init__(self, wake_owner: Callable[[], None]) -> None:
         self._wake_owner = wake_owner
-        self._resuming: set[threading.Lock] = set()  # the locks of the woken callers that have not run yet
+        self._resuming: set[threading.Lock] = set()  # the locks of the callers that are due to resume
+        self._in_line: deque[threading.Lock] = deque()  # those locks that are not released yet
+        self._woken_s = 0.0  # when the last one was released
+        self._lock = RLock()  # for these three; reentrant, because a finalizer may make a call
         self._has_calls = False  # the owner has not been woken for a queued call
         self._loop_callbacks: _LoopCallbacks | None = None  # for the latest loop; most programs have one
 
     def call_queued(self) -> None:
-        """Wake the owner, now or when the woken callers have resumed."""
+        """Wake the owner, now or when the callers in line have resumed."""
         self._has_calls = True  # before `_resuming` is read; caller_resumed() has the opposite order
         if not self._resuming:
             self._has_calls = False
             self._wake_owner()
 
     def wake_caller(self, lock: threading.Lock, thread: threading.Thread) -> None:
-        """Wake the thread that waits for this lock. That thread must call caller_resumed()."""
-        if thread is not main_thread():  # KeyboardInterrupt could prevent its call
+        """Wake the thread that waits for this lock, now or in its turn. It must call caller_resumed()."""
+        if thread is main_thread():  # KeyboardInterrupt could prevent that call
+            lock.release()
+            return
+        with self._lock:
             self._resuming.add(lock)
-        lock.release()
+            self._in_line.append(lock)
+            if len(self._resuming) == 1:
+                self._wake_next(1)
 
     def caller_resumed(self, lock: threading.Lock) -> None:
-        """Note that the caller runs again."""
-        self._resuming.discard(lock)
+        """Note that the caller runs again, and wake the next thread."""
+        if lock not in self._resuming:
+            return
+        with self._lock:
+            self._resuming.remove(lock)
+            if self._in_line:
+                is_slow = monotonic() - self._woken_s > SLOW_TURN_S
+                self._wake_next(len(self._in_line) if is_slow else 1)
         if self._has_calls and not self._resuming:
             self._has_calls = False
             self._wake_owner()
+
+    def _wake_next(self, count: int) -> None:
+        self._woken_s = monotonic()
+        while count and self._in_line:
+            lock = self._in_line.popleft()
+            if lock in self._resuming:  # otherwise its wait has timed out
+                lock.release()
+                count -= 1
 
     def call_on_loop(self, loop: AbstractEventLoop, callback: Callback, future: CallFuture) -> None:
         """Have the event loop run callback(future)."""

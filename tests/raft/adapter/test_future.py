@@ -15,7 +15,8 @@ from unittest.mock import patch
 
 import pytest
 
-from super_node.raft.adapter.future import CallFuture, Wakeups
+from super_node.raft.adapter import future as future_module
+from super_node.raft.adapter.future import SLOW_TURN_S, CallFuture, Wakeups
 
 
 def new_future() -> CallFuture:
@@ -98,23 +99,48 @@ def test_an_ended_future_is_freed_without_the_garbage_collector() -> None:
         gc.enable()
 
 
-def test_the_owner_is_woken_once_when_all_woken_callers_have_resumed() -> None:
-    wakes: list[None] = []
-    wakeups = Wakeups(lambda: wakes.append(None))
-    locks = [threading.Lock(), threading.Lock()]
-    for lock in locks:
-        lock.acquire()
-        wakeups.wake_caller(lock, threading.Thread())
-    assert not any(lock.locked() for lock in locks)
+class Line:
+    """Three callers whose futures have just ended."""
 
-    wakeups.caller_resumed(locks[0])
-    wakeups.call_queued()
-    wakeups.call_queued()
-    assert len(wakes) == 0
-    wakeups.caller_resumed(locks[1])
-    assert len(wakes) == 1
-    wakeups.call_queued()
-    assert len(wakes) == 2
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.now = 0.0
+        monkeypatch.setattr(future_module, "monotonic", lambda: self.now)
+        self.owner_wakes: list[None] = []
+        self.wakeups = Wakeups(lambda: self.owner_wakes.append(None))
+        self.locks = [threading.Lock() for _ in range(3)]
+        for lock in self.locks:
+            lock.acquire()
+            self.wakeups.wake_caller(lock, threading.Thread())
+
+    def resume(self, caller: int) -> list[int]:
+        """Let a caller resume, and return all that have been woken."""
+        self.wakeups.caller_resumed(self.locks[caller])
+        return [number for number, lock in enumerate(self.locks) if not lock.locked()]
+
+
+def test_callers_are_woken_in_turn_and_the_owner_after_the_last(monkeypatch: pytest.MonkeyPatch) -> None:
+    line = Line(monkeypatch)
+    assert line.resume(0) == [0, 1]
+    line.wakeups.call_queued()
+    assert line.resume(1) == [0, 1, 2]
+    line.wakeups.call_queued()
+    assert len(line.owner_wakes) == 0
+
+    line.resume(2)
+    assert len(line.owner_wakes) == 1
+    line.wakeups.call_queued()
+    assert len(line.owner_wakes) == 2
+
+
+def test_after_a_slow_turn_all_callers_are_woken(monkeypatch: pytest.MonkeyPatch) -> None:
+    line = Line(monkeypatch)
+    line.now += 2 * SLOW_TURN_S
+    assert line.resume(0) == [0, 1, 2]
+
+
+def test_a_caller_whose_wait_times_out_in_line_is_skipped(monkeypatch: pytest.MonkeyPatch) -> None:
+    line = Line(monkeypatch)
+    assert line.resume(1) == [0, 2]
 
 
 def test_the_owner_never_waits_for_the_main_thread() -> None:

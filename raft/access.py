@@ -124,8 +124,12 @@ class Raft:
         return self._loop.router.requests.submit(request)
 
     def enqueue(self, request: Request) -> bool:
-        """Like submit(), but the caller must call wake() soon afterwards. Any thread."""
+        """Like submit(), but the caller must call wake_for_requests() soon afterwards. Any thread."""
         return self._loop.router.requests.enqueue(request)
+
+    def wake_for_requests(self) -> None:
+        """Have the worker begin an iteration. Unlike wake(), this causes no housekeeping. Any thread."""
+        self._loop.parts.network.poller.wake()
 
     def repeat_read(self, request: Request) -> None:
         """Let a read that Application.read has not answered wait for a new read index."""

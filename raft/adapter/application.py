@@ -88,7 +88,7 @@ class Adapter(Application):
             raft.settings.limits,
             raft.clock,
             raft.enqueue,
-            raft.wake,
+            raft.wake_for_requests,
             is_local=True,
         )
         # The same object as `services`, under a name whose type has the adapter's additional methods.

@@ -375,6 +375,13 @@ def test_writes_continue_after_their_session_has_expired(
     assert loop_of(node).machine.sessions.tombstones
 
 
+def test_a_call_does_not_make_housekeeping_due(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+    wakes: list[object] = []
+    monkeypatch.setattr("super_node.raft.access.Raft.wake", lambda raft: wakes.append(raft))
+    node = nodes.start_alone()
+    assert write(node, 0) == 1 and not wakes
+
+
 def test_many_large_results_all_arrive(nodes: Nodes) -> None:
     nodes.start_all(lambda: notes_with(apply=bytes))
     follower = nodes.follower()

@@ -19,11 +19,12 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from typing import Any, NamedTuple
 
 KEYS = 1000  # that the loads write and read
 IN_FLIGHT = 1000
+LOST_S = 10.0  # how long the outcome of one of those writes may take
 WATCHES = 1000
 NOTE_BYTES = 16  # of an ordinary row
 BATCH_ROWS = 250  # so that apply() takes about a millisecond
@@ -369,17 +370,23 @@ class Requests:
         return rate_of_threads(self._system.read, seconds, threads)
 
     def writes_in_flight(self, seconds: float, most: int = sys.maxsize) -> float:
-        """Keep IN_FLIGHT writes pending from one thread."""
+        """Keep IN_FLIGHT writes pending from one thread. The rate is 0 if a write never ends."""
+        try:
+            return self._keep_in_flight(seconds, most)
+        except Empty:  # unbatched PySyncObj can lose a callback
+            return 0.0
+
+    def _keep_in_flight(self, seconds: float, most: int) -> float:
         outcomes: SimpleQueue[bool] = SimpleQueue()
         began = time.monotonic()
         for writes in count():
             if writes == most or time.monotonic() > began + seconds:
                 break
-            if writes >= IN_FLIGHT and not outcomes.get():
+            if writes >= IN_FLIGHT and not outcomes.get(timeout=LOST_S):
                 raise RuntimeError("a write has failed")
             self._system.begin_write(self._rows[writes % KEYS], outcomes.put)
 
-        if not all(outcomes.get() for _ in range(min(writes, IN_FLIGHT))):
+        if not all(outcomes.get(timeout=LOST_S) for _ in range(min(writes, IN_FLIGHT))):
             raise RuntimeError("a write has failed")
         return writes / (time.monotonic() - began)
 

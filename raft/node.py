@@ -20,7 +20,6 @@ The threads
     raft-handshake-N    Acceptor              an incoming connection, until its handshake is done
     raft-dial-N         Dialer                the connection to node N, until its handshake is done
     segment-preparer    SegmentPreparer       the log's next file, until it is used
-    fork                fork_isolated         nothing; lives for the duration of one fork
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
     free-state          free_in_background    a user's replaced state, while its memory is released
     unlink              Disk                  a deleted file, while its space is released

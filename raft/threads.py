@@ -12,8 +12,7 @@ log = logging.getLogger(__name__)
 JOIN_S = 5.0  # how long a stopping node waits for its threads
 WORKER = "raft-worker"  # the name of the thread that runs a node's loop
 DISK_WATCH = "disk-watch"  # the name of the thread that acts for the worker while the disk blocks it
-LOADER = "snapshot-loader"  # the name of the thread that loads a leader's snapshot
-FREE_STATE = "free-state"  # the name of the thread that frees a user's state after such a snapshot
+FREE_STATE = "free-state"  # the name of the thread that frees a user's state after a leader's snapshot
 CLIENT = "raft-client"  # the name of the thread that completes the futures of a RaftClient
 _PAUSE_S = 0.0001  # long enough for a waiting thread to wake up and take the interpreter's lock
 

@@ -1,34 +1,42 @@
-"""Keeps the garbage collector's pauses short while a user's state grows.
+"""Keeps the garbage collector's pauses short while a user's state is large.
 
 A full collection visits every list, dict and record of the process, and no thread runs meanwhile. With
 millions of them, that takes longer than an election timeout. So the survivors of a slow full collection are
 *frozen* with gc.freeze(), and later collections skip them. From then on, full collections are more frequent,
 so that each has few new objects to visit.
 
-A frozen object is still freed once nothing refers to it, unless it is a part of a reference cycle. Such
-cycles must not pile up. An *audit* therefore counts the frozen objects outside the machines, in a forked
-child. If that number has doubled, all objects are unfrozen, and the next full collection visits them again.
+That also freezes the program's other objects. A frozen object is freed once nothing refers to it, but never
+as a part of a reference cycle. An *audit* in a forked child therefore decides whether the node may freeze:
+
+- The machines must hold most of the process' references, which are what a collection follows.
+- The process' memory must not have grown twice as fast as the machines' references.
+
+Otherwise all objects are *thawed*, and the collector works as it does without a node.
 """
 
 from __future__ import annotations
 
 import gc
 import logging
+import math
 import os
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from types import FunctionType, ModuleType
 
-from ..threads import FREE_STATE, LOADER
+from ..threads import FREE_STATE
 from ..worker.child import Child, fork_result
+from .frozen import GUEST_NICE, is_small
 
 log = logging.getLogger(__name__)
 
-SLOW_S = 0.05  # the CPU time of a full collection from which on the process needs help
-SLOW_AGAIN_S = 0.02  # the same once objects are frozen
-OBJECTS_PER_FREEZE = 100_000  # about as many as a slow collection visits
+SLOW_S = 0.02  # the CPU time from which on a full collection is slow
+MIN_REFERENCES = 300_000  # a smaller state cannot make a collection slow
+AUDIT_PAUSE_FACTOR = 4  # the least time between two audits, as a multiple of the first one's duration
+THAWED_S = 600.0  # nothing is frozen for this long after a thaw, because the program makes lasting garbage
 _OLDEST_GENERATION = 2
 
 
@@ -38,12 +46,14 @@ class Collector:
     def __init__(self) -> None:
         self._lock = threading.Lock()  # never taken during a collection, which can interrupt its holder
         self._machines: list[object] = []
+        self._loads = 0  # how many snapshots are being loaded
         self._began_s = 0.0
+        self._was_slow = False  # a collection has been slow since the last audit began
+        self._may_freeze = False
         self._threshold: int | None = None  # the program's threshold2; None while nothing is frozen
-        self._freezes = 0  # since the last audit began
-        self._frozen = 0  # how many objects were frozen at the last audit
-        self._outside: int | None = None  # how many of them were outside the machines at the first audit
+        self._most_pages = math.inf  # of memory per reference in the machines
         self._audit: Child | None = None
+        self._next_audit_s = 0.0
 
     @contextmanager
     def watching(self, machine: object) -> Iterator[None]:
@@ -65,8 +75,21 @@ class Collector:
             if self._audit is not None:
                 self._audit.cancel()
                 self._audit = None
-            self._unfreeze()
+            self._thaw()
+            self._next_audit_s = 0.0
         self._machines = others
+
+    @contextmanager
+    def loading(self) -> Iterator[None]:
+        """Freeze without an audit while a snapshot is loaded, because no machine has that state yet."""
+        with self._lock:
+            self._loads += 1
+            self._most_pages = math.inf  # the process may keep the memory of both states
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._loads -= 1
 
     def reset_in_child(self) -> None:
         """Forget the parent's machines, because nothing would audit the program's forked child."""
@@ -76,67 +99,98 @@ class Collector:
             _replace_threshold(self._threshold)
         Collector.__init__(self)
 
-    def audit(self) -> None:
-        """Begin an audit if one is due, or finish one. Call it about once a second."""
-        with self._lock:
-            if self._audit is None:
-                if self._is_audit_due():
-                    self._freezes = 0
-                    with suppress(OSError):  # the next freeze causes another attempt
-                        self._audit = fork_result(self._count)
-            elif self._audit.poll() is not None:
-                result = self._audit.result
-                self._audit = None
-                if result is not None:
-                    self._judge(*map(int, result.split()))
-
-    def _is_audit_due(self) -> bool:
-        """Return whether a quarter more objects may be frozen, and no state is being replaced."""
-        if self._freezes * OBJECTS_PER_FREEZE <= self._frozen // 4:
-            return False
-        return not any(thread.name in (LOADER, FREE_STATE) for thread in threading.enumerate())
-
-    def _judge(self, frozen: int, in_machines: int) -> None:
-        self._frozen = frozen
-        outside = frozen - in_machines
-        if self._outside is None:
-            self._outside = max(outside, OBJECTS_PER_FREEZE)
-        elif outside > 2 * self._outside:
-            log.info("%d frozen objects are outside the state, so the next full collection has all", outside)
-            self._unfreeze()
-
-    def _unfreeze(self) -> None:
-        if self._threshold is None:
-            return
-        gc.unfreeze()
-        _replace_threshold(self._threshold)
-        self._threshold = None
-        self._freezes = 0
-        self._frozen = 0
-        self._outside = None
-
     def _on_collection(self, phase: str, info: dict[str, int]) -> None:
         if info["generation"] != _OLDEST_GENERATION:
             return
         if phase == "start":
             self._began_s = time.thread_time()
-        elif time.thread_time() - self._began_s > (SLOW_S if self._threshold is None else SLOW_AGAIN_S):
-            gc.freeze()
-            self._freezes += 1
-            if self._threshold is None:
-                self._threshold = _replace_threshold(1)
+        elif time.thread_time() - self._began_s > SLOW_S:
+            self._was_slow = True
+            if self._may_freeze or self._loads:
+                self._freeze()
+
+    def _freeze(self) -> None:
+        gc.freeze()
+        self._may_freeze = True
+        if self._threshold is None:
+            self._threshold = _replace_threshold(1)
+
+    def _thaw(self) -> None:
+        self._may_freeze = False
+        self._most_pages = math.inf
+        if self._threshold is not None:
+            gc.unfreeze()
+            _replace_threshold(self._threshold)
+            self._threshold = None
+
+    # --- audits ---------------------------------------------------------------------------------------
+
+    def audit(self) -> None:
+        """Begin an audit if one is due, or finish one. Call it about once a second."""
+        with self._lock:
+            if self._audit is None:
+                if self._is_audit_due():
+                    self._begin_audit()
+            elif (outcome := self._audit.poll()) is not None:
+                result = self._audit.result
+                self._audit = None
+                self._next_audit_s = time.monotonic() + AUDIT_PAUSE_FACTOR * outcome.seconds
+                if result is not None:
+                    self._judge(*map(int, result.split()))
+
+    def _is_audit_due(self) -> bool:
+        if not self._was_slow or self._loads or time.monotonic() < self._next_audit_s:
+            return False
+        return not any(thread.name == FREE_STATE for thread in threading.enumerate())
+
+    def _begin_audit(self) -> None:
+        self._was_slow = False
+        if is_small(self._machines):
+            self._judge(0, 0, 0)
+            return
+        with suppress(OSError):  # the next slow collection causes another attempt
+            self._audit = fork_result(self._count, nice=GUEST_NICE)
 
     def _count(self) -> bytes:
-        """Run in the child: return the number of frozen objects, and how many of them the machines reach."""
-        frozen = gc.get_freeze_count()
-        unfrozen_ids = set(map(id, gc.get_objects()))
-        reached_ids: set[int] = set()
-        level = self._machines
-        while level:
-            new = {id(value): value for value in level if id(value) not in reached_ids and _is_data(value)}
-            reached_ids.update(new)
-            level = list(filter(gc.is_tracked, gc.get_referents(*new.values())))
-        return b"%d %d" % (frozen, len(reached_ids - unfrozen_ids))
+        """Run in the child: return the arguments of _judge()."""
+        pages = int(Path("/proc/self/statm").read_bytes().split()[1])
+        in_machines = _references_below(self._machines)
+        if in_machines < MIN_REFERENCES:
+            return b"0 0 0"
+
+        gc.unfreeze()
+        in_process = sum(map(len, map(gc.get_referents, gc.get_objects())))
+        return b"%d %d %d" % (in_machines, in_process - in_machines, pages)
+
+    def _judge(self, in_machines: int, outside: int, pages: int) -> None:
+        if in_machines > outside and pages <= self._most_pages * in_machines:
+            self._may_freeze = True
+            self._most_pages = min(self._most_pages, 2 * pages / in_machines)
+            return
+
+        if self._threshold is not None:
+            log.info("gc.freeze() is undone, because the program has too many objects besides its state")
+            self._next_audit_s = time.monotonic() + THAWED_S
+        self._thaw()
+
+
+def _references_below(roots: list[object]) -> int:
+    """Return how many references the roots have, together with all data that they reach."""
+    references = 0
+    reached_ids: set[int] = set()
+    level = roots
+    while level:
+        new = {id(value): value for value in level if id(value) not in reached_ids and _is_data(value)}
+        reached_ids.update(new)
+        parts = gc.get_referents(*new.values())
+        references += len(parts)
+        level = list(filter(gc.is_tracked, parts))
+    return references
+
+
+def _is_data(value: object) -> bool:
+    """Return False for the objects through which a state reaches the whole program."""
+    return not issubclass(type(value), (type, FunctionType, ModuleType))
 
 
 def _replace_threshold(new: int) -> int:
@@ -144,11 +198,6 @@ def _replace_threshold(new: int) -> int:
     young, middle, previous = gc.get_threshold()
     gc.set_threshold(young, middle, new)
     return previous
-
-
-def _is_data(value: object) -> bool:
-    """Return False for the objects through which a state reaches the whole program."""
-    return not issubclass(type(value), (type, FunctionType, ModuleType))
 
 
 COLLECTOR = Collector()

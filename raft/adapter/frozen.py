@@ -35,8 +35,8 @@ TABLE_VERSION = 2
 VERSION = 3
 SMALL_BYTES = 128 << 10  # in memory; hashing a state up to this size is about as quick as a fork
 _LENGTH_BYTES = 4
-# The user's program may keep all cores busy. The child then gets a tenth of a core, instead of a seventieth.
-_SNAPSHOT_NICE = 10
+# The user's program may keep all cores busy. A child with this priority gets a tenth of a core.
+GUEST_NICE = 10
 
 
 class MachineHeader(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -67,7 +67,7 @@ class FrozenMachine(ReplicatedMachine):
         super().__init__()
         self.applied_index = machine.applied_index
         self.applied_term = machine.applied_term
-        self.snapshot_nice = _SNAPSHOT_NICE
+        self.snapshot_nice = GUEST_NICE
         self._machine = machine
         self._state = state
         self._schema = schema

@@ -122,7 +122,7 @@ class Wakeups:
         self._woken_s = monotonic()
         while count and self._in_line:
             lock = self._in_line.popleft()
-            if lock in self._resuming:  # otherwise its wait has timed out
+            if lock in self._resuming:  # otherwise an exception has ended its wait
                 lock.release()
                 count -= 1
 
@@ -140,7 +140,10 @@ class CallFuture(Future[Any]):
 
     Future's own Condition costs more than the rest of a call. So this class replaces every method that waits
     for it or notifies it. concurrent.futures.wait() and as_completed() use `_condition` only as a lock, under
-    which they read `_state` and change `_waiters`."""
+    which they read `_state` and change `_waiters`.
+
+    The callers' own methods take no lock, because KeyboardInterrupt can leave one locked, which would block
+    the owner for ever. Whoever removes a sleeper or a callback from its collection takes care of it."""
 
     def __init__(self, pid: int, wakeups: Wakeups) -> None:
         self._condition = RLock()  # type: ignore[assignment]
@@ -148,8 +151,8 @@ class CallFuture(Future[Any]):
         self._result = None
         self._exception = None
         self._waiters = []
-        self._callbacks: list[Callback] | None = None
-        self._sleepers: dict[threading.Lock, threading.Thread] | None = None  # the threads in _wait()
+        self._callbacks: list[Callback] = []
+        self._sleepers: dict[threading.Lock, threading.Thread] = {}  # the threads in _wait()
         self._pid = pid  # the process that completes it
         self._wakeups = wakeups
 
@@ -179,11 +182,13 @@ class CallFuture(Future[Any]):
         return self._exception
 
     def add_done_callback(self, fn: Callback) -> None:
-        with self._condition:
+        if self._state is not FINISHED:
+            self._callbacks.append(fn)
             if self._state is not FINISHED:
-                if self._callbacks is None:
-                    self._callbacks = []
-                self._callbacks.append(fn)
+                return
+            try:
+                self._callbacks.remove(fn)
+            except ValueError:  # the owner has taken it
                 return
         _call_back(fn, self)
 
@@ -206,39 +211,40 @@ class CallFuture(Future[Any]):
                     waiter.add_result(self)
                 else:
                     waiter.add_exception(self)
-            if self._sleepers:
-                for lock, thread in self._sleepers.items():
-                    self._wakeups.wake_caller(lock, thread)
 
-        for callback in self._callbacks or ():
+        while self._sleepers:
+            try:
+                lock, thread = self._sleepers.popitem()
+            except KeyError:
+                break
+            self._wakeups.wake_caller(lock, thread)
+
+        while self._callbacks:
+            try:
+                callback = self._callbacks.pop(0)
+            except IndexError:
+                break
             loop = _event_loop_of(callback)
             if loop is None:
                 _call_back(callback, self)
             else:
                 self._wakeups.call_on_loop(loop, callback, self)
-        self._callbacks = None  # a callback often refers to its future, which would be a cycle
 
     def _wait(self, timeout: float | None) -> None:
         """Return once the future has ended. Raise TimeoutError after `timeout` seconds."""
         thread = current_thread()
         self._refuse_endless_wait(thread)
+        seconds = -1 if timeout is None else max(timeout, 0)
         lock = threading.Lock()
         lock.acquire()
-        with self._condition:
-            if self._state is FINISHED:
-                return
-            if self._sleepers is None:
-                self._sleepers = {}
-            sleepers = self._sleepers
-            sleepers[lock] = thread
 
-        is_woken = False
+        self._sleepers[lock] = thread
         try:
-            is_woken = lock.acquire(True, -1 if timeout is None else max(timeout, 0))
+            is_woken = self._state is not FINISHED and lock.acquire(True, seconds)
+            if not is_woken and self._sleepers.pop(lock, None) is None:
+                lock.acquire()  # the owner has just put this thread in line
         finally:
-            if not is_woken:
-                with self._condition:
-                    del sleepers[lock]
+            self._sleepers.pop(lock, None)
             self._wakeups.caller_resumed(lock)
         if self._state is not FINISHED:
             raise TimeoutError

@@ -28,6 +28,7 @@ from ..system.quiet_log import QuietLog
 from ..worker.forwarded import MAX_REPLY_BYTES
 from . import frozen, gradual, plain, plain_state
 from .codec import Codec
+from .collector import COLLECTOR
 from .replies import (
     encode_declared_error,
     encode_exception,
@@ -243,6 +244,10 @@ class AdaptedMachine(ReplicatedMachine):
         """Read a snapshot without calling the user's machine. Any thread may call this.
 
         Raise SnapshotFormatError if the snapshot is invalid, and StorageError if the code cannot read it."""
+        with COLLECTOR.loading():
+            self._load(chunks)
+
+    def _load(self, chunks: Iterable[bytes]) -> None:
         header, parts, encoded_state = frozen.load(chunks)
         self.applied_index = header.applied_index
         self.applied_term = header.applied_term

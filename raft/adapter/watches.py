@@ -38,6 +38,7 @@ class Watches:
         self._unchecked: list[bytes] = []  # the questions that were not asked again since `_checked_index`
         self._checked_index = 0
         self._pause_until = 0.0
+        self._asking_ms = 0.0  # the duration of the last check, without the user's callbacks
         self._expires_ms = NEVER  # no waiting watch has an earlier deadline
 
     def begin(self, watch: MachineRequest) -> None:
@@ -91,23 +92,27 @@ class Watches:
             self._checked_index = self._machine.applied_index
 
         clock = self._raft.clock
-        began_ms = clock.monotonic_ms()
-        until_ms = began_ms + STEP_MS
+        until_ms = clock.monotonic_ms() + STEP_MS
+        self._asking_ms = 0.0
         while self._unchecked and self._ask(self._unchecked[-1], until_ms):
             self._unchecked.pop()
             if clock.monotonic_ms() >= until_ms:
                 break
-        self._pause_until = began_ms + (clock.monotonic_ms() - began_ms) * (1 + PAUSE_FACTOR)
+        self._pause_until = clock.monotonic_ms() + self._asking_ms * PAUSE_FACTOR
 
     def _ask(self, question: bytes, until_ms: float) -> bool:
         """End the question's watches whose reply has changed. Return False if the time has run out first."""
         if question not in self._waiting:
             return True
 
+        began_ms = self._raft.clock.monotonic_ms()
         reply = self._machine.query(question)
         fingerprint = fingerprint_of(reply)
-        for watch in list(self._waiting[question]):
-            if watch.commands[0][2] != fingerprint and self.discard(watch):
+        changed = [watch for watch in self._waiting[question] if watch.commands[0][2] != fingerprint]
+        self._asking_ms += self._raft.clock.monotonic_ms() - began_ms
+
+        for watch in changed:
+            if self.discard(watch):
                 watch.deliver(reply)
                 if self._raft.clock.monotonic_ms() >= until_ms:
                     return False

@@ -9,11 +9,10 @@ the page tables. It also pauses briefly for each page that it changes afterwards
 The child has only the thread that forked. A lock that another thread held at that moment stays locked in the
 child forever. The child therefore runs only the code that dumps or hashes the state, the storage's system
 calls, and C code without locks. It must not write log messages, import, print or run exit handlers. It runs
-no hook, finalizer or signal handler of the program either: see fork_isolated in raft/system/forks.py.
+no hook, finalizer or signal handler of the program either: see raft/system/isolated_fork.py.
 
-The child first closes every file descriptor except its pipe to the parent. raft/system/forks.py covers only
-the node's own lock and sockets, and not files, pipes or the connections of libraries such as pymongo. The
-child dies with its parent, and is killed after a time limit.
+The child first closes every file descriptor except its pipe to the parent, including the connections of
+libraries such as pymongo. The child dies with its parent, and is killed after a time limit.
 
 To keep the clients' latency low, the child runs at a low priority and sleeps after each chunk. Its file
 is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log never waits for the whole file.
@@ -33,7 +32,7 @@ from functools import partial
 from ..replicated import NICE, ReplicatedMachine
 from ..storage.errors import DiskFullError, NoSnapshotError
 from ..storage.snapshots import SnapshotStore
-from ..system.forks import fork_isolated
+from ..system.isolated_fork import fork_isolated
 from ..system.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0

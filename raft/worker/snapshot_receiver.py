@@ -23,7 +23,6 @@ from ..replicated import ReplicatedMachine
 from ..storage.errors import DiskFullError, SnapshotFormatError, SnapshotRefusedError
 from ..storage.snapshot_format import SnapshotHeader
 from ..storage.snapshots import NewSnapshotFile
-from ..threads import LOADER
 from .applier import Applier
 from .interfaces import Network, Storage
 
@@ -180,7 +179,9 @@ class SnapshotReceiver:
         return file.size
 
     def _start_loading(self, incoming: Incoming) -> None:
-        self._thread = threading.Thread(target=self._load, args=(incoming,), name=LOADER, daemon=True)
+        self._thread = threading.Thread(
+            target=self._load, args=(incoming,), name="snapshot-loader", daemon=True
+        )
         self._thread.start()
 
     def _load(self, incoming: Incoming) -> None:

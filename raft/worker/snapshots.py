@@ -70,6 +70,9 @@ _ADVICE = {
     ChildResult.TIMEOUT: "is the disk or the CPU overloaded? Until one succeeds the log keeps growing",
     ChildResult.CANCELLED: "the node is stopping",
 }
+_NO_FORK_ADVICE = (
+    "check the free memory and the limit of processes (ulimit -u, pids.max): until then the log keeps growing"
+)
 
 
 class Snapshots:
@@ -252,7 +255,7 @@ class Snapshots:
         try:
             self.child = self.fork(machine.freeze(), self._store, self._applier.configuration)
         except OSError as error:
-            self._postpone(index, f"there can be no child process: {error}", _ADVICE[ChildResult.KILLED], now)
+            self._postpone(index, f"there can be no child process: {error}", _NO_FORK_ADVICE, now)
             return
         except NoSnapshotError as error:
             self._postpone(index, str(error), _ADVICE[ChildResult.REFUSED], now)

@@ -25,40 +25,56 @@ def collect(seconds):
     time.thread_time = itertools.count(0, seconds).__next__
     gc.collect()
 
-def audit():
+def collect_and_audit():
+    collect(1)
+    COLLECTOR._next_audit_s = 0
     COLLECTOR.audit()
-    assert COLLECTOR._audit is not None
-    COLLECTOR._audit.wait()
-    COLLECTOR.audit()
+    if COLLECTOR._audit is not None:
+        COLLECTOR._audit.wait()
+        COLLECTOR.audit()
 
-def new_cycles(count):
-    holder = Holder()
-    holder.items = [[holder] for _ in range(count)]
-    return holder
+def grow():
+    machine.rows += [[number] * 10 for number in range(50_000)]
 
+def is_frozen():
+    return len(gc.get_objects()) < 1000
+
+collector.GUEST_NICE = 0
 gc.disable()
-collector.fork_result = lambda count, fork=collector.fork_result: fork(count, nice=0)
 threshold = gc.get_threshold()
 machine = Holder()
 machine.rows = []
 with COLLECTOR.watching(machine):
+    for rows in ([], [[0]] * 50_000):
+        machine.rows = rows
+        collect_and_audit()
+        collect(1)
+        assert not gc.get_freeze_count(), "a small state is not the cause of a slow collection"
+
+    grow()
+    collect_and_audit()
     collect(collector.SLOW_S / 2)
     assert not gc.get_freeze_count(), "a quick collection changes nothing"
+    for _ in range(2):
+        grow()
+        collect_and_audit()
+        assert is_frozen(), "the state stays frozen while it grows"
 
-    for _ in range(3):
-        machine.rows += [[number] for number in range(100_000)]
+    for new_content in (lambda: [None] * 2_000_000, lambda: b"x" * 200_000_000):
+        holder = Holder()
+        holder.cycle = [holder, new_content()]
+        garbage = weakref.ref(holder)
         collect(1)
-        audit()
-        assert len(gc.get_objects()) < 1000, "the state stays frozen while it grows"
+        del holder
+        collect_and_audit()
+        collect(1)
+        assert garbage() is None, "a frozen cycle is freed if it has many references, or much memory"
 
-    holder = new_cycles(250_000)
-    collect(1)
-    garbage = weakref.ref(holder)
-    del holder
-    audit()
-    collect(1)
-    assert garbage() is None, "frozen cycles are freed once they are many"
-    assert gc.get_freeze_count() > len(machine.rows)
+        COLLECTOR.audit()
+        assert COLLECTOR._audit is None and not gc.get_freeze_count(), "the program is left alone for a while"
+        collect_and_audit()
+        collect(1)
+        assert is_frozen()
 
     if os.fork() == 0:
         os._exit(len(gc.callbacks))
@@ -68,6 +84,10 @@ with COLLECTOR.watching(machine):
         pass
     assert gc.callbacks and gc.get_freeze_count(), "another node still runs"
 assert not gc.callbacks and not gc.get_freeze_count() and gc.get_threshold() == threshold
+
+with COLLECTOR.watching(Holder()), COLLECTOR.loading():
+    collect_and_audit()
+    assert is_frozen(), "a state that is being loaded is in no machine yet"
 """
 
 

@@ -224,3 +224,14 @@ def test_each_event_loop_gets_its_results_and_a_closed_one_is_skipped(
             future.set_result(number)
         assert [loops[number].run_until_complete(wrapped[number]) for number in (2, 3, 0)] == [2, 3, 0]
     assert not caplog.records
+
+
+def test_a_caller_takes_no_lock_that_an_interrupt_could_keep_from_the_owner() -> None:
+    future = new_future()
+    called: list[object] = []
+    with patch.object(future, "_condition", None):
+        future.add_done_callback(called.append)
+        with pytest.raises(TimeoutError):
+            future.result(0.001)
+    future.set_result(1)
+    assert called == [future]

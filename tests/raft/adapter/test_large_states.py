@@ -12,6 +12,7 @@ import pytest
 from super_node.raft import NotAppliedError, RaftNode, StorageError
 from super_node.raft.adapter import plain_state
 from super_node.raft.adapter.frozen import SMALL_BYTES, FrozenMachine
+from super_node.raft.system.isolated_fork import fork_isolated
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, notes_with, read, write
 from tests.support.loop import loop_of
 from tests.support.waiting import eventually
@@ -83,20 +84,19 @@ def test_an_unsupported_value_is_named_and_the_node_continues(
 def test_an_incomplete_restore_fails_the_start(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch, child: str
 ) -> None:
-    def fail_to_fork() -> int:
+    def fail_to_fork(_work: object) -> int:
         raise OSError("no memory")
 
-    def fork_and_kill(fork: Any = os.fork) -> int:
-        pid: int = fork()
-        os.kill(pid, signal.SIGKILL)
-        return pid
+    def fork_and_kill(_work: object) -> int:
+        return fork_isolated(lambda: os.kill(os.getpid(), signal.SIGKILL))
 
     nodes.sections["storage"] = {"snapshot_every_entries": 1}
     write_until_snapshot(nodes.start_alone())
     nodes.stop(1)
 
     if child != "works":
-        monkeypatch.setattr(os, "fork", fork_and_kill if child == "is killed" else fail_to_fork)
+        fork = fork_and_kill if child == "is killed" else fail_to_fork
+        monkeypatch.setattr("super_node.raft.worker.child.fork_isolated", fork)
     with pytest.raises(StorageError, match="returns another state"):
         nodes.start_alone(notes_with(restore=lambda _state: None))
     assert read(nodes.start_alone())[0] == LARGE

@@ -280,11 +280,12 @@ def test_the_child_is_the_first_to_end_when_memory_runs_out() -> None:
 
 
 GUEST = """
-import os, signal, sys, threading
+import os, signal, sys, threading, time
 from super_node.raft.worker.child import fork_result
 
 def report(text):
-    os.mkdir(f"{sys.argv[1]}/{text} in {'the parent' if os.getpid() == parent else 'a child'}")
+    place = "the parent" if os.getpid() == parent else "a child"
+    os.makedirs(f"{sys.argv[1]}/{text} in {place}", exist_ok=True)
 
 class Session:
     def __del__(self):
@@ -292,30 +293,45 @@ class Session:
 
 def serve():
     local.session = Session()
-    is_open.set()
-    may_end.wait()
+    time.sleep(0.002)
+
+def start_threads():
+    while not may_end.is_set():
+        threading.Thread(target=serve).start()
+        sum(range(20_000))
 
 parent = os.getpid()
-local, is_open, may_end = threading.local(), threading.Event(), threading.Event()
-thread = threading.Thread(target=serve)
-thread.start()
-is_open.wait()
-os.register_at_fork(after_in_child=lambda: report("hook"))
+local, may_end = threading.local(), threading.Event()
+threading.Thread(target=start_threads).start()
+os.register_at_fork(before=lambda: report("hook"), after_in_child=lambda: report("hook"))
 signal.signal(signal.SIGUSR1, lambda *_: report("handler"))
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+sys.setswitchinterval(0.0001)  # so that another thread asks for the interpreter's lock during each fork
 
-child = fork_result(lambda: os.kill(os.getpid(), signal.SIGUSR1) or b"result")
-print(child.wait().result.name, child.result, fork_result(lambda: os._exit(0)).wait().result.name)
+def signal_itself():
+    os.kill(os.getpid(), signal.SIGUSR1)
+    return b"result"
+
+children = [fork_result(signal_itself, nice=0, timeout_s=20) for _ in range(30)]
+print({(child.wait().result.name, child.result) for child in children})
+print(fork_result(lambda: os._exit(0), nice=0).wait().result.name)
 may_end.set()
-thread.join()
 """
 
 
+def run_guest(directory: Path, preamble: str = "") -> None:
+    command = [sys.executable, "-W", "error", "-c", preamble + GUEST, str(directory)]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False, timeout=100, text=True)
+    assert (done.stdout, done.stderr) == ("{('DONE', b'result')}\nKILLED\n", "")
+
+
 def test_the_child_runs_nothing_of_a_program_that_ignores_its_children(tmp_path: Path) -> None:
-    command = [sys.executable, "-W", "error", "-c", GUEST, tmp_path]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False, timeout=60, text=True)
-    assert (done.stdout, done.stderr) == ("DONE b'result' KILLED\n", "")
+    run_guest(tmp_path)
     assert names(tmp_path) == ["finalizer in the parent"]
+
+
+def test_an_audit_hook_does_not_make_the_child_hang(tmp_path: Path) -> None:
+    run_guest(tmp_path, "import sys; sys.addaudithook(lambda *_: None)")
 
 
 def test_a_child_removes_its_large_file_when_the_disk_is_full(

@@ -1,0 +1,103 @@
+"""Forks a child that runs one function, and nothing of the program around it.
+
+os.fork() cannot do that. In the child, it destroys the thread-local values of all other threads, and then
+calls the hooks of os.register_at_fork. That would flush a user's files twice, close their database sessions,
+and start their background threads.
+
+So this module calls the C library's fork(). The child must then call PyOS_AfterFork_Child(), which first
+repairs the interpreter's lock, and then destroys the other threads' states, beginning with the newest. The
+parent therefore creates a spare state just before the fork, and stores an object in it. In the child, that
+object's finalizer runs the function and exits.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import os
+import signal
+import sys
+import threading
+from collections.abc import Callable
+from functools import partial
+from itertools import chain, compress, tee
+from operator import call, not_
+
+# The functions of a PyDLL keep the interpreter's lock.
+_c = ctypes.PyDLL(None, use_errno=True)
+_c.PyInterpreterState_Get.restype = ctypes.c_void_p
+_c.PyThreadState_New.restype = ctypes.c_void_p
+_c.PyThreadState_SetAsyncExc.argtypes = [ctypes.c_ulong, ctypes.py_object]
+_c.PyCFunction_NewEx.restype = ctypes.py_object
+
+
+class _MethodDefinition(ctypes.Structure):
+    """The C API's PyMethodDef."""
+
+    _fields_ = (
+        ("name", ctypes.c_char_p),
+        ("function", ctypes.c_void_p),
+        ("flags", ctypes.c_int),
+        ("doc", ctypes.c_char_p),
+    )
+
+
+# A built-in function, because a call through ctypes would first run the program's audit hooks.
+_METH_NOARGS = 4
+_AFTER_FORK = _MethodDefinition(
+    b"after_fork", ctypes.cast(_c.PyOS_AfterFork_Child, ctypes.c_void_p), _METH_NOARGS
+)
+_after_fork = _c.PyCFunction_NewEx(ctypes.byref(_AFTER_FORK), None, None)
+
+
+class _RunsInChild:
+    """Runs the function and exits, if it is destroyed in the child of the thread that has created it."""
+
+    def __init__(self, work: Callable[[], None]) -> None:
+        self._work = work
+        self._parent = os.getpid()
+        self._thread = threading.get_ident()
+
+    def __del__(self) -> None:
+        if os.getpid() == self._parent or threading.get_ident() != self._thread:
+            return
+        try:
+            sys.settrace(None)
+            sys.setprofile(None)
+            self._work()
+            os._exit(0)
+        finally:
+            os._exit(1)
+
+
+def fork_isolated(work: Callable[[], None]) -> int:
+    """Fork a child that calls work() and exits. Return its pid, or raise OSError.
+
+    The child blocks all signals and collects no garbage, which would run the program's code."""
+    only_reference = [_RunsInChild(work)]
+    new_state = partial(_c.PyThreadState_New, ctypes.c_void_p(_c.PyInterpreterState_Get()))
+    store_in_newest_state = partial(_c.PyThreadState_SetAsyncExc, threading.get_ident())
+
+    # Between two bytecodes, another thread could start and become the newest. In the child, the interpreter
+    # could offer its lock to a thread that is gone, and hang. So lazy iterators take these steps in one go:
+    # create the state, store the object, fork, and if the result is 0, disable the collector and repair.
+    pids, same_pids = tee(map(call, [_c.fork]))
+    steps = chain(
+        map(call, [new_state]),
+        map(store_in_newest_state, map(call, [only_reference.pop])),
+        chain.from_iterable(compress([map(call, [gc.disable, _after_fork])], map(not_, same_pids))),
+    )
+
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+    try:
+        spare_state = ctypes.c_void_p(list(steps)[0])  # noqa: RUF015 - all steps must run
+        error_number = ctypes.get_errno()
+        _c.PyThreadState_Clear(spare_state)
+        _c.PyThreadState_Delete(spare_state)
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+    pid: int = next(pids)
+    if pid < 0:
+        raise OSError(error_number, os.strerror(error_number))
+    return pid

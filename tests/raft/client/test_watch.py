@@ -9,6 +9,7 @@ import pytest
 from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode, StateMachine
 from super_node.raft.adapter.channel import Channel
 from super_node.raft.node import report_of
+from super_node.raft.worker.clock import SystemClock
 from tests.raft.adapter.support import PATIENT_S, Nodes, write
 from tests.support.loop import loop_of
 from tests.support.waiting import eventually
@@ -132,3 +133,24 @@ def test_watches_survive_the_leader(nodes: Nodes) -> None:
     nodes.stop(leader.node_id)
     write(client, {"a": 1})
     assert [watch.result() for watch in watches] == [1, 1]
+
+
+def test_a_slow_callback_does_not_delay_later_watches(nodes: Nodes, machine: Values) -> None:
+    class SkippingClock(SystemClock):
+        skipped_ms = 0
+
+        def monotonic_ms(self) -> float:
+            return super().monotonic_ms() + self.skipped_ms
+
+    clock = SkippingClock()
+    node = nodes.start_alone(machine, clock=clock)
+    first = node.watch("a", seen=0, timeout=PATIENT_S)
+    first.add_done_callback(lambda _: setattr(clock, "skipped_ms", 25_000))
+    waiting(nodes, 1)
+    write(node, {"a": 1})
+    waiting(nodes, 0)
+
+    second = node.watch("b", seen=0, timeout=PATIENT_S)
+    waiting(nodes, 1)
+    write(node, {"b": 1})
+    assert second.result() == 1

@@ -28,6 +28,7 @@ import yaml
 
 from super_node import IndeterminateError, NotAppliedError, RaftClient, load_settings
 from super_node.raft import Settings
+from super_node.raft.worker.digests import COST_FACTOR
 from super_node.settings import SecuritySettings
 from tests.proof.chaos import machine_program
 from tests.proof.chaos.clients import Client, Findings, Targets, Worker, number, text
@@ -54,6 +55,7 @@ PATIENCE_S = 20.0  # how long the harness, which may lack the processor, waits f
 RENEWAL_CHANCE = 0.02  # that a short-lived RaftClient is replaced before a call
 ROWS_PER_CALL = 2000  # so that apply() and query() take a few milliseconds
 ROW_BYTES = 500  # in memory; a snapshot needs about a sixth of that
+DIGEST_S_PER_ROW = 30e-6  # at most, in a checkout
 ROWS_PER_DIGEST_S = 25_000  # nodes that skip different digests, because one still runs, may never compare any
 # What a run must have seen if it has all of these kinds of faults.
 REQUIRED = {
@@ -484,10 +486,9 @@ class MachineRun(Run):
         self.report.machine["rows checked on each node"] = self.options.rows
 
         index = int(cluster.info(cluster.leader())["commit_index"])
-        cluster.execute(
-            cluster.leader(), "SET", "last", "set", idempotent=True
-        )  # an idle cluster has no digests
-        timeout_s = 60 + 3 * cluster.digest_interval_s
+        # An idle cluster has no digests. A busy one has them only as often as their cost allows.
+        cluster.execute(cluster.leader(), "SET", "last", "set", idempotent=True)
+        timeout_s = 60 + 3 * cluster.digest_interval_s + COST_FACTOR * DIGEST_S_PER_ROW * self.options.rows
         eventually(lambda: min(map(cluster.agreed_index, cluster.ids)) > index, "a last digest", timeout_s)
 
     def _last_questions(self) -> None:

@@ -130,7 +130,9 @@ def _codec(is_typed: bool) -> Codec:
 def _settings() -> Settings:
     nodes = [{"id": 1, "host": "127.0.0.1", "raft_port": 1}]
     limits = {"max_request_bytes": 2048, "max_pending_requests": 20}
-    return load_settings({"cluster": {"name": "fuzz", "nodes": nodes}, "limits": limits}, {})
+    storage = {"data_dir": "/nonexistent"}  # the node never opens it
+    sections = {"cluster": {"name": "fuzz", "nodes": nodes}, "limits": limits, "storage": storage}
+    return load_settings(sections, {})
 
 
 def _is_typed(data: bytes) -> bool:

@@ -16,15 +16,16 @@ from __future__ import annotations
 import logging
 import random
 import socket
-import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
+from copy import copy
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -63,9 +64,12 @@ from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.failures import BUSY, INDETERMINATE, NO_SPACE, NOT_LEADER, UNKNOWN_COMMAND
 from super_node.raft.peers.frames import DECODE_ERRORS, FrameDecoder
+from super_node.raft.replicated import ReplicatedMachine
 from super_node.raft.settings import LimitSettings
 from super_node.raft.storage.node_storage import NodeStorage
+from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.system.sockets import Poller
+from super_node.raft.worker.child import ChildResult, Outcome
 from super_node.raft.worker.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.worker.startup import servers_of
 from tests.proof.fuzz.target import FuzzFailure, Target, check
@@ -209,6 +213,16 @@ class Connection:
             self._requests[message.request_id] -= 1
 
 
+def _write_without_a_child(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> Any:
+    """Stand in for take_snapshot, because a child would write to its own copy of the MemoryDisk."""
+    writer = copy(store).writer(machine.applied_index, machine.applied_term, configuration)
+    for chunk in machine.dump():
+        writer.write(chunk)
+    writer.commit()
+    outcome = Outcome(ChildResult.DONE, "", 0.0)
+    return SimpleNamespace(poll=lambda: outcome, cancel=lambda: outcome)
+
+
 class Node:
     """The leader of a cluster of one, with a real ClientPort. This thread runs its loop."""
 
@@ -228,6 +242,7 @@ class Node:
         stack.callback(storage.close)
         self._loop = build_loop(node, storage, FakeNetwork([]), Configuration((1,), servers=servers))
         stack.callback(self._loop.parts.close)
+        self._loop.parts.snapshots.fork = _write_without_a_child
 
         self._adapter: Any = self._loop.application
         self._poller = Poller()
@@ -248,7 +263,6 @@ class Node:
         self._clock.now += after_ms
         self._iterate()
         while self._loop.unfinished or self._loop.parts.snapshots.running:
-            time.sleep(0.0001)  # a thread writes the snapshot
             self._clock.now += HOUSEKEEPING_MS
             self._iterate()
 

@@ -245,40 +245,104 @@ cases:
     - kind: plain
       rows: 10000
       note_bytes: 16
-      growth: {seconds: 0.3372, writes: 147, longest_wait_ms: 17.12, elections: 0}
-      steady: {seconds: 12.46, writes: 10016, longest_wait_ms: 206.3, elections: 0, resting_mib: 50.2, peak_mib: 57.4, child_mib: 0.0}
-      restart: {seconds: 0.4628, writes: 130, longest_wait_ms: 11.81, elections: 0}
-      backup: {seconds: 0.8102, writes: 226, longest_wait_ms: 159.2, elections: 0, megabytes: 0.6668}
-      catch-up: {seconds: 1.05, writes: 551, longest_wait_ms: 24.07, elections: 0}
+      growth: {seconds: 0.3388, writes: 143, longest_wait_ms: 10.22, elections: 0}
+      steady: {seconds: 12.13, writes: 13790, longest_wait_ms: 264.0, elections: 0, resting_mib: 50.1, peak_mib: 54.46, child_mib: 6.672}
+      restart: {seconds: 0.9002, writes: 669, longest_wait_ms: 11.69, elections: 0}
+      backup: {seconds: 0.6942, writes: 518, longest_wait_ms: 8.17, elections: 0, megabytes: 0.6666}
+      catch-up: {seconds: 1.078, writes: 1210, longest_wait_ms: 11.08, elections: 0}
     - kind: typed
       rows: 10000
       note_bytes: 16
-      growth: {seconds: 0.5946, writes: 146, longest_wait_ms: 31.86, elections: 0}
-      steady: {seconds: 12.16, writes: 11671, longest_wait_ms: 240.0, elections: 0, resting_mib: 49.3, peak_mib: 59.2, child_mib: 0.0}
-      restart: {seconds: 0.4712, writes: 506, longest_wait_ms: 17.42, elections: 0}
-      backup: {seconds: 0.4349, writes: 399, longest_wait_ms: 14.27, elections: 0, megabytes: 0.7278}
-      catch-up: {seconds: 1.201, writes: 888, longest_wait_ms: 39.65, elections: 0}
+      growth: {seconds: 0.4278, writes: 176, longest_wait_ms: 15.62, elections: 0}
+      steady: {seconds: 12.05, writes: 18238, longest_wait_ms: 23.59, elections: 0, resting_mib: 49.3, peak_mib: 54.69, child_mib: 11.2}
+      restart: {seconds: 0.8821, writes: 1003, longest_wait_ms: 11.4, elections: 0}
+      backup: {seconds: 0.6369, writes: 576, longest_wait_ms: 9.92, elections: 0, megabytes: 0.7278}
+      catch-up: {seconds: 1.138, writes: 1478, longest_wait_ms: 18.84, elections: 0}
     - kind: plain
-      rows: 1
-      note_bytes: 1000000
-      growth: {seconds: 0.03189, writes: 2, longest_wait_ms: 28.59, elections: 0}
-      steady: {seconds: 12.1, writes: 17718, longest_wait_ms: 15.09, elections: 0, resting_mib: 48.8, peak_mib: 54.86, child_mib: 0.0}
-      restart: {seconds: 0.5654, writes: 571, longest_wait_ms: 14.28, elections: 0}
-      backup: {seconds: 0.4973, writes: 511, longest_wait_ms: 6.453, elections: 0, megabytes: 1.007}
-      catch-up: {seconds: 1.147, writes: 1079, longest_wait_ms: 39.03, elections: 0}
-    - kind: typed
-      rows: 1
-      note_bytes: 1000000
-      growth: {seconds: 0.03838, writes: 3, longest_wait_ms: 26.62, elections: 0}
-      steady: {seconds: 12.1, writes: 13089, longest_wait_ms: 12.36, elections: 0, resting_mib: 48.7, peak_mib: 55.3, child_mib: 0.0}
-      restart: {seconds: 0.6664, writes: 217, longest_wait_ms: 16.66, elections: 0}
-      backup: {seconds: 0.7618, writes: 375, longest_wait_ms: 17.52, elections: 0, megabytes: 1.009}
-      catch-up: {seconds: 1.027, writes: 1101, longest_wait_ms: 27.4, elections: 0}
-    - kind: unbatched
-      rows: 10000
+      rows: 100000
       note_bytes: 16
-      growth: {seconds: 0.1324, writes: 56, longest_wait_ms: 4.539, elections: 0}
-      steady: {seconds: 12.18, writes: 19919, longest_wait_ms: 37.11, elections: 0, resting_mib: 38.6, peak_mib: 41.51, child_mib: 8.598}
+      growth: {seconds: 1.069, writes: 632, longest_wait_ms: 16.81, elections: 0}
+      steady: {seconds: 12.18, writes: 19916, longest_wait_ms: 19.63, elections: 0, resting_mib: 93.3, peak_mib: 98.25, child_mib: 40.3}
+      restart: {seconds: 0.672, writes: 769, longest_wait_ms: 11.41, elections: 0}
+      backup: {seconds: 0.7267, writes: 941, longest_wait_ms: 10.4, elections: 0, megabytes: 7.015}
+      catch-up: {seconds: 1.343, writes: 1797, longest_wait_ms: 11.35, elections: 0}
+    - kind: typed
+      rows: 100000
+      note_bytes: 16
+      growth: {seconds: 1.836, writes: 639, longest_wait_ms: 11.3, elections: 0}
+      steady: {seconds: 12.14, writes: 16453, longest_wait_ms: 18.26, elections: 0, resting_mib: 85.8, peak_mib: 90.77, child_mib: 83.7}
+      restart: {seconds: 1.272, writes: 1284, longest_wait_ms: 11.25, elections: 0}
+      backup: {seconds: 1.02, writes: 1135, longest_wait_ms: 17.12, elections: 0, megabytes: 7.616}
+      catch-up: {seconds: 2.008, writes: 2337, longest_wait_ms: 29.87, elections: 0}
+    - kind: plain
+      rows: 1000000
+      note_bytes: 16
+      growth: {seconds: 10.28, writes: 4692, longest_wait_ms: 138.0, elections: 0}
+      steady: {seconds: 86.1, writes: 103507, longest_wait_ms: 54.51, elections: 0, resting_mib: 460.3, peak_mib: 464.9, child_mib: 639.0}
+      restart: {seconds: 3.829, writes: 4252, longest_wait_ms: 43.45, elections: 0}
+      backup: {seconds: 5.852, writes: 5639, longest_wait_ms: 103.0, elections: 0, megabytes: 73.62}
+      catch-up: {seconds: 7.827, writes: 6385, longest_wait_ms: 42.16, elections: 0}
+    - kind: typed
+      rows: 1000000
+      note_bytes: 16
+      growth: {seconds: 24.66, writes: 4589, longest_wait_ms: 205.8, elections: 0}
+      steady: {seconds: 104.4, writes: 83344, longest_wait_ms: 199.1, elections: 0, resting_mib: 383.9, peak_mib: 388.9, child_mib: 1408}
+      restart: {seconds: 11.69, writes: 11328, longest_wait_ms: 24.18, elections: 0}
+      backup: {seconds: 9.594, writes: 8360, longest_wait_ms: 141.9, elections: 0, megabytes: 79.62}
+      catch-up: {seconds: 23.82, writes: 18048, longest_wait_ms: 40.09, elections: 0}
+    - kind: plain
+      rows: 3000000
+      note_bytes: 16
+      growth: {seconds: 44.88, writes: 13928, longest_wait_ms: 709.9, elections: 2}
+      steady:
+        missing: [agreed digest]
+        seconds: 160.2
+        writes: 119888
+        longest_wait_ms: 236.3
+        elections: 0
+        resting_mib: 1312
+        peak_mib: 1321
+        child_mib: 2335
+      restart: {seconds: 14.16, writes: 9537, longest_wait_ms: 102.2, elections: 0}
+      backup: {seconds: 19.55, writes: 14769, longest_wait_ms: 262.8, elections: 0, megabytes: 223.6}
+      catch-up: {seconds: 27.19, writes: 18196, longest_wait_ms: 71.84, elections: 0}
+    - kind: typed
+      rows: 3000000
+      note_bytes: 16
+      growth: {seconds: 85.14, writes: 13543, longest_wait_ms: 459.0, elections: 2}
+      steady:
+        missing: [agreed digest]
+        seconds: 160.1
+        writes: 91367
+        longest_wait_ms: 202.5
+        elections: 0
+        resting_mib: 1080
+        peak_mib: 1089
+        child_mib: 4679
+      restart: {seconds: 49.55, writes: 21004, longest_wait_ms: 278.7, elections: 0}
+      backup: {seconds: 65.04, writes: 52125, longest_wait_ms: 196.8, elections: 0, megabytes: 241.6}
+      catch-up: {seconds: 72.02, writes: 58749, longest_wait_ms: 157.3, elections: 0}
+    - kind: plain
+      rows: 200
+      note_bytes: 1000000
+      growth: {seconds: 3.743, writes: 224, longest_wait_ms: 205.4, elections: 0}
+      steady: {seconds: 12.15, writes: 10511, longest_wait_ms: 285.7, elections: 0, resting_mib: 258.9, peak_mib: 262.2, child_mib: 367.5}
+      restart: {seconds: 2.293, writes: 1445, longest_wait_ms: 129.7, elections: 0}
+      backup: {seconds: 17.56, writes: 17180, longest_wait_ms: 203.4, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 4.236, writes: 2768, longest_wait_ms: 106.9, elections: 0}
+    - kind: typed
+      rows: 200
+      note_bytes: 1000000
+      growth: {seconds: 4.154, writes: 225, longest_wait_ms: 80.22, elections: 0}
+      steady: {seconds: 12.21, writes: 10571, longest_wait_ms: 33.69, elections: 0, resting_mib: 260.2, peak_mib: 264.3, child_mib: 339.0}
+      restart: {seconds: 2.325, writes: 1677, longest_wait_ms: 17.36, elections: 0}
+      backup: {seconds: 17.39, writes: 14326, longest_wait_ms: 300.3, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 3.744, writes: 2877, longest_wait_ms: 63.87, elections: 0}
+    - kind: unbatched
+      rows: 1000000
+      note_bytes: 16
+      growth: {seconds: 18.52, writes: 4656, longest_wait_ms: 648.7, elections: 0}
+      steady: {seconds: 70.2, writes: 42134, longest_wait_ms: 655.8, elections: 0, resting_mib: 584.3, peak_mib: 596.5, child_mib: 573.6}
   recovery:
     failover_ms:
       installed: [49.15, 40.5, 43.67, 41.72, 27.57, 46.61, 52.16, 27.41, 55.46, 36.63, 40.32, 27.2, 19.24, 15.65, 33.79, 23.75, 34.5, 47.69, 44.99, 52.75, 43.85, 59.75, 59.38, 46.85, 23.48]
@@ -743,5 +807,5 @@ repeated:
       server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.88, minutes: 1.3}
   raft-client: {started: '2027-01-08 16:37 UTC', commit: 1cc88b9f-dirty, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis
       server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 9.91, minutes: 0.5}
-  states: {started: '2027-01-08 16:38 UTC', commit: 78e07c99-dirty, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis
-      server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 8.44, minutes: 1.5}
+  states: {started: '2027-01-08 18:30 UTC', commit: 36e11f17, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.3, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 23.7}

@@ -33,7 +33,7 @@ from .frozen import GUEST_NICE, is_small
 
 log = logging.getLogger(__name__)
 
-SLOW_S = 0.02  # the CPU time from which on a full collection is slow
+SLOW_S = 0.02  # a full collection is slow if it takes more CPU time than this
 MIN_REFERENCES = 300_000  # a smaller state cannot make a collection slow
 AUDIT_PAUSE_FACTOR = 4  # the least time between two audits, as a multiple of the first one's duration
 THAWED_S = 600.0  # nothing is frozen for this long after a thaw, because the program makes lasting garbage

@@ -68,15 +68,15 @@ def _event_loop_of(callback: Any) -> AbstractEventLoop | None:
 
 
 class Wakeups:
-    """Wakes the callers and their owner, so that they take turns. Any thread may use it.
+    """Wakes the waiting callers one at a time, and then the owner. Any thread may use it.
 
-    Only one thread can have the GIL. Callers that were woken together would only wait for it, and each would
-    have to be woken a second time. So they form a line, in which each wakes the next as soon as it resumes,
-    before it returns to the user's code. If a turn is slow, a busy thread takes the GIL between the turns.
-    All remaining callers are then woken at once.
+    Only one thread can hold the GIL. Callers that were woken together would block on the GIL, and each would
+    need a second wake-up. So the callers form a queue. Each caller wakes the next one as soon as it resumes,
+    before it returns to the user's code. If a wake-up takes longer than SLOW_TURN_S, a busy thread is
+    competing for the GIL. All remaining callers are then woken at once.
 
-    Those callers usually call again. The owner is woken after the last of them, so that it takes their calls
-    as one batch."""
+    A woken caller usually makes another call. The owner is woken only after the last caller has resumed, so
+    that the owner processes the new calls as one batch."""
 
     def __init__(self, wake_owner: Callable[[], None]) -> None:
         self._wake_owner = wake_owner
@@ -143,7 +143,7 @@ class CallFuture(Future[Any]):
     which they read `_state` and change `_waiters`.
 
     The callers' own methods take no lock, because KeyboardInterrupt can leave one locked, which would block
-    the owner for ever. Whoever removes a sleeper or a callback from its collection takes care of it."""
+    the owner forever. The thread that removes an item from `_sleepers` or `_callbacks` must handle it."""
 
     def __init__(self, pid: int, wakeups: Wakeups) -> None:
         self._condition = RLock()  # type: ignore[assignment]

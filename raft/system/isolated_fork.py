@@ -18,17 +18,24 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
-from itertools import chain, compress, tee
+from itertools import chain, compress, starmap, tee
 from operator import call, not_
+from types import SimpleNamespace
+from typing import Any
 
 # The functions of a PyDLL keep the interpreter's lock.
 _c = ctypes.PyDLL(None, use_errno=True)
 _c.PyInterpreterState_Get.restype = ctypes.c_void_p
 _c.PyThreadState_New.restype = ctypes.c_void_p
-_c.PyThreadState_SetAsyncExc.argtypes = [ctypes.c_ulong, ctypes.py_object]
 _c.PyCFunction_NewEx.restype = ctypes.py_object
+
+# A call through ctypes runs the program's audit hooks, and then converts its arguments. An argument of this
+# type is an iterator, whose steps therefore run after the hooks. The hooks never see its value.
+_LAZY: Any = SimpleNamespace(from_param=next)
+_c.PyThreadState_SetAsyncExc.argtypes = [_LAZY, _LAZY]
+_c.fork.argtypes = [_LAZY]  # fork() ignores it
 
 
 class _MethodDefinition(ctypes.Structure):
@@ -75,23 +82,24 @@ def fork_isolated(work: Callable[[], None]) -> int:
 
     The child blocks all signals and collects no garbage, which would run the program's code."""
     only_reference = [_RunsInChild(work)]
+    spare_states: list[int] = []
     new_state = partial(_c.PyThreadState_New, ctypes.c_void_p(_c.PyInterpreterState_Get()))
-    store_in_newest_state = partial(_c.PyThreadState_SetAsyncExc, threading.get_ident())
 
     # Between two bytecodes, another thread could start and become the newest. In the child, the interpreter
     # could offer its lock to a thread that is gone, and hang. So lazy iterators take these steps in one go:
     # create the state, store the object, fork, and if the result is 0, disable the collector and repair.
-    pids, same_pids = tee(map(call, [_c.fork]))
-    steps = chain(
-        map(call, [new_state]),
-        map(store_in_newest_state, map(call, [only_reference.pop])),
-        chain.from_iterable(compress([map(call, [gc.disable, _after_fork])], map(not_, same_pids))),
-    )
+    create: Iterator[object] = filter(None, map(spare_states.append, map(call, [new_state])))
+    own_thread = chain(create, [ctypes.c_ulong(threading.get_ident())])
+    finalizer = map(ctypes.py_object, map(call, [only_reference.pop]))
+    store = starmap(_c.PyThreadState_SetAsyncExc, [(own_thread, finalizer)])  # in the thread's newest state
+    pids, same_pids = tee(map(_c.fork, [store]))
+    steps = chain.from_iterable(compress([map(call, [gc.disable, _after_fork])], map(not_, same_pids)))
 
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
     try:
-        spare_state = ctypes.c_void_p(list(steps)[0])  # noqa: RUF015 - all steps must run
+        list(steps)
         error_number = ctypes.get_errno()
+        spare_state = ctypes.c_void_p(spare_states[0])
         _c.PyThreadState_Clear(spare_state)
         _c.PyThreadState_Delete(spare_state)
     finally:

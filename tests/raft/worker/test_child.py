@@ -330,8 +330,21 @@ def test_the_child_runs_nothing_of_a_program_that_ignores_its_children(tmp_path:
     assert names(tmp_path) == ["finalizer in the parent"]
 
 
-def test_an_audit_hook_does_not_make_the_child_hang(tmp_path: Path) -> None:
-    run_guest(tmp_path, "import sys; sys.addaudithook(lambda *_: None)")
+SLOW_HOOK = """
+import os, sys, time
+
+def hook(event, arguments, seen=[], parent=os.getpid()):
+    if event == "ctypes.call_function" and os.getpid() == parent:
+        seen.append(arguments)
+        time.sleep(0.003)  # other threads start meanwhile
+
+sys.addaudithook(hook)
+"""
+
+
+def test_an_audit_hook_may_wait_and_keep_its_arguments(tmp_path: Path) -> None:
+    run_guest(tmp_path, SLOW_HOOK)
+    assert names(tmp_path) == ["finalizer in the parent"]
 
 
 def test_a_child_removes_its_large_file_when_the_disk_is_full(

@@ -11,7 +11,7 @@ as a part of a reference cycle. An *audit* in a forked child therefore decides w
 - The machines must hold most of the process' references, which are what a collection follows.
 - The process' memory must not have grown twice as fast as the machines' references.
 
-Otherwise all objects are *thawed*, and the collector works as it does without a node.
+Otherwise, or if the audit fails, all objects are *thawed*, and the collector works as it does without a node.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ import os
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from types import FunctionType, ModuleType
 
@@ -36,7 +36,7 @@ log = logging.getLogger(__name__)
 SLOW_S = 0.02  # a full collection is slow if it takes more CPU time than this
 MIN_REFERENCES = 300_000  # a smaller state cannot make a collection slow
 AUDIT_PAUSE_FACTOR = 4  # the least time between two audits, as a multiple of the first one's duration
-THAWED_S = 600.0  # nothing is frozen for this long after a thaw, because the program makes lasting garbage
+THAWED_S = 600.0  # nothing is frozen for this long after a thaw, whose cause is likely to last
 _OLDEST_GENERATION = 2
 
 
@@ -135,7 +135,9 @@ class Collector:
                 result = self._audit.result
                 self._audit = None
                 self._next_audit_s = time.monotonic() + AUDIT_PAUSE_FACTOR * outcome.seconds
-                if result is not None:
+                if result is None:
+                    self._forbid(f"its check has failed: {outcome.message}")
+                else:
                     self._judge(*map(int, result.split()))
 
     def _is_audit_due(self) -> bool:
@@ -148,8 +150,10 @@ class Collector:
         if is_small(self._machines):
             self._judge(0, 0, 0)
             return
-        with suppress(OSError):  # the next slow collection causes another attempt
+        try:
             self._audit = fork_result(self._count, nice=GUEST_NICE)
+        except OSError as error:
+            self._forbid(f"its check has no child process: {error}")
 
     def _count(self) -> bytes:
         """Run in the child: return the arguments of _judge()."""
@@ -166,10 +170,12 @@ class Collector:
         if in_machines > outside and pages <= self._most_pages * in_machines:
             self._may_freeze = True
             self._most_pages = min(self._most_pages, 2 * pages / in_machines)
-            return
+        else:
+            self._forbid("the program has too many objects besides its state")
 
+    def _forbid(self, reason: str) -> None:
         if self._threshold is not None:
-            log.info("gc.freeze() is undone, because the program has too many objects besides its state")
+            log.info("gc.freeze() is undone, because %s", reason)
             self._next_audit_s = time.monotonic() + THAWED_S
         self._thaw()
 

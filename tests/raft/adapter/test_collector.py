@@ -15,6 +15,7 @@ ROOT = Path(__file__).parents[3]
 # A process of its own, because freezing affects all objects. The injected clock decides what is slow.
 PROGRAM = """
 import gc, itertools, os, sys, time, weakref
+from unittest.mock import patch
 from super_node.raft.adapter import collector
 from super_node.raft.adapter.collector import COLLECTOR
 
@@ -72,6 +73,18 @@ with COLLECTOR.watching(machine):
 
         COLLECTOR.audit()
         assert COLLECTOR._audit is None and not gc.get_freeze_count(), "the program is left alone for a while"
+        collect_and_audit()
+        collect(1)
+        assert is_frozen()
+
+    def refuse(*_, **__):
+        raise OSError("no memory")
+
+    for owner, name in ((COLLECTOR, "_count"), (collector, "fork_result")):
+        with patch.object(owner, name, refuse):
+            collect_and_audit()
+        collect(1)
+        assert not gc.get_freeze_count(), "nothing stays frozen without an audit"
         collect_and_audit()
         collect(1)
         assert is_frozen()

@@ -129,6 +129,12 @@ class ReplicatedMachine:
         """Return the state's SHA-256 in hex. Raise InvariantError if the state is inconsistent."""
         raise NotImplementedError
 
+    def bytes_hash(self) -> str:
+        """Return a SHA-256 in hex that is quicker than digest(), or "" if the machine has none.
+
+        States with the same such hash have the same digest, but equal states may have different hashes."""
+        return ""
+
     def is_comparable(self) -> bool:
         """Return False while this node's digest may rightly differ from the others, as during an upgrade."""
         return True

@@ -17,6 +17,7 @@ from __future__ import annotations
 import gc
 import sys
 from collections.abc import Iterable, Iterator
+from hashlib import sha256
 from typing import Any
 
 import msgspec
@@ -72,9 +73,10 @@ class FrozenMachine(ReplicatedMachine):
         self._state = state
         self._schema = schema
         self._codec = codec
+        self._data: object = None  # the state as plain data, once _encode() has succeeded
 
     def dump(self) -> Iterator[bytes]:
-        _, state = self._encode()
+        state = self._encode()
         version = VERSION
         if self._schema == FIRST_SCHEMA:
             version = TABLE_VERSION if state.startswith(plain_state.TABLE) else TREE_VERSION
@@ -98,24 +100,28 @@ class FrozenMachine(ReplicatedMachine):
 
         The sessions are left out. They store the commands' results, which may harmlessly differ between
         nodes, for example in the text of an exception."""
-        data = self._encode()[0]  # only a state that can be encoded can be hashed
-        return _hash(data).hex()
+        if self._data is None:
+            self._encode()  # only a state that can be encoded can be hashed
+        return _hash(self._data).hex()
+
+    def bytes_hash(self) -> str:
+        return sha256(self._encode()).hexdigest()
 
     def has_state(self, encoded: bytes) -> bool:
         """Return whether the state has the same digest as this encoded one."""
-        data, own_encoded = self._encode()
-        return own_encoded == encoded or _hash(data) == _hash(plain_state.decode(encoded)[-1])
+        return self._encode() == encoded or _hash(self._data) == _hash(plain_state.decode(encoded)[-1])
 
     def is_small(self) -> bool:
         return is_small(self._state)
 
-    def _encode(self) -> tuple[object, bytes]:
-        """Return the state as plain data, and encoded."""
+    def _encode(self) -> bytes:
         try:
             data = self._codec.flatten_state(self._state)
-            return data, plain_state.encode(data, "snapshot()")
+            encoded = plain_state.encode(data, "snapshot()")
         except Exception as error:
             raise NoSnapshotError(f"{type(error).__name__}: {error}") from error
+        self._data = data
+        return encoded
 
 
 def _hash(data: object) -> bytes:

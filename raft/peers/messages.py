@@ -91,13 +91,14 @@ class ForwardReply(msgspec.Struct, frozen=True, array_like=True, tag="fwr"):
     error: str | None = None
 
 
-class DigestReport(msgspec.Struct, frozen=True, array_like=True, tag="dr", gc=False):
+class DigestReport(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="dr", gc=False):
     """The sender's *digest*, a hash of its replicated state, which the members compare to detect divergence.
 
     A node sends it together with its replies to pings (raft/worker/digests.py)."""
 
     index: int  # The digest covers the state immediately after this entry.
-    digest: str  # SHA-256 in hex
+    digest: str  # SHA-256 in hex; may be empty if there is a `bytes_hash`
+    bytes_hash: str = ""  # the SHA-256 of a large state's encoding, in hex
 
 
 class ApplicationMessage(msgspec.Struct, frozen=True, array_like=True):

@@ -72,9 +72,8 @@ class Outcome:
 class Child:
     """A forked child that works on the state. Owned by the thread that has started it."""
 
-    def __init__(self, pid: int, pipe: int, timeout_s: float, pause_s: float) -> None:
+    def __init__(self, pid: int, pipe: int, timeout_s: float) -> None:
         self.pid = pid
-        self.pause_s = pause_s  # how long the fork paused the process
         self.result: bytes | None = None  # the return value of the child's function, once it is DONE
         self._pipe = pipe
         self._started = time.monotonic()
@@ -106,9 +105,17 @@ class Child:
         """Kill the child if it still runs, and wait for its exit. Its unfinished file remains."""
         return self.poll() or self._kill(ChildResult.CANCELLED, "cancelled")
 
-    def _kill(self, result: ChildResult, message: str) -> Outcome:
+    def abandon(self) -> None:
+        """Kill the child without waiting, because a large one is slow to exit. Keep calling poll()."""
+        if self.poll() is None:
+            self._send_kill()
+
+    def _send_kill(self) -> None:
         with contextlib.suppress(ProcessLookupError):
             os.kill(self.pid, signal.SIGKILL)
+
+    def _kill(self, result: ChildResult, message: str) -> Outcome:
+        self._send_kill()
         with contextlib.suppress(ChildProcessError):
             os.waitpid(self.pid, 0)
 
@@ -139,7 +146,6 @@ def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S, n
     the fork fails, for example for lack of memory or at the process limit.
     """
     reader, writer = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
-    started = time.monotonic()
     try:
         pid = fork_isolated(partial(_run_child, compute, writer, os.getpid(), nice))
     except BaseException:
@@ -147,7 +153,7 @@ def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S, n
         raise
     finally:
         os.close(writer)
-    return Child(pid, reader, timeout_s, time.monotonic() - started)
+    return Child(pid, reader, timeout_s)
 
 
 def take_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configuration: bytes) -> Child:

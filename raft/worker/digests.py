@@ -17,6 +17,10 @@ entry. Each member compares its own latest digest with the peers' digests of the
   The node remains a member, but its clients' reads and writes wait until a majority has its digest,
   also after a restart. A disputed leader refuses changes of the members, which would alter the verdict.
 
+The digest of a user's large state is slow, because it ignores the order of dicts. So a member first sends the
+hash of the state's encoded bytes, and a peer with the same hash counts as having the same digest. If all
+members have it, they abandon their digests. Different hashes prove nothing, and the digests then decide.
+
 Learners send and check their digests too, but do not count towards a majority.
 """
 
@@ -24,17 +28,14 @@ from __future__ import annotations
 
 import logging
 import re
-import time
-from collections.abc import Callable
-from dataclasses import dataclass
 
 from ..core.core import RaftCore
-from ..core.invariants import InvariantError
 from ..modes import LIBRARY, Mode
 from ..peers.messages import DigestReport
 from ..replicated import ReplicatedMachine
-from ..storage.errors import DivergedError, NoSnapshotError
-from .child import Child, ChildResult, fork_result
+from ..storage.errors import DivergedError
+from .child import Child
+from .digester import ComputedDigest, Digester
 from .interfaces import Network
 
 log = logging.getLogger(__name__)
@@ -42,15 +43,8 @@ log = logging.getLogger(__name__)
 # The time between two comparisons is at least COST_FACTOR times the CPU time of the last digest. A digest
 # that took 2 s is followed by 200 s without one, so digests use at most 1% of a core.
 COST_FACTOR = 100
-_DIGEST = re.compile(r"[0-9a-f]{64}")
+_HASH_OR_EMPTY = re.compile(r"([0-9a-f]{64})?")
 RETRY_MS = 60_000.0  # the time between two attempts to compute the digest of one index
-_POLL_INTERVAL_S = 0.005
-
-# The first field of a job's result: see _compute_digest.
-_SUCCEEDED = b"+"
-_FAILED = b"-"
-
-Fork = Callable[[Callable[[], bytes]], Child]
 
 
 class DigestComparison:
@@ -79,6 +73,7 @@ class DigestComparison:
         self._next_ms = self._now + self._interval_ms  # the earliest time to propose ~DIGEST
         self._last_index = 0  # the last applied entry that contains ~DIGEST
         self._own = DigestReport(0, "")  # this node's latest digest; its index is 0 before the first digest
+        self.latest = self._own  # for people: the latest digest, or the bytes' hash if all members have it
         self._peer_reports: dict[int, DigestReport] = {}  # each peer's latest digest
         # This set prevents repeated log messages for the index of `_own`. It has each peer whose differing
         # digest has been logged. It has this node's own id once the dispute has been logged.
@@ -93,11 +88,6 @@ class DigestComparison:
     def child(self) -> Child | None:
         """The child process that is computing a digest, if any."""
         return self._digester.child
-
-    @property
-    def latest(self) -> DigestReport:
-        """This node's latest digest. Its index is 0 before the first digest."""
-        return self._own
 
     # --- on the leader ---
 
@@ -149,7 +139,9 @@ class DigestComparison:
 
     def on_report(self, sender: int, report: DigestReport) -> None:
         """Store a peer's latest digest for poll(). After a restart, it may differ for the same index."""
-        if report.index < max(self._own.index, 1) or not _DIGEST.fullmatch(report.digest):
+        hashes = (report.digest, report.bytes_hash)
+        is_valid = any(hashes) and all(map(_HASH_OR_EMPTY.fullmatch, hashes))
+        if report.index < max(self._own.index, 1) or not is_valid:
             return
 
         if self._state.configuration.has(sender) and self._peer_reports.get(sender) != report:
@@ -171,6 +163,7 @@ class DigestComparison:
         # A change of the members that was already under way can end a dispute too.
         if (self._needs_comparison or self.is_disputed) and self._own.index:
             self._needs_comparison = False
+            self._abandon_needless_digest()
             self._compare(self._own)
 
     def close(self) -> None:
@@ -180,13 +173,32 @@ class DigestComparison:
     # --- comparing ---
 
     def _has_missed_comparison(self) -> bool:
-        """Return whether this node lacks a digest of its current index, although a peer has sent one."""
+        """Return whether this node lacks a digest of its current index, although a peer's report needs it."""
         index = self._machine.applied_index
-        if index == self._own.index or self._digester.running is not None:
+        if (index == self._own.index and self._own.digest) or self._digester.running is not None:
             return False
         if index == self._attempted_index and self._now < self._retry_ms:
             return False
-        return any(report.index == index for report in self._peer_reports.values())
+        return any(
+            report.index == index and not self._has_own_bytes(report)
+            for report in self._peer_reports.values()
+        )
+
+    def _has_own_bytes(self, report: DigestReport | None) -> bool:
+        own = self._own
+        return report is not None and report.index == own.index and report.bytes_hash == own.bytes_hash != ""
+
+    def _abandon_needless_digest(self) -> None:
+        """Let the bytes' hash replace the digest if all members have it, because none needs the digest."""
+        own = self._own
+        peers = self._state.configuration.peers(self._state.node_id)
+        if not own.bytes_hash or not all(self._has_own_bytes(self._peer_reports.get(peer)) for peer in peers):
+            return
+
+        self.latest = DigestReport(own.index, own.bytes_hash)
+        if self._digester.running == own.index:
+            self._digester.abandon()
+            self._attempted_index = 0  # a peer may restart at this index, and then have other bytes
 
     def _begin(self) -> None:
         if not self._machine.is_comparable():
@@ -202,9 +214,11 @@ class DigestComparison:
         """Store this node's new digest, and send it to all peers."""
         now = self._now
         self._next_ms = max(self._next_ms, now + computed.cost_s * 1000 * COST_FACTOR)
-        log.debug("digest at %d: %s, in %.1f ms", computed.index, computed.digest, computed.cost_s * 1000)
+        log.debug("%s", computed)
 
-        self._own = DigestReport(computed.index, computed.digest)
+        self._own = DigestReport(computed.index, computed.digest, computed.bytes_hash)
+        if computed.digest:
+            self.latest = self._own
         self._needs_comparison = True
         self._logged_nodes.clear()
         self._peer_reports = {
@@ -219,11 +233,16 @@ class DigestComparison:
         """Compare this node's digest with the peers' digests. Raise DivergedError if it must stop."""
         own_id = self._state.node_id
         configuration = self._state.configuration
+        own_digest = own.digest or own.bytes_hash
         digest_by_node: dict[int, str] = {}
         for peer, report in self._peer_reports.items():
-            if report.index == own.index and configuration.has(peer):
+            if report.index != own.index or not configuration.has(peer):
+                continue
+            if self._has_own_bytes(report):
+                digest_by_node[peer] = own_digest
+            elif report.digest and own.digest:
                 digest_by_node[peer] = report.digest
-        digest_by_node[own_id] = own.digest
+        digest_by_node[own_id] = own_digest
 
         nodes_by_digest = {
             digest: sorted(node for node in digest_by_node if digest_by_node[node] == digest)
@@ -233,12 +252,12 @@ class DigestComparison:
             (digest for digest, nodes in nodes_by_digest.items() if configuration.has_quorum(nodes)), None
         )
         if majority is None:
-            if any(digest_by_node.get(voter, own.digest) != own.digest for voter in configuration.voters):
+            if any(digest_by_node.get(voter, own_digest) != own_digest for voter in configuration.voters):
                 missing_voters = [voter for voter in configuration.voters if voter not in digest_by_node]
                 self._dispute(own.index, nodes_by_digest, missing_voters)
             return
 
-        if majority != own.digest:
+        if majority != own_digest:
             raise DivergedError(
                 f"the state of node {own_id} has diverged: at index {own.index} its digest is {own.digest}, "
                 f"but that of nodes {nodes_by_digest[majority]}, a majority, is {majority}. It stops, so "
@@ -274,6 +293,7 @@ class DigestComparison:
         if index == self.agreed_index:
             return
         self.is_disputed = True
+        self._next_ms = min(self._next_ms, self._now + self._interval_ms)  # at any cost, since clients wait
         if state.node_id not in self._logged_nodes:
             self._logged_nodes.add(state.node_id)
             log.error(
@@ -290,99 +310,3 @@ class DigestComparison:
             f"highest index. The log of node {self._state.node_id} ends with term "
             f"{self._state.log.term(index)}, index {index}. {self._mode.no_verdict}"
         )
-
-
-@dataclass(frozen=True, slots=True)
-class ComputedDigest:
-    """A digest of this node's state."""
-
-    index: int  # the digest describes the state directly after this entry
-    digest: str
-    cost_s: float  # the CPU time, plus the time for which the worker was paused
-
-
-class Digester:
-    """Computes the digest of the state machine without stopping the worker. Owned by the worker.
-
-    A small state is hashed directly, which is quicker than a fork. A large state is hashed by a forked child,
-    whose copy of the state does not change (raft/worker/child.py explains why that is safe). The worker then
-    pauses only while the kernel copies the page tables. Only one digest is computed at a time."""
-
-    def __init__(self, machine: ReplicatedMachine, fork: Fork = fork_result) -> None:
-        self._machine = machine
-        self._fork = fork
-        self.child: Child | None = None
-        self._index = 0  # the log index of the running job's digest
-        self._poll_at_s = 0.0
-
-    @property
-    def running(self) -> int | None:
-        """The log index whose digest is being computed, or None if no job is running."""
-        return None if self.child is None else self._index
-
-    def begin(self) -> ComputedDigest | None:
-        """Return the digest of a small state. For a large state, start a job for poll() and return None.
-
-        Also return None if the previous job still runs, or if no job can be started. Raise InvariantError if
-        the state is inconsistent."""
-        index = self._machine.applied_index
-        if self.child is not None:
-            log.warning("no digest of the state at %d: the one at %d still runs", index, self._index)
-            return None
-
-        began = time.perf_counter()
-        try:
-            frozen = self._machine.freeze()
-            if frozen.is_small():
-                return ComputedDigest(index, frozen.digest(), time.perf_counter() - began)
-            self.child = self._fork(lambda: _compute_digest(frozen))
-        except NoSnapshotError as error:
-            log.warning("no digest of the state at %d: %s", index, error)
-            return None
-        except OSError as error:
-            log.warning("no digest of the state at %d: no child process: %s", index, error)
-            return None
-
-        self.child.pause_s = time.perf_counter() - began  # includes a user's snapshot()
-        self._index = index
-        return None
-
-    def poll(self) -> ComputedDigest | None:
-        """Return the job's digest once it is ready, and otherwise None. Each digest is returned only once.
-
-        This call is cheap. It raises InvariantError if the job has found the state to be inconsistent."""
-        child = self.child
-        if child is None or (now := time.monotonic()) < self._poll_at_s:
-            return None
-
-        self._poll_at_s = now + _POLL_INTERVAL_S
-        outcome = child.poll()
-        if outcome is None:
-            return None
-
-        self.child = None
-        if outcome.result is not ChildResult.DONE or child.result is None:
-            log.warning("no digest of the state at %d: in the child: %s", self._index, outcome.message)
-            return None
-
-        status, cpu_us, text = child.result.split(b" ", 2)
-        if status != _SUCCEEDED:
-            raise InvariantError(text.decode("utf-8", "replace"))
-        return ComputedDigest(self._index, text.decode(), int(cpu_us) / 1e6 + child.pause_s)
-
-    def close(self) -> None:
-        """Cancel a job that still runs."""
-        child = self.child
-        self.child = None
-        if child is not None:
-            child.cancel()
-
-
-def _compute_digest(machine: ReplicatedMachine) -> bytes:
-    """Return a job's result: a status, the CPU time in microseconds, and the digest or the error's text."""
-    try:
-        digest = machine.digest()
-    except InvariantError as error:
-        # The text is cut, because a child's result may have at most 2000 bytes (raft/worker/child.py).
-        return b"%b 0 %b" % (_FAILED, str(error).encode()[:1000])
-    return b"%b %d %b" % (_SUCCEEDED, time.thread_time() * 1e6, digest.encode())

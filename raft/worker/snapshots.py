@@ -102,7 +102,7 @@ class Snapshots:
         self._applier = applier
         self._sender = sender
         self._every_entries = every_entries
-        self._running_snapshot = (0, "")  # the index and the summary of the snapshot that the child writes
+        self._running_snapshot = (0, "", 0.0)  # the child's index and summary, and its start's pause in s
         # Applier.spent_ms and Applier.applied_bytes at the start of the running snapshot, and at the start of
         # the last finished snapshot.
         self._work_at_start = (0.0, 0)
@@ -261,8 +261,8 @@ class Snapshots:
             self._postpone(index, str(error), _ADVICE[ChildResult.REFUSED], now)
             return
 
-        self.child.pause_s = time.monotonic() - began  # includes a user's snapshot()
-        self._running_snapshot = (index, machine.summary())
+        pause_s = time.monotonic() - began  # includes a user's snapshot()
+        self._running_snapshot = (index, machine.summary(), pause_s)
         self._work_at_start = (self._applier.spent_ms, self._applier.applied_bytes)
         self._poll_at = now + POLL_MS
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
@@ -274,9 +274,9 @@ class Snapshots:
             return
 
         self.child = None
-        index, summary = self._running_snapshot
+        index, summary, pause_s = self._running_snapshot
         if outcome.result is ChildResult.DONE:
-            self._adopt(index, summary, child.pause_s, outcome, now)
+            self._adopt(index, summary, pause_s, outcome, now)
             return
 
         self._store.discard_unfinished()

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import signal
+import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -63,6 +65,33 @@ def test_the_nodes_process_never_encodes_a_large_state(nodes: Nodes, monkeypatch
     nodes.stop(node_id)
     assert read(nodes.start(node_id)) == read(nodes.leader())
     assert max(sizes) < SMALL_BYTES
+
+
+@pytest.mark.parametrize("odd_state", ["the same bytes", "another order", "another value"])
+def test_large_states_are_compared_by_their_bytes_and_then_by_their_digests(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, odd_state: str
+) -> None:
+    def with_pairs(pairs: dict[str, int]) -> Notes:
+        return notes_with(snapshot=lambda: [LARGE, pairs], restore=lambda _state: None)
+
+    if odd_state == "the same bytes":
+        monkeypatch.setattr(FrozenMachine, "digest", lambda _machine: time.sleep(600))
+    odd_pairs = {"another order": {"b": 2, "a": 1}, "another value": {"a": 1, "b": 3}}
+    nodes.sections["raft"] = {"digest_interval_s": 1}
+    usual = [nodes.start(node_id, with_pairs({"a": 1, "b": 2})) for node_id in (1, 2)]
+    odd = nodes.start(3, with_pairs(odd_pairs.get(odd_state, {"a": 1, "b": 2})))
+
+    def writes_until(is_done: Callable[[], object]) -> None:
+        eventually(lambda: usual[0].propose("more").exception() is None and is_done(), "a verdict")
+
+    if odd_state == "another value":
+        writes_until(lambda: odd.wait(0))
+        assert "the state of node 3 has diverged" in caplog.text
+        nodes.stop(3)
+    else:
+        writes_until(lambda: odd.status().last_digest_index)
+        index = odd.status().last_digest_index
+        writes_until(lambda: odd.status().last_digest_index > index)
 
 
 def test_an_unsupported_value_is_named_and_the_node_continues(

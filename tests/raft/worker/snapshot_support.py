@@ -64,7 +64,6 @@ class Script:
 
         class Child:
             def __init__(self) -> None:
-                self.pause_s = 0.001
                 self._writer = store.writer(machine.applied_index, machine.applied_term, configuration)
                 self._data = list(machine.dump())
                 self._writer.write(self._data[0])

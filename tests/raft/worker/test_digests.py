@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import random
 import time
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
@@ -20,17 +21,13 @@ from super_node.raft.peers.messages import DigestReport, Forward, ForwardReply, 
 from super_node.raft.storage.errors import DivergedError
 from super_node.raft.worker.applier import apply_stored
 from super_node.raft.worker.child import Child, ChildResult, Outcome, fork_result
-from super_node.raft.worker.digests import (
-    COST_FACTOR,
-    RETRY_MS,
-    ComputedDigest,
-    DigestComparison,
-    Digester,
-)
+from super_node.raft.worker.digester import ComputedDigest, Digester
+from super_node.raft.worker.digests import COST_FACTOR, RETRY_MS, DigestComparison
 from tests.raft.tiny import TINY, TinyMachine
 from tests.raft.worker.runtime_support import Bench, following, leading
 
 A, B, C = "a" * 64, "b" * 64, "c" * 64
+X, Y, Z = "1" * 64, "2" * 64, "3" * 64  # hashes of bytes
 ME = 1
 
 
@@ -55,6 +52,9 @@ class Stub(Digester):
         if self.later is not None and self.next is not None:
             taken, self.next, self.later = self.next, None, None
         return taken
+
+    def abandon(self) -> None:
+        self.later = None
 
     def close(self) -> None:
         pass
@@ -106,8 +106,19 @@ class One:
         self.stub.next = ComputedDigest(index, digest, cost_s)
         self.digests.applied(live)
 
-    def hear(self, sender: int, index: int, digest: str) -> None:
-        self.digests.on_report(sender, DigestReport(index, digest))
+    def apply_large(self, index: int, bytes_hash: str) -> None:
+        """~DIGEST is applied at index. The bytes' hash is there at once, and the digest is being computed."""
+        self.machine.applied_index = index
+        self.stub.next = ComputedDigest(index, "", 1.0, bytes_hash)
+        self.digests.applied(True)
+        self.stub.next, self.stub.later = None, index
+
+    def finish(self, index: int, digest: str, bytes_hash: str) -> None:
+        assert self.stub.later == index, "the digest was abandoned"
+        self.stub.next = ComputedDigest(index, digest, 9.0, bytes_hash)
+
+    def hear(self, sender: int, index: int, digest: str, bytes_hash: str = "") -> None:
+        self.digests.on_report(sender, DigestReport(index, digest, bytes_hash))
 
     def diverged(self) -> str:
         with pytest.raises(DivergedError) as caught:
@@ -285,6 +296,123 @@ def test_alone_with_its_digest_nobody_is_blamed(caplog: pytest.LogCaptureFixture
     assert caplog.records == [] and one.digests.agreed_index == 0 and not one.digests.is_disputed
 
 
+def test_a_dispute_does_not_wait_for_the_cost_of_its_digest() -> None:
+    one = One(interval_s=60)
+    one.apply(10, A, cost_s=9.0)
+    one.hear(2, 10, B)
+    one.poll()
+    one.machine.applied_index = 11
+    assert due_after(one) == pytest.approx(60_000, abs=200)
+
+
+# --- the bytes first ----------------------------------------------------------------------------------
+
+
+def test_the_digest_is_abandoned_once_all_members_have_the_same_bytes() -> None:
+    one = One(learners=(4,))
+    one.apply_large(10, X)
+    one.hear(2, 10, "", X)
+    one.hear(3, 10, A, X)
+    one.poll()
+    assert (one.digests.agreed_index, one.stub.running, one.digests.latest.index) == (10, 10, 0)
+
+    one.hear(4, 10, "", X)
+    one.poll(RETRY_MS)
+    one.poll()
+    assert (one.stub.running, one.stub.begun, one.digests.latest) == (None, 1, DigestReport(10, X))
+    one.machine.applied_index = 11
+    assert due_after(one) == pytest.approx(1000 * COST_FACTOR - RETRY_MS, abs=200)
+
+
+@pytest.mark.parametrize("others", [(Y, Y), (Y, Z), ("", "")])
+def test_other_bytes_prove_nothing(others: tuple[str, str], caplog: pytest.LogCaptureFixture) -> None:
+    one = One()
+    one.apply_large(10, X)
+    for peer, bytes_hash in enumerate(others, start=2):
+        one.hear(peer, 10, A if peer == 2 or not bytes_hash else "", bytes_hash)
+    one.poll()
+    assert (one.digests.agreed_index, one.digests.is_disputed, caplog.records) == (0, False, [])
+
+    one.finish(10, A, X)
+    one.poll()
+    assert (one.digests.agreed_index, one.digests.latest.digest, caplog.records) == (10, A, [])
+
+
+def test_the_digests_decide_between_other_bytes() -> None:
+    one = One()
+    one.apply_large(10, X)
+    one.hear(2, 10, B, Y)
+    one.hear(3, 10, B, Y)
+    one.finish(10, A, X)
+    assert "has diverged" in one.diverged()
+
+
+def test_a_majority_with_the_same_bytes_computes_its_digest_for_the_others() -> None:
+    one = One()
+    one.apply_large(10, X)
+    one.hear(2, 10, "", X)
+    one.hear(3, 10, B, Y)
+    one.poll()
+    one.finish(10, A, X)
+    one.poll()
+    assert (3, DigestReport(10, A, X)) in one.sent and not one.digests.is_disputed
+
+
+def test_the_same_bytes_at_another_index_do_not_count() -> None:
+    one = One()
+    one.apply_large(10, X)
+    one.hear(2, 11, "", X)
+    one.hear(3, 11, "", X)
+    one.poll()
+    assert (one.digests.agreed_index, one.stub.running) == (0, 10)
+
+
+def test_an_abandoned_digest_is_made_up_for_a_peer_that_restarts_with_other_bytes() -> None:
+    one = One()
+    one.apply_large(10, X)
+    one.hear(2, 10, "", X)
+    one.hear(3, 10, "", X)
+    one.poll()
+    one.hear(3, 10, "", Y)
+    one.poll()
+    assert one.stub.begun == 2
+
+
+def test_the_verdict_depends_neither_on_the_bytes_nor_on_the_timing() -> None:
+    for seed in range(300):
+        check_verdict(random.Random(seed))
+
+
+def check_verdict(rng: random.Random) -> None:
+    """Node 1 has the digest A. A peer with its bytes may have abandoned its digest only if all have them."""
+    voters = tuple(range(1, rng.choice((3, 5)) + 1))
+    states = {peer: rng.choice([(A, X), (A, X), (A, Y), (A, ""), (B, Z)]) for peer in voters[1:]}
+    has_one_encoding = set(states.values()) == {(A, X)}
+    one = One(voters)
+    one.apply_large(10, X)
+
+    steps = [ME, *states, *states]
+    rng.shuffle(steps)
+    heard = set()
+    errors = []
+    for node in steps:
+        if node != ME:
+            digest, bytes_hash = states[node]
+            one.hear(node, 10, digest if node in heard and not has_one_encoding else "", bytes_hash)
+            heard.add(node)
+        elif not has_one_encoding:
+            one.finish(10, A, X)
+        try:
+            one.poll()
+        except DivergedError as error:
+            errors.append(error)
+
+    is_in_majority = [digest for digest, _ in states.values()].count(B) <= len(voters) // 2
+    assert (one.digests.agreed_index == 10, not errors) == (is_in_majority, is_in_majority)
+    assert not (is_in_majority and one.digests.is_disputed)
+    assert one.digests.latest.digest == (X if has_one_encoding else A)
+
+
 # --- what a peer cannot do ----------------------------------------------------------------------------
 
 
@@ -296,6 +424,7 @@ def test_no_single_peer_ends_anyone_by_rubbish(liar: int) -> None:
         for wrong in (index - 1, index + 10, 2**63, 0, -index, index):
             for digest in ("b" * 10**6, B + "\n", "x", "A" * 64, "", "?", B, C):
                 for sender in (liar, 9):
+                    one.hear(sender, wrong, "", digest)
                     one.hear(sender, wrong, digest)
                 one.poll()
         one.hear(honest, index, A)
@@ -614,6 +743,30 @@ def test_a_large_state_is_hashed_by_a_child_as_it_was(forks: Forks) -> None:
     assert taken is not None and (taken.index, taken.digest) == (1, wanted) and taken.cost_s > 0
     assert digester.running is None and digester.poll() is None
     assert machine.digest() != wanted
+
+
+def test_the_hash_of_the_bytes_precedes_the_digest(forks: Forks, monkeypatch: pytest.MonkeyPatch) -> None:
+    machine = machine_of(100)
+    monkeypatch.setattr(machine, "bytes_hash", lambda: X)
+    digester = Digester(machine, forks)
+    digester.begin()
+    forks.children[0].wait()
+    for digest in ("", machine.digest()):
+        taken = taken_by(digester)
+        assert taken is not None and (taken.digest, taken.bytes_hash) == (digest, X)
+
+
+def test_an_abandoned_child_ends_silently(
+    forks: Forks, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    machine = machine_of(100)
+    monkeypatch.setattr(machine, "bytes_hash", lambda: X)
+    monkeypatch.setattr(machine, "digest", lambda: time.sleep(600))
+    digester = Digester(machine, forks)
+    digester.begin()
+    assert taken_by(digester) is not None
+    digester.abandon()
+    assert taken_by(digester) is None and caplog.records == []
 
 
 def test_one_child_at_a_time(forks: Forks, caplog: pytest.LogCaptureFixture) -> None:

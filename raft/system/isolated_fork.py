@@ -7,16 +7,17 @@ and start their background threads.
 So this module calls the C library's fork(). The child must then call PyOS_AfterFork_Child(), which first
 repairs the interpreter's lock, and then destroys the other threads' states, beginning with the newest. The
 parent therefore creates a spare state just before the fork, and stores an object in it. In the child, that
-object's finalizer runs the function and exits.
+object's finalizer never returns. It runs the function in a new thread, because the main thread would also run
+the handlers of the parent's pending signals. Tracing is suspended in both threads.
 """
 
 from __future__ import annotations
 
+import _thread
 import ctypes
 import gc
 import os
 import signal
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -29,6 +30,9 @@ from typing import Any
 _c = ctypes.PyDLL(None, use_errno=True)
 _c.PyInterpreterState_Get.restype = ctypes.c_void_p
 _c.PyThreadState_New.restype = ctypes.c_void_p
+_c.PyThreadState_Get.restype = ctypes.c_void_p
+_c.PyThreadState_EnterTracing.argtypes = [ctypes.c_void_p]
+_c.PyThreadState_LeaveTracing.argtypes = [ctypes.c_void_p]
 _c.PyCFunction_NewEx.restype = ctypes.py_object
 
 # A call through ctypes runs the program's audit hooks, and then converts its arguments. An argument of this
@@ -69,8 +73,18 @@ class _RunsInChild:
         if os.getpid() == self._parent or threading.get_ident() != self._thread:
             return
         try:
-            sys.settrace(None)
-            sys.setprofile(None)
+            suspend_tracing = map(_c.PyThreadState_EnterTracing, map(call, [_c.PyThreadState_Get]))
+            _thread.start_new_thread(list, (chain(suspend_tracing, map(call, [self._run])),))
+            forever = threading.Lock()
+            forever.acquire()
+            forever.acquire()
+        except RuntimeError:  # there can be no thread, which the parent treats like a lack of memory
+            signal.raise_signal(signal.SIGKILL)
+        finally:
+            os._exit(1)
+
+    def _run(self) -> None:
+        try:
             self._work()
             os._exit(0)
         finally:
@@ -95,14 +109,17 @@ def fork_isolated(work: Callable[[], None]) -> int:
     pids, same_pids = tee(map(_c.fork, [store]))
     steps = chain.from_iterable(compress([map(call, [gc.disable, _after_fork])], map(not_, same_pids)))
 
+    own_state = _c.PyThreadState_Get()
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
     try:
+        _c.PyThreadState_EnterTracing(own_state)
         list(steps)
         error_number = ctypes.get_errno()
         spare_state = ctypes.c_void_p(spare_states[0])
         _c.PyThreadState_Clear(spare_state)
         _c.PyThreadState_Delete(spare_state)
     finally:
+        _c.PyThreadState_LeaveTracing(own_state)
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     pid: int = next(pids)

@@ -11,8 +11,8 @@ child forever. The child therefore runs only the code that dumps or hashes the s
 calls, and C code without locks. It must not write log messages, import, print or run exit handlers. It runs
 no hook, finalizer or signal handler of the program either: see raft/system/isolated_fork.py.
 
-The child first closes every file descriptor except its pipe to the parent, including the connections of
-libraries such as pymongo. The child dies with its parent, and is killed after a time limit.
+The child first releases every file except its pipe to the parent, including the connections of libraries such
+as pymongo. The child dies with its parent, and is killed after a time limit.
 
 To keep the clients' latency low, the child runs at a low priority and sleeps after each chunk. Its file
 is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log never waits for the whole file.
@@ -147,7 +147,7 @@ def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S, n
     """
     reader, writer = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     try:
-        pid = fork_isolated(partial(_run_child, compute, writer, os.getpid(), nice))
+        pid = fork_isolated(partial(_run_child, compute, reader, writer, os.getpid(), nice))
     except BaseException:
         os.close(reader)
         raise
@@ -183,9 +183,10 @@ def _write_snapshot(machine: ReplicatedMachine, store: SnapshotStore, configurat
     return b""
 
 
-def _run_child(compute: Callable[[], bytes], pipe: int, parent: int, nice: int) -> None:
+def _run_child(compute: Callable[[], bytes], reader: int, pipe: int, parent: int, nice: int) -> None:
     """Run compute(), and report its result or its error."""
     try:
+        os.close(reader)  # leaves a free descriptor, even if the parent is at its limit
         _detach(pipe, parent, nice)
         result = compute()
         if len(result) > _MESSAGE_BYTES:
@@ -200,15 +201,15 @@ def _run_child(compute: Callable[[], bytes], pipe: int, parent: int, nice: int) 
 
 
 def _detach(pipe: int, parent: int, nice: int) -> None:
-    """Drop the parent's file descriptors, die with the parent, and lower the priority."""
+    """Release the parent's files, die with the parent, and lower the priority."""
     end_with_parent(parent, signal.SIGKILL)
 
-    os.closerange(3, pipe)
-    os.closerange(pipe + 1, os.sysconf("SC_OPEN_MAX"))
+    # The numbers stay in use. Otherwise an audit hook's write to its own file could reach the child's file.
+    inherited = {0, 1, 2, *map(int, os.listdir("/proc/self/fd"))}  # noqa: PTH208 - only the names are needed
     null_fd = os.open(os.devnull, os.O_RDWR)
-    for standard_fd in {0, 1, 2} - {pipe}:  # a daemon may have closed its standard streams
-        os.dup2(null_fd, standard_fd)
-    if null_fd > 2:
+    for fd in inherited - {pipe, null_fd}:
+        os.dup2(null_fd, fd)
+    if null_fd > 2:  # a daemon may have closed its standard streams
         os.close(null_fd)
 
     give_way(nice)

@@ -189,7 +189,7 @@ def test_the_child_has_none_of_the_parents_descriptors_and_a_low_priority(tmp_pa
     answer = tmp_path / "answer"
 
     def write() -> None:
-        found = names(OPEN)
+        found = [name for name in names(OPEN) if (OPEN / name).resolve() != Path(os.devnull)]
         blocked = signal.pthread_sigmask(signal.SIG_BLOCK, [])
         answer.write_text(f"{len(found)} {os.nice(0)} {signal.SIGTERM in blocked}")
         signal.pause()
@@ -201,7 +201,7 @@ def test_the_child_has_none_of_the_parents_descriptors_and_a_low_priority(tmp_pa
     assert left.recv(1) == b"", "the other end sees the close while the child runs"
     left.close()
     fds, nice, blocks_signals = answer.read_text().split()
-    assert (fds, blocks_signals) == ("5", "True")  # 0, 1, 2, the pipe and the listing itself
+    assert (fds, blocks_signals) == ("2", "True")  # the pipe and the listing itself
     assert int(nice) >= 10
 
 
@@ -345,6 +345,51 @@ sys.addaudithook(hook)
 def test_an_audit_hook_may_wait_and_keep_its_arguments(tmp_path: Path) -> None:
     run_guest(tmp_path, SLOW_HOOK)
     assert names(tmp_path) == ["finalizer in the parent"]
+
+
+BUSY_PROGRAM = """
+import os, resource, signal, sys, threading
+from super_node.raft.worker.child import fork_result
+
+def report(text):
+    if os.getpid() != parent:
+        os.makedirs(f"{sys.argv[1]}/{text}", exist_ok=True)
+
+def work():
+    fd = os.open(f"{sys.argv[1]}/file", os.O_RDWR | os.O_CREAT)
+    signal.pthread_sigmask(signal.SIG_BLOCK, [])  # runs the handlers of pending signals
+    sys.audit("work")
+    return os.pread(fd, 100, 0) or b"untouched"
+
+def fork_beside_a_pending_signal():
+    try:
+        signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)  # the main thread is not woken for it
+        child = fork_result(work, nice=0, timeout_s=20)
+        print(child.wait().message, child.result)
+    finally:
+        done.release()
+
+parent = os.getpid()
+audit_log = os.open(os.devnull, os.O_WRONLY)
+sys.addaudithook(lambda event, _: event == "work" and os.write(audit_log, b"audit"))
+signal.signal(signal.SIGUSR1, lambda *_: report("handler"))
+threading.settrace(lambda *_: report("tracer"))
+sys.monitoring.use_tool_id(3, "monitor")
+sys.monitoring.register_callback(3, sys.monitoring.events.PY_START, lambda *_: report("monitor"))
+sys.monitoring.set_events(3, sys.monitoring.events.PY_START)
+resource.setrlimit(resource.RLIMIT_NOFILE, (audit_log + 3, audit_log + 3))  # only the pipe fits
+
+done = threading.Lock()
+done.acquire()
+threading.Timer(0.2, fork_beside_a_pending_signal).start()
+done.acquire()
+"""
+
+
+def test_handlers_tracers_and_audit_logs_do_not_reach_the_child(tmp_path: Path) -> None:
+    command = [sys.executable, "-c", BUSY_PROGRAM, str(tmp_path)]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False, timeout=100, text=True)
+    assert (done.stdout, done.stderr, names(tmp_path)) == (" b'untouched'\n", "", ["file"])
 
 
 def test_a_child_removes_its_large_file_when_the_disk_is_full(

@@ -98,6 +98,7 @@ class DigestReport(msgspec.Struct, frozen=True, array_like=True, omit_defaults=T
 
     index: int  # The digest covers the state immediately after this entry.
     digest: str  # SHA-256 in hex; may be empty if there is a `bytes_hash`
+    wanted: bool = False  # unused, but members with release 0.13.0 send and expect a bool in this position
     bytes_hash: str = ""  # the SHA-256 of a large state's encoding, in hex
 
 

@@ -191,8 +191,11 @@ class DigestComparison:
     def _abandon_needless_digest(self) -> None:
         """Let the bytes' hash replace the digest if all members have it, because none needs the digest."""
         own = self._own
-        peers = self._state.configuration.peers(self._state.node_id)
-        if not own.bytes_hash or not all(self._has_own_bytes(self._peer_reports.get(peer)) for peer in peers):
+        reports = list(map(self._peer_reports.get, self._state.configuration.peers(self._state.node_id)))
+        others = [report for report in reports if not self._has_own_bytes(report)]
+        if others or not own.bytes_hash:
+            if own.digest and any(report and report.index == own.index for report in others):
+                self.latest = own  # a peer may have restarted with other bytes
             return
 
         self.latest = DigestReport(own.index, own.bytes_hash)
@@ -216,7 +219,7 @@ class DigestComparison:
         self._next_ms = max(self._next_ms, now + computed.cost_s * 1000 * COST_FACTOR)
         log.debug("%s", computed)
 
-        self._own = DigestReport(computed.index, computed.digest, computed.bytes_hash)
+        self._own = DigestReport(computed.index, computed.digest, bytes_hash=computed.bytes_hash)
         if computed.digest:
             self.latest = self._own
         self._needs_comparison = True

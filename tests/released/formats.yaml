@@ -447,6 +447,7 @@ messages between nodes 2:
   - tag dr
   - index int
   - digest str
+  - wanted bool = False
   - bytes_hash str = ''
   Entry:
   - index int

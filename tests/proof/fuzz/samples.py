@@ -122,7 +122,7 @@ def messages() -> list[PeerMessage]:
         InstallSnapshot(3, 2, 9, 3, 0, 100, b"piece"), InstallSnapshotResponse(3, 9, 5),
         Ping(1, 2), Pong(1, 2), forward([[b"SET", b"a", b"1"], [b"GET", b"a"]]),
         Forward(8, 2, [[b"RAFT", b"TRANSFER"]]), ForwardReply(7, [b"+OK\r\n"]), ForwardReply(7, [], "BUSY"),
-        DigestReport(5, "ab" * 32), DigestReport(5, "?"), DigestReport(5, "", "cd" * 32),
+        DigestReport(5, "ab" * 32), DigestReport(5, "?"), DigestReport(5, "", False, "cd" * 32),
         Published(600, [(b"news", b"\x00\xff", False), (b"", b"", True)]), Delivered(600),
         FindingsReport(2, SEEN[1]), FindingsReport(2, {}),
     ]  # fmt: skip

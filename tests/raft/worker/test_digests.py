@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 
 from super_node.raft.core.configuration import Configuration
@@ -118,7 +119,7 @@ class One:
         self.stub.next = ComputedDigest(index, digest, 9.0, bytes_hash)
 
     def hear(self, sender: int, index: int, digest: str, bytes_hash: str = "") -> None:
-        self.digests.on_report(sender, DigestReport(index, digest, bytes_hash))
+        self.digests.on_report(sender, DigestReport(index, digest, bytes_hash=bytes_hash))
 
     def diverged(self) -> str:
         with pytest.raises(DivergedError) as caught:
@@ -355,7 +356,7 @@ def test_a_majority_with_the_same_bytes_computes_its_digest_for_the_others() -> 
     one.poll()
     one.finish(10, A, X)
     one.poll()
-    assert (3, DigestReport(10, A, X)) in one.sent and not one.digests.is_disputed
+    assert (3, DigestReport(10, A, bytes_hash=X)) in one.sent and not one.digests.is_disputed
 
 
 def test_the_same_bytes_at_another_index_do_not_count() -> None:
@@ -376,6 +377,29 @@ def test_an_abandoned_digest_is_made_up_for_a_peer_that_restarts_with_other_byte
     one.hear(3, 10, "", Y)
     one.poll()
     assert one.stub.begun == 2
+
+
+def test_the_digest_is_shown_again_if_a_peer_restarts_with_other_bytes() -> None:
+    one = One()
+    one.apply_large(10, X)
+    one.finish(10, A, X)
+    one.hear(2, 10, "", X)
+    for bytes_hash, shown in ((X, X), (Y, A)):
+        one.hear(3, 10, "", bytes_hash)
+        one.poll()
+        assert one.digests.latest.digest == shown
+
+
+def test_a_report_is_compatible_with_release_0_13() -> None:
+    class Released(msgspec.Struct, array_like=True, tag="dr"):
+        index: int
+        digest: str
+        wanted: bool = False
+
+    sent = msgspec.msgpack.encode(DigestReport(10, A, bytes_hash=X))
+    assert msgspec.msgpack.decode(sent, type=Released) == Released(10, A)
+    received = msgspec.msgpack.decode(msgspec.msgpack.encode(Released(10, A, True)), type=DigestReport)
+    assert (received.index, received.digest, received.bytes_hash) == (10, A, "")
 
 
 def test_the_verdict_depends_neither_on_the_bytes_nor_on_the_timing() -> None:

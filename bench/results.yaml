@@ -245,104 +245,88 @@ cases:
     - kind: plain
       rows: 10000
       note_bytes: 16
-      growth: {seconds: 0.3388, writes: 143, longest_wait_ms: 10.22, elections: 0}
-      steady: {seconds: 12.13, writes: 13790, longest_wait_ms: 264.0, elections: 0, resting_mib: 50.1, peak_mib: 54.46, child_mib: 6.672}
-      restart: {seconds: 0.9002, writes: 669, longest_wait_ms: 11.69, elections: 0}
-      backup: {seconds: 0.6942, writes: 518, longest_wait_ms: 8.17, elections: 0, megabytes: 0.6666}
-      catch-up: {seconds: 1.078, writes: 1210, longest_wait_ms: 11.08, elections: 0}
+      growth: {seconds: 0.277, writes: 196, longest_wait_ms: 8.27, elections: 0}
+      steady: {seconds: 12.07, writes: 17585, longest_wait_ms: 14.11, elections: 0, resting_mib: 50.4, peak_mib: 55.68, child_mib: 6.496}
+      restart: {seconds: 0.5754, writes: 681, longest_wait_ms: 6.287, elections: 0}
+      backup: {seconds: 0.5399, writes: 543, longest_wait_ms: 10.0, elections: 0, megabytes: 0.6668}
+      catch-up: {seconds: 1.12, writes: 1491, longest_wait_ms: 19.66, elections: 0}
     - kind: typed
       rows: 10000
       note_bytes: 16
-      growth: {seconds: 0.4278, writes: 176, longest_wait_ms: 15.62, elections: 0}
-      steady: {seconds: 12.05, writes: 18238, longest_wait_ms: 23.59, elections: 0, resting_mib: 49.3, peak_mib: 54.69, child_mib: 11.2}
-      restart: {seconds: 0.8821, writes: 1003, longest_wait_ms: 11.4, elections: 0}
-      backup: {seconds: 0.6369, writes: 576, longest_wait_ms: 9.92, elections: 0, megabytes: 0.7278}
-      catch-up: {seconds: 1.138, writes: 1478, longest_wait_ms: 18.84, elections: 0}
+      growth: {seconds: 0.3562, writes: 193, longest_wait_ms: 11.1, elections: 0}
+      steady: {seconds: 12.08, writes: 14512, longest_wait_ms: 30.06, elections: 0, resting_mib: 49.9, peak_mib: 54.62, child_mib: 10.9}
+      restart: {seconds: 0.801, writes: 299, longest_wait_ms: 20.34, elections: 0}
+      backup: {seconds: 0.6105, writes: 262, longest_wait_ms: 16.01, elections: 0, megabytes: 0.7276}
+      catch-up: {seconds: 1.155, writes: 872, longest_wait_ms: 25.97, elections: 0}
     - kind: plain
       rows: 100000
       note_bytes: 16
-      growth: {seconds: 1.069, writes: 632, longest_wait_ms: 16.81, elections: 0}
-      steady: {seconds: 12.18, writes: 19916, longest_wait_ms: 19.63, elections: 0, resting_mib: 93.3, peak_mib: 98.25, child_mib: 40.3}
-      restart: {seconds: 0.672, writes: 769, longest_wait_ms: 11.41, elections: 0}
-      backup: {seconds: 0.7267, writes: 941, longest_wait_ms: 10.4, elections: 0, megabytes: 7.015}
-      catch-up: {seconds: 1.343, writes: 1797, longest_wait_ms: 11.35, elections: 0}
+      growth: {seconds: 0.8255, writes: 601, longest_wait_ms: 23.9, elections: 0}
+      steady: {seconds: 12.15, writes: 16946, longest_wait_ms: 56.21, elections: 0, resting_mib: 93.5, peak_mib: 98.53, child_mib: 37.61}
+      restart: {seconds: 0.7199, writes: 762, longest_wait_ms: 11.29, elections: 0}
+      backup: {seconds: 0.7593, writes: 1025, longest_wait_ms: 13.08, elections: 0, megabytes: 7.015}
+      catch-up: {seconds: 1.527, writes: 1646, longest_wait_ms: 18.56, elections: 0}
     - kind: typed
       rows: 100000
       note_bytes: 16
-      growth: {seconds: 1.836, writes: 639, longest_wait_ms: 11.3, elections: 0}
-      steady: {seconds: 12.14, writes: 16453, longest_wait_ms: 18.26, elections: 0, resting_mib: 85.8, peak_mib: 90.77, child_mib: 83.7}
-      restart: {seconds: 1.272, writes: 1284, longest_wait_ms: 11.25, elections: 0}
-      backup: {seconds: 1.02, writes: 1135, longest_wait_ms: 17.12, elections: 0, megabytes: 7.616}
-      catch-up: {seconds: 2.008, writes: 2337, longest_wait_ms: 29.87, elections: 0}
+      growth: {seconds: 2.457, writes: 587, longest_wait_ms: 13.57, elections: 0}
+      steady: {seconds: 12.19, writes: 13878, longest_wait_ms: 17.67, elections: 0, resting_mib: 85.8, peak_mib: 90.0, child_mib: 156.0}
+      restart: {seconds: 1.813, writes: 1911, longest_wait_ms: 16.0, elections: 0}
+      backup: {seconds: 1.139, writes: 1230, longest_wait_ms: 16.68, elections: 0, megabytes: 7.616}
+      catch-up: {seconds: 2.671, writes: 1921, longest_wait_ms: 28.55, elections: 0}
     - kind: plain
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 10.28, writes: 4692, longest_wait_ms: 138.0, elections: 0}
-      steady: {seconds: 86.1, writes: 103507, longest_wait_ms: 54.51, elections: 0, resting_mib: 460.3, peak_mib: 464.9, child_mib: 639.0}
-      restart: {seconds: 3.829, writes: 4252, longest_wait_ms: 43.45, elections: 0}
-      backup: {seconds: 5.852, writes: 5639, longest_wait_ms: 103.0, elections: 0, megabytes: 73.62}
-      catch-up: {seconds: 7.827, writes: 6385, longest_wait_ms: 42.16, elections: 0}
+      growth: {seconds: 14.09, writes: 4584, longest_wait_ms: 145.6, elections: 0}
+      steady: {seconds: 70.18, writes: 98934, longest_wait_ms: 197.3, elections: 0, resting_mib: 460.7, peak_mib: 465.7, child_mib: 462.4}
+      restart: {seconds: 4.672, writes: 4327, longest_wait_ms: 51.03, elections: 0}
+      backup: {seconds: 5.747, writes: 6987, longest_wait_ms: 86.14, elections: 0, megabytes: 73.62}
+      catch-up: {seconds: 7.542, writes: 6311, longest_wait_ms: 23.96, elections: 0}
     - kind: typed
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 24.66, writes: 4589, longest_wait_ms: 205.8, elections: 0}
-      steady: {seconds: 104.4, writes: 83344, longest_wait_ms: 199.1, elections: 0, resting_mib: 383.9, peak_mib: 388.9, child_mib: 1408}
-      restart: {seconds: 11.69, writes: 11328, longest_wait_ms: 24.18, elections: 0}
-      backup: {seconds: 9.594, writes: 8360, longest_wait_ms: 141.9, elections: 0, megabytes: 79.62}
-      catch-up: {seconds: 23.82, writes: 18048, longest_wait_ms: 40.09, elections: 0}
+      growth: {seconds: 16.81, writes: 4757, longest_wait_ms: 169.1, elections: 0}
+      steady: {seconds: 70.11, writes: 81426, longest_wait_ms: 92.44, elections: 0, resting_mib: 384.0, peak_mib: 389.0, child_mib: 1256}
+      restart: {seconds: 12.09, writes: 12918, longest_wait_ms: 14.92, elections: 0}
+      backup: {seconds: 9.924, writes: 7817, longest_wait_ms: 95.04, elections: 0, megabytes: 79.62}
+      catch-up: {seconds: 25.62, writes: 21310, longest_wait_ms: 35.67, elections: 0}
     - kind: plain
       rows: 3000000
       note_bytes: 16
-      growth: {seconds: 44.88, writes: 13928, longest_wait_ms: 709.9, elections: 2}
-      steady:
-        missing: [agreed digest]
-        seconds: 160.2
-        writes: 119888
-        longest_wait_ms: 236.3
-        elections: 0
-        resting_mib: 1312
-        peak_mib: 1321
-        child_mib: 2335
-      restart: {seconds: 14.16, writes: 9537, longest_wait_ms: 102.2, elections: 0}
-      backup: {seconds: 19.55, writes: 14769, longest_wait_ms: 262.8, elections: 0, megabytes: 223.6}
-      catch-up: {seconds: 27.19, writes: 18196, longest_wait_ms: 71.84, elections: 0}
+      growth: {seconds: 35.89, writes: 13838, longest_wait_ms: 182.0, elections: 0}
+      steady: {seconds: 70.0, writes: 79564, longest_wait_ms: 200.8, elections: 0, resting_mib: 1312, peak_mib: 1319, child_mib: 2381}
+      restart: {seconds: 8.397, writes: 10679, longest_wait_ms: 162.0, elections: 0}
+      backup: {seconds: 13.34, writes: 15470, longest_wait_ms: 102.6, elections: 0, megabytes: 223.6}
+      catch-up: {seconds: 18.98, writes: 16737, longest_wait_ms: 46.46, elections: 0}
     - kind: typed
       rows: 3000000
       note_bytes: 16
-      growth: {seconds: 85.14, writes: 13543, longest_wait_ms: 459.0, elections: 2}
-      steady:
-        missing: [agreed digest]
-        seconds: 160.1
-        writes: 91367
-        longest_wait_ms: 202.5
-        elections: 0
-        resting_mib: 1080
-        peak_mib: 1089
-        child_mib: 4679
-      restart: {seconds: 49.55, writes: 21004, longest_wait_ms: 278.7, elections: 0}
-      backup: {seconds: 65.04, writes: 52125, longest_wait_ms: 196.8, elections: 0, megabytes: 241.6}
-      catch-up: {seconds: 72.02, writes: 58749, longest_wait_ms: 157.3, elections: 0}
+      growth: {seconds: 56.76, writes: 14032, longest_wait_ms: 197.8, elections: 0}
+      steady: {seconds: 103.0, writes: 74311, longest_wait_ms: 106.5, elections: 0, resting_mib: 1087, peak_mib: 1092, child_mib: 3425}
+      restart: {seconds: 42.29, writes: 28831, longest_wait_ms: 231.6, elections: 0}
+      backup: {seconds: 66.85, writes: 48961, longest_wait_ms: 240.8, elections: 0, megabytes: 241.6}
+      catch-up: {seconds: 80.52, writes: 57390, longest_wait_ms: 155.2, elections: 0}
     - kind: plain
       rows: 200
       note_bytes: 1000000
-      growth: {seconds: 3.743, writes: 224, longest_wait_ms: 205.4, elections: 0}
-      steady: {seconds: 12.15, writes: 10511, longest_wait_ms: 285.7, elections: 0, resting_mib: 258.9, peak_mib: 262.2, child_mib: 367.5}
-      restart: {seconds: 2.293, writes: 1445, longest_wait_ms: 129.7, elections: 0}
-      backup: {seconds: 17.56, writes: 17180, longest_wait_ms: 203.4, elections: 0, megabytes: 200.0}
-      catch-up: {seconds: 4.236, writes: 2768, longest_wait_ms: 106.9, elections: 0}
+      growth: {seconds: 5.289, writes: 224, longest_wait_ms: 337.2, elections: 0}
+      steady: {seconds: 12.17, writes: 7474, longest_wait_ms: 298.0, elections: 0, resting_mib: 261.1, peak_mib: 263.3, child_mib: 391.8}
+      restart: {seconds: 2.067, writes: 1668, longest_wait_ms: 11.69, elections: 0}
+      backup: {seconds: 9.578, writes: 9252, longest_wait_ms: 279.0, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 4.276, writes: 2651, longest_wait_ms: 99.5, elections: 0}
     - kind: typed
       rows: 200
       note_bytes: 1000000
-      growth: {seconds: 4.154, writes: 225, longest_wait_ms: 80.22, elections: 0}
-      steady: {seconds: 12.21, writes: 10571, longest_wait_ms: 33.69, elections: 0, resting_mib: 260.2, peak_mib: 264.3, child_mib: 339.0}
-      restart: {seconds: 2.325, writes: 1677, longest_wait_ms: 17.36, elections: 0}
-      backup: {seconds: 17.39, writes: 14326, longest_wait_ms: 300.3, elections: 0, megabytes: 200.0}
-      catch-up: {seconds: 3.744, writes: 2877, longest_wait_ms: 63.87, elections: 0}
+      growth: {seconds: 4.459, writes: 219, longest_wait_ms: 80.24, elections: 0}
+      steady: {seconds: 12.12, writes: 9142, longest_wait_ms: 28.17, elections: 0, resting_mib: 259.7, peak_mib: 262.8, child_mib: 391.9}
+      restart: {seconds: 2.246, writes: 1729, longest_wait_ms: 25.98, elections: 0}
+      backup: {seconds: 17.04, writes: 14298, longest_wait_ms: 271.9, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 4.299, writes: 2396, longest_wait_ms: 82.05, elections: 0}
     - kind: unbatched
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 18.52, writes: 4656, longest_wait_ms: 648.7, elections: 0}
-      steady: {seconds: 70.2, writes: 42134, longest_wait_ms: 655.8, elections: 0, resting_mib: 584.3, peak_mib: 596.5, child_mib: 573.6}
+      growth: {seconds: 22.64, writes: 4896, longest_wait_ms: 572.0, elections: 0}
+      steady: {seconds: 70.26, writes: 40302, longest_wait_ms: 513.5, elections: 0, resting_mib: 584.1, peak_mib: 595.4, child_mib: 577.3}
   recovery:
     failover_ms:
       installed: [49.15, 40.5, 43.67, 41.72, 27.57, 46.61, 52.16, 27.41, 55.46, 36.63, 40.32, 27.2, 19.24, 15.65, 33.79, 23.75, 34.5, 47.69, 44.99, 52.75, 43.85, 59.75, 59.38, 46.85, 23.48]
@@ -807,7 +791,7 @@ repeated:
       server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 4.41, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 6.2}
   raft-client: {started: '2027-01-08 18:54 UTC', commit: 36e11f17-dirty, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis
       server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 4.41, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 6.2}
-  states: {started: '2027-01-08 18:30 UTC', commit: 36e11f17, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis server
-      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.3, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 23.7}
+  states: {started: '2027-01-08 21:21 UTC', commit: d9dad4f5, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 19.4}
   speed: {started: '2027-01-08 19:00 UTC', commit: 9d3579f7-dirty, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.13.0, compiled', redis: Redis
       server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.61, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 3.0}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-VERSION = "0.13.0"
+VERSION = "0.14.0"
 PACKAGE = __name__.partition(".")[0]  # what a program imports from: the library has several names
 FIRST_RULES = 1  # the rules version of an empty log: see raft/worker/versions.py
 

@@ -22,11 +22,10 @@ JOBS = 5
 
 
 def library_example() -> str:
-    """Return the program of raft/README.md for `python -c`, with other ports."""
+    """Return the program of both READMEs, with other ports."""
     (example,) = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "raft/README.md").read_text(encoding="utf-8"))
-    assert "7100 + n" in example
-    example = f"import os; __file__ = os.path.abspath('counter.py')\n{example}"
-    return example.replace("7100 + n", f"{[free_port() for _ in range(3)]}[n - 1]")
+    assert "7110 + n" in example
+    return example.replace("7110 + n", f"{[free_port() for _ in range(3)]}[n - 1]")
 
 
 def save_files(folder: Path, package: str = "super_raft", example: str = "jobs") -> None:

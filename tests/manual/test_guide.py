@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
 import sys
 from pathlib import Path
 from typing import Any
@@ -15,10 +13,8 @@ from tests.manual.guide import (
     GUIDE,
     PYTHON_BLOCKS,
     TEST,
-    library_example,
     save_files,
 )
-from tests.support.cluster import ROOT
 from tests.support.ports import free_port
 
 
@@ -36,10 +32,3 @@ def test_the_guides_test_passes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     exec(TEST.replace("7101", str(free_port())).replace("super_raft", "super_node"), names)
     names["test_a_job_survives_a_restart"](tmp_path / "data")
     del sys.modules["jobs"]
-
-
-@pytest.mark.slow
-def test_the_librarys_example_runs_in_a_checkout(tmp_path: Path) -> None:
-    command = [sys.executable, "-c", library_example().replace("super_raft", "raft")]
-    variables = os.environ | {"PYTHONPATH": str(ROOT)}
-    assert subprocess.check_output(command, cwd=tmp_path, env=variables, text=True) == "5\n"

@@ -20,6 +20,7 @@ from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.field_types import DAY_MS
 from tests.manual.example import NOVEMBER, NOVEMBER_BEGINS_MS, Example, one_line
+from tests.manual.guide import library_example
 from tests.support.cluster import ROOT
 from tests.support.local_cluster import SLOW_POLICY, LocalCluster
 from tests.support.local_network import local_network
@@ -124,11 +125,19 @@ def test_the_sheet_becomes_a_payout(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     assert one_line(payout.output) in one_line(result.out)
 
 
-@pytest.mark.process
-def test_the_counter_continues_after_a_restart(terminal: Terminal, tmp_path: Path) -> None:
-    example = Example(README, "Replicate your own class")
-    (program,) = example.blocks("python")
-    (tmp_path / "counter.py").write_text(program)
+def test_both_readmes_have_the_same_counter() -> None:
+    (program,) = Example(README, "Replicate your own class").blocks("python")
+    assert program in (ROOT / "raft/README.md").read_text(encoding="utf-8")
 
-    ((line, *counts),) = re.findall(r"`([^`]* counter.py)` prints (\d+), and (\d+) the next", example.prose)
-    assert [terminal.type(line).strip() for _ in counts] == counts
+
+@pytest.mark.process
+def test_the_counter_continues_after_a_restart(tmp_path: Path) -> None:
+    """tests/proof/release/test_library.py runs it from the wheel."""
+    program = library_example().replace("super_raft", "raft")
+    (counts,) = re.findall(r"# (\d+), and (\d+) in the next run", program)
+    variables = os.environ | {"PYTHONPATH": str(ROOT)}
+    for count in counts:
+        printed = subprocess.check_output(
+            [sys.executable, "-c", program], cwd=tmp_path, env=variables, text=True
+        )
+        assert printed == f"{count}\n"

@@ -10,7 +10,7 @@ from uuid import uuid4
 import pytest
 import requests
 
-from tests.manual.guide import EXAMPLES, Terminals, save_files
+from tests.manual.guide import EXAMPLES, Terminals, library_example, save_files
 from tests.proof.release.environment import Environment, built_library
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -41,6 +41,7 @@ def terminals_for(example: str, installed: Environment, folder: Path) -> Termina
 
 def test_mypy_accepts_the_examples_and_checks_the_calls_with_the_wheel(installed: Environment) -> None:
     (installed.folder / "mistakes.py").write_text(MISTAKES)
+    (installed.folder / "readme.py").write_text(library_example())
     programs = [str(path) for path in EXAMPLES.glob("*/*.py")]
     assert len(programs) == 3
     mypy = (
@@ -51,7 +52,7 @@ def test_mypy_accepts_the_examples_and_checks_the_calls_with_the_wheel(installed
         "--python-executable",
         str(installed.prefix / "bin/python"),
     )
-    checked = installed.run(*mypy, *programs, "mistakes.py")
+    checked = installed.run(*mypy, *programs, "readme.py", "mistakes.py")
 
     places = [line.partition(": error: ")[0] for line in checked.stdout.splitlines() if ": error: " in line]
     assert places == ["mistakes.py:5", "mistakes.py:6", "mistakes.py:7"], checked.stdout + checked.stderr

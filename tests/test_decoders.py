@@ -11,21 +11,22 @@ import pytest
 
 from tests.proof.fuzz.registry import TARGETS
 from tests.proof.fuzz.target import SLOWEST_S, Feed, FuzzFailure, Target, check
-from tests.support.examples import all_in_ci, examples, sample
+from tests.support.examples import examples
 
 CRASHES = Path(__file__).resolve().parent / "proof/fuzz"
 WITH_NODE = "client-port"
 CASES = [
-    *sample(pytest.param(target, id=name) for name, target in TARGETS.items() if name != WITH_NODE),
+    *(pytest.param(target, id=name) for name, target in TARGETS.items() if name != WITH_NODE),
     pytest.param(TARGETS[WITH_NODE], id=WITH_NODE, marks=pytest.mark.process),
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", CASES)
 def test_valid_inputs_old_finds_noise_and_mutations(target: Target) -> None:
     rng, seeds = random.Random(target.name), list(target.seeds())
     with target.around():
-        for seed in seeds[: all_in_ci(len(seeds))]:
+        for seed in seeds:
             target.execute_measured(seed)
         assert any(map(target.execute, seeds)), "the target tests nothing"
         for path in sorted((CRASHES / f"crashes-{target.name}").glob("*")):

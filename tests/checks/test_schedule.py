@@ -34,7 +34,7 @@ from super_node.ledger.measurement.findings import (
     join_position,
 )
 from tests.checks.support import results, setup
-from tests.support.examples import all_in_ci, sample
+from tests.support.examples import all_in_ci
 from tests.support.services import service
 
 
@@ -397,9 +397,10 @@ def test_the_clock_runs_on_after_an_exception_in_a_tick(world: World) -> None:
 # --- a busy node ---
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("length_s", "stall_s", "within_ms"),
-    sample([(1, 0.15, None), (1, 0.4, None), (10, 1.5, None), (10, 0.3, 200), (60, 1.1, None)]),
+    [(1, 0.15, None), (1, 0.4, None), (10, 1.5, None), (10, 0.3, 200), (60, 1.1, None)],
 )
 def test_whether_a_probe_counts_does_not_depend_on_its_result(
     world: World, length_s: int, stall_s: float, within_ms: int | None
@@ -481,9 +482,8 @@ def assert_rotation(checks: dict[str, Check], turns: list[set[str]], within_turn
     assert mean - 2 < min(counts.values()) and max(counts.values()) < mean + 2
 
 
-@pytest.mark.parametrize(
-    ("share", "turn_every", "within_turns"), sample([(0.8, 1, 2), (0.3, 1, 5), (0.7, 2, 2)])
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("share", "turn_every", "within_turns"), [(0.8, 1, 2), (0.3, 1, 5), (0.7, 2, 2)])
 def test_the_shortfall_of_an_overloaded_node_rotates(
     world: World, share: float, turn_every: int, within_turns: int
 ) -> None:
@@ -637,9 +637,8 @@ def on_one_host(lags: list[int]) -> dict[str, Check]:
     return named([taking(0.01, status=lag, fresh=("height", 5), connect="one") for lag in lags])
 
 
-@pytest.mark.parametrize(
-    ("peers", "host"), sample([(2, "one"), (4, "one"), (4, "own"), (11, "one"), (119, "one")])
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("peers", "host"), [(2, "one"), (4, "one"), (4, "own"), (11, "one"), (119, "one")])
 def test_a_lag_of_less_than_a_turn_fails_among_peers_on_one_host(world: World, peers: int, host: str) -> None:
     world.answer = lambda check: Result(FindingCode.STATUS, 200, value=int(world.now / 5) - check.status)
     checks = on_one_host([8] + [0] * peers)

@@ -16,7 +16,6 @@ from super_node.commands import COMMANDS, MOST_EFFORT, OK, Error
 from super_node.raft.failures import INDETERMINATE, NO_LEADER
 from super_node.security.users import Users
 from tests.clients.clients_support import Backend, Harness, Wire, resp
-from tests.support.examples import sample
 from tests.support.policy import members_json, policy_json
 from tests.support.waiting import eventually
 
@@ -59,9 +58,10 @@ def test_every_bulk_command_of_a_transaction_has_a_cost() -> None:
     assert len(IN_TRANSACTIONS) == len(costs.COSTS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "said",
-    sample([*IN_TRANSACTIONS, "SCAN x", "SCAN 0 COUNT 0", "KEYS " + "x" * 5000]),
+    [*IN_TRANSACTIONS, "SCAN x", "SCAN 0 COUNT 0", "KEYS " + "x" * 5000],
     ids=lambda said: said[:20],
 )
 def test_many_bulk_commands_on_little_data_are_executed(
@@ -71,8 +71,9 @@ def test_many_bulk_commands_on_little_data_are_executed(
     assert len(transaction(harness, said, 50)) == 51 and b"done" in backend.values
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("said", "times"), sample([("KEYS tenant:{}:*", 100), ("SCAN 0 MATCH tenant:{}:*", 5000), ("KEYS *", 16)])
+    ("said", "times"), [("KEYS tenant:{}:*", 100), ("SCAN 0 MATCH tenant:{}:*", 5000), ("KEYS *", 16)]
 )
 def test_cheap_or_few_bulk_commands_on_more_data_are_executed(
     harness: Harness, backend: Backend, monkeypatch: pytest.MonkeyPatch, said: str, times: int
@@ -83,15 +84,14 @@ def test_cheap_or_few_bulk_commands_on_more_data_are_executed(
     assert len(transaction(harness, said, times)) == times + 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("said", "times"),
-    sample(
-        [
-            *[("KEYS x", 500), ("KEYS *", 100), ("SCAN 0 COUNT 999", 500), ("SCAN 0 COUNT 99999999", 100)],
-            *[("FOLLOWER LIST 0 COUNT 9999", 500), ("REWARD TOP 1000", 500), ("REWARD PAYOUT p{} 0", 50)],
-            *[("NOTICE FOLLOWERS 0", 50), ("PUBSUB CHANNELS {}" + "?" * 1000, 200)],
-        ]
-    ),
+    [
+        *[("KEYS x", 500), ("KEYS *", 100), ("SCAN 0 COUNT 999", 500), ("SCAN 0 COUNT 99999999", 100)],
+        *[("FOLLOWER LIST 0 COUNT 9999", 500), ("REWARD TOP 1000", 500), ("REWARD PAYOUT p{} 0", 50)],
+        *[("NOTICE FOLLOWERS 0", 50), ("PUBSUB CHANNELS {}" + "?" * 1000, 200)],
+    ],
     ids=lambda each: str(each)[:20],
 )
 def test_a_transaction_that_would_stall_the_node_applies_nothing(

@@ -22,7 +22,6 @@ from super_node.settings import load_settings
 from tests.cluster import subclass_program
 from tests.support.asking import connect, word
 from tests.support.cluster import Cluster
-from tests.support.examples import sample
 from tests.support.loop import loop_of
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
@@ -302,7 +301,8 @@ BROKEN = {
 }
 
 
-@pytest.mark.parametrize("thread", sample(BROKEN))
+@pytest.mark.slow
+@pytest.mark.parametrize("thread", BROKEN)
 def test_an_exception_in_any_thread_ends_the_node(
     tmp_path: Path, thread: str, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -20,19 +20,17 @@ from super_node.operations.plans import choose_plan
 from super_node.operations.requests import all_open_requests
 from super_node.restore.verification import load_file
 from super_node.settings import settings_from
-from tests.support.examples import sample
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("now", "nodes", "followers", "base"),
-    sample(
-        [
-            ("2027-01-01T00:00:00Z", 3, 12, {}),
-            ("2027-03-31T23:59:59Z", 1, 0, {}),
-            ("2027-03-29T00:10:00+02:00", 2, 1, {"payouts": {"period": "day", "timezone": "Europe/Berlin"}}),
-            ("2027-06-09T12:00:00Z", 5, 60, {"payouts": {"period": "week"}, "rewards": {"away_budget_s": 0}}),
-        ]
-    ),
+    [
+        ("2027-01-01T00:00:00Z", 3, 12, {}),
+        ("2027-03-31T23:59:59Z", 1, 0, {}),
+        ("2027-03-29T00:10:00+02:00", 2, 1, {"payouts": {"period": "day", "timezone": "Europe/Berlin"}}),
+        ("2027-06-09T12:00:00Z", 5, 60, {"payouts": {"period": "week"}, "rewards": {"away_budget_s": 0}}),
+    ],
 )
 def test_a_healthy_fleet_has_a_closed_period_and_a_dispute_that_matters(
     tmp_path: Path, now: str, nodes: int, followers: int, base: dict[str, Any]

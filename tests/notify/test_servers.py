@@ -26,7 +26,6 @@ from super_node.notify.mail_servers import CONNECTIONS
 from super_node.notify.markup import as_text
 from tests.notify.test_delivery import HELLO, rejecting
 from tests.notify.test_notifier import World
-from tests.support.examples import sample
 from tests.support.inboxes import Got, Inbox, MailServer, Webhook, inbox
 
 OWNERS = [f"o{n}@example.org" for n in range(20)]
@@ -140,7 +139,8 @@ def outage(addresses: list[str], error: AddressError | None = None, failing: int
     return world
 
 
-@pytest.mark.parametrize("pattern", sample(["{}", "mailtos://ops:old@example.org?to={}"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("pattern", ["{}", "mailtos://ops:old@example.org?to={}"])
 def test_a_rejected_login_pauses_all_mail_to_that_server(pattern: str) -> None:
     addresses = [*map(pattern.format, OWNERS)]
     world = outage([*addresses, "mailtos://ann:secret@example.net"], MailServerDown("535"), -1)
@@ -165,7 +165,8 @@ def test_a_new_password_is_tried_at_once() -> None:
     assert world.take().keys() >= set(OWNERS)
 
 
-@pytest.mark.parametrize("error", sample([AddressError("550"), MailServerBusy("451")]))
+@pytest.mark.slow
+@pytest.mark.parametrize("error", [AddressError("550"), MailServerBusy("451")])
 def test_bad_recipients_delay_the_others_by_seconds_at_most(error: AddressError) -> None:
     world = outage(OWNERS, error, 4)
     world.wait(30)

@@ -17,7 +17,6 @@ from super_node.runtime.rules import Rules
 from tests.operations.acts import wander
 from tests.operations.histories import PLANS, History
 from tests.operations.test_corrections import Fleet
-from tests.support.examples import sample
 from tests.support.local_cluster import LocalCluster
 
 
@@ -329,7 +328,8 @@ def test_a_balance_that_passes_to_a_new_owner_is_a_row_and_a_concern() -> None:
     assert any(concern["code"] == "move" and "spare" in concern["text"] for concern in payout["concerns"])
 
 
-@pytest.mark.parametrize("seed", sample(range(2 * len(PLANS))))
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(2 * len(PLANS)))
 def test_the_effect_of_one_service_is_that_of_computing_everything_again(seed: int, tmp_path: Path) -> None:
     history = History(seed, tmp_path)
     wander(history, 12)

@@ -36,7 +36,6 @@ from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
 from tests.operations.books_cluster import FragileCluster
-from tests.support.examples import sample
 from tests.support.local_cluster import TURNS
 
 TURN_MS = DAY_MS // TURNS
@@ -122,7 +121,8 @@ class Fleet(FragileCluster):
         return shares, timesheet.down_ms, timesheet.maintenance_ms, timesheet.past_outages()
 
 
-@pytest.mark.parametrize("noticed_after", sample([1, 2, 3, 6]))
+@pytest.mark.slow
+@pytest.mark.parametrize("noticed_after", [1, 2, 3, 6])
 @pytest.mark.parametrize("kind", MISTAKES)
 def test_a_correction_gives_the_amounts_without_the_mistake(kind: str, noticed_after: int) -> None:
     mistake, values = MISTAKES[kind]

@@ -24,7 +24,6 @@ from tests.raft.worker.conftest import every_node_ends  # noqa: F401
 from tests.raft.worker.runtime_support import TIMEOUT_MAX
 from tests.raft.worker.test_loop import beat, check_odd_message, resting, wake_ups
 from tests.server.product_bench import ProductBench, following
-from tests.support.examples import sample
 from tests.support.policy import members_json, policy_json
 
 SET = [b"SET", b"a", b"1"]
@@ -171,7 +170,8 @@ ODD: list[PeerMessage] = [
 ]
 
 
-@pytest.mark.parametrize("message", sample(ODD), ids=lambda m: f"{type(m).__name__}{ODD.index(m)}")
+@pytest.mark.slow
+@pytest.mark.parametrize("message", ODD, ids=lambda m: f"{type(m).__name__}{ODD.index(m)}")
 @pytest.mark.parametrize("role", ["leader", "follower", "candidate"])
 def test_no_odd_message_ends_the_worker(role: str, message: PeerMessage) -> None:
     check_odd_message(ProductBench(), role, message)

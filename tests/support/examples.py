@@ -1,6 +1,6 @@
 """How many inputs a test tries: all in `make proof`, a quarter in CI, and fewer in `make test`."""
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 
 from hypothesis import settings
 
@@ -15,11 +15,6 @@ def examples(number: int) -> int:
 def all_in_ci(number: int) -> int:
     """Return `number`, or a fifth of it in `make test`."""
     return min(number, examples(number * ALL // QUICK))
-
-
-def sample[Case](cases: Iterable[Case]) -> list[Case]:
-    """Return the cases, or every fifth in `make test`. Use it only for a slow test."""
-    return list(cases)[:: QUICK // FEW if settings().max_examples < QUICK else 1]
 
 
 def for_each[Case](

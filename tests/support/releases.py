@@ -11,7 +11,15 @@ import pytest
 
 from tests.support.cluster import ROOT
 
-COMMITS = {"0.11.0": "6b3d6bf1", "0.13.0": "02189d34"}
+COMMITS = {
+    "0.1.0": "b0272b2",
+    "0.8.0": "554029b",
+    "0.9.0": "4f58074",
+    "0.10.0": "f283046f",
+    "0.11.0": "6b3d6bf1",
+    "0.12.0": "1b02af95",
+    "0.13.0": "02189d34",
+}
 
 
 def unpack(commit: str, place: Path) -> Path:

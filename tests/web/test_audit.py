@@ -19,7 +19,6 @@ from super_node.operations.payouts import runs
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.people import STAFF_RULES
 from super_node.settings import PayoutSettings
-from tests.support.examples import sample
 from tests.support.local_network import LocalNetwork
 from tests.support.loop import loop_of
 from tests.support.visitors import Network, Visitor
@@ -50,7 +49,8 @@ def busy(club: Club, tess: Visitor) -> Club:
     return club
 
 
-@pytest.mark.parametrize("role", sample(["auditor", "operator"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("role", ["auditor", "operator"])
 def test_no_page_has_other_words_or_a_link_that_is_refused(busy: Club, net: Network, role: str) -> None:
     visitor, urls = net.visitor(role), ["/payouts"]
     for url in urls:

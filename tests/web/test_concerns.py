@@ -26,7 +26,6 @@ from super_node.pay.bank_reports import BankReply, BankReport
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
 from tests.pay import test_bank_replies as bank
-from tests.support.examples import sample
 from tests.support.local_cluster import IBAN, OTHER_IBAN
 from tests.support.visitors import Document, Network, Visitor
 from tests.web.browsing import assert_accessible, log_in
@@ -307,7 +306,7 @@ AS_A_CHANGE = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("code", sample(ConcernCode))
+@pytest.mark.parametrize("code", list(ConcernCode))
 def test_both_interfaces_show_each_concern(
     desk: Desk, tess: Visitor, otto: Visitor, code: ConcernCode
 ) -> None:

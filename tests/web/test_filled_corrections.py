@@ -10,7 +10,6 @@ import pytest
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.settings import PayoutSettings
-from tests.support.examples import sample
 from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import LocalNetwork, local_network
 from tests.support.visitors import Visitor
@@ -26,7 +25,8 @@ def amounts(club: LocalCluster, period: str) -> dict[str, str]:
     return {payment.owner: payment.amount for payment in payout.result.payments}
 
 
-@pytest.mark.parametrize("page", sample(["/corrections", "/payouts/periods/{}"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("page", ["/corrections", "/payouts/periods/{}"])
 @pytest.mark.parametrize("mistake", ["WEIGHT s-1 11", "SET s-1 OWNER o-2", "RETIRE s-1"])
 def test_undoing_a_change_needs_only_a_reason(club: Club, otto: Visitor, page: str, mistake: str) -> None:
     club.run_interval()

@@ -27,7 +27,6 @@ from super_node.web.pages import MAX_BODY_BYTES
 from super_node.web.site import Site
 from super_node.web.views import login
 from super_node.web.visit import visit
-from tests.support.examples import sample
 from tests.support.local_network import LocalNetwork, local_network
 from tests.support.visitors import Network, Visitor
 from tests.support.waiting import eventually
@@ -372,7 +371,8 @@ def test_two_clusters_on_one_host_name_have_their_own_cookies() -> None:
     assert len(names) == 2 and "__Host-super-node-login" in names
 
 
-@pytest.mark.parametrize("path", sample(["/sheet", "/payouts/bank"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("path", ["/sheet", "/payouts/bank"])
 def test_a_refused_upload_is_freed_without_the_garbage_collector(net: Network, path: str) -> None:
     operator, content = net.visitor("operator"), bytes(4 << 20)
     form = operator.get("/people").form("Send").values

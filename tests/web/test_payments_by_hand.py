@@ -8,7 +8,6 @@ import pytest
 
 from super_node.operations.plans import set_plan
 from tests.cli.payouts.test_payout_advice import UNKNOWN_TOKEN, USDT
-from tests.support.examples import sample
 from tests.support.local_cluster import IBAN
 from tests.support.local_network import LocalNetwork
 from tests.support.visitors import Visitor
@@ -33,17 +32,16 @@ def make_despite_warnings(visitor: Visitor) -> str:
     return visitor.send(review, MAKE, **consent).url
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("currency", "ann", "bob", "by_hand"),
-    sample(
-        [
-            ("GBP", IBAN, "other:cash", [ANN, BOB]),
-            ("EUR", IBAN, "TR330006100519786457841326", [BOB]),
-            ("INR", "ann@example.org", WALLET, [ANN]),
-            ("HUF", "ann@example.org", USDT, [ANN]),
-            ("EUR", IBAN, IBAN, []),
-        ]
-    ),
+    [
+        ("GBP", IBAN, "other:cash", [ANN, BOB]),
+        ("EUR", IBAN, "TR330006100519786457841326", [BOB]),
+        ("INR", "ann@example.org", WALLET, [ANN]),
+        ("HUF", "ann@example.org", USDT, [ANN]),
+        ("EUR", IBAN, IBAN, []),
+    ],
 )
 def test_an_undo_names_those_whom_the_page_said_to_pay_by_hand(
     club: Club, tess: Visitor, currency: str, ann: str, bob: str, by_hand: list[str]

@@ -19,7 +19,7 @@ from super_node.operations import people
 from super_node.operations.plans import find_plan
 from super_node.runtime.rules import Rules
 from super_node.web import gate
-from tests.support.examples import examples, sample
+from tests.support.examples import examples
 from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import local_network
 from tests.support.visitors import Document, Network, Visitor
@@ -83,7 +83,7 @@ PAIRS = [("operator", "treasurer"), ("operator", "operator"), ("treasurer", "tre
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("role", "maker"), sample(PAIRS))
+@pytest.mark.parametrize(("role", "maker"), PAIRS)
 def test_no_sequence_of_forms_gives_one_user_a_new_file(net: Network, role: str, maker: str) -> None:
     user = try_alone(net, role, maker, seed=1, rounds=1 + examples(8))
     assert user.transfers <= APPROVED

@@ -28,7 +28,6 @@ from super_node.settings import PayoutSettings, load_settings
 from tests.ledger.ledger_driver import Driver
 from tests.pay import test_bank_replies as replies
 from tests.support.cluster import ROOT
-from tests.support.examples import sample
 
 PLAN = PayoutSettings(currency="EUR", pool="3000.30")
 SETTINGS = msgspec.structs.replace(load_settings(ROOT / "config.yaml"), payouts=PLAN)
@@ -212,7 +211,8 @@ def test_a_listed_payout_without_claims_is_named(tmp_path: Path, suffix: str) ->
     assert recovered_changes(later) == ["Payout late: 1,000.10 EUR"]
 
 
-@pytest.mark.parametrize("suffix", sample(["json", "csv", "xlsx"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
 @pytest.mark.parametrize("then", ["left due", "returned", "paid again", "debt"])
 def test_a_list_keeps_what_is_not_paid(tmp_path: Path, suffix: str, then: str) -> None:
     lost, restored = Book(6), Book(6)
@@ -271,7 +271,8 @@ def test_a_list_that_may_hide_a_return_names_the_owner_until_their_next_payment(
     assert other_doubts(restored) == expected
 
 
-@pytest.mark.parametrize("suffix", sample(["json", "csv", "xlsx"]))
+@pytest.mark.slow
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
 @pytest.mark.parametrize("pool", ["6000", "300", "0.01"], ids=["repaid", "partly repaid", "not repaid"])
 @pytest.mark.parametrize("was_rejected", [False, True])
 def test_a_debit_that_a_list_reflects_is_not_deducted_again(

@@ -23,7 +23,6 @@ from tests.cli.backup.test_restore import opened, run, settings_of, tree
 from tests.cli.backup.test_roll_forward import Lost
 from tests.released.kept import HERE
 from tests.support.clock import START_MS
-from tests.support.examples import sample
 
 
 def survivor(directory: Path, snapshot: Machine | None, *commands: str) -> Path:
@@ -109,8 +108,9 @@ def test_a_tail_that_another_leader_replaced_is_left_out(
     assert (b"a" in restored.kv.values) == (sequel == "same")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "name", sample(sorted(each.name for each in HERE.glob("*.tar.gz") if PRERELEASE not in each.name))
+    "name", sorted(each.name for each in HERE.glob("*.tar.gz") if PRERELEASE not in each.name)
 )
 def test_the_directory_of_every_release_is_restored(tmp_path: Path, name: str) -> None:
     with tarfile.open(HERE / name) as archive:

@@ -9,7 +9,6 @@ import pytest
 from super_node.operations.fleet.roster import read_roster
 from super_node.runtime.rules import NEWEST
 from tests.cli.fleet.fleet_support import Admin
-from tests.support.examples import sample
 from tests.support.local_cluster import LocalCluster
 
 ROW = "a,https://127.0.0.1:9/,Ann,"
@@ -35,7 +34,8 @@ def with_a_service(folder: Path, *, enrolled_under: int = NEWEST, fresh: bool = 
     return admin
 
 
-@pytest.mark.parametrize(("plain", "explicit", "cell"), sample(COLUMNS))
+@pytest.mark.slow
+@pytest.mark.parametrize(("plain", "explicit", "cell"), COLUMNS)
 def test_a_column_means_the_same_under_both_names_and_in_every_cluster(
     tmp_path: Path, plain: str, explicit: str, cell: str
 ) -> None:

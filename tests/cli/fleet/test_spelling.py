@@ -17,7 +17,6 @@ from super_node.runtime.rules import NEWEST, Rules
 from tests.cli.fleet.fleet_support import HOST, Admin
 from tests.cli.fleet.test_checks import checks, warnings
 from tests.ledger.ledger_driver import Driver
-from tests.support.examples import sample
 from tests.support.local_cluster import LocalCluster
 from tests.support.services import page, service
 from tests.web.browsing import network
@@ -37,36 +36,35 @@ def is_stable(admin: Admin, text: str) -> bool:
     return admin.apply(text) == admin.apply(export(read_roster(admin.cluster), ".csv").decode()) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "passes", "fails"),
-    sample(
-        [
-            ("!= 'error'", "ok", "error"),
-            ("!== error", "ok", "error"),
-            ("<> error", "ok", "error"),
-            ("=== 'ok'", "ok", "error"),
-            ("== “ok”", "ok", "error"),
-            ("== „all ok“", "all ok", "error"),
-            ("!= error and $.a !== 'down'", "ok", "down"),
-            ("> 1 && $.a<5", 3, 5),
-            ('== "x and $.a == y"', "x and $.a == y", "x"),
-            ('== "True"', "True", True),
-            ("== True", "True", "False"),
-            ("== False", False, True),
-            ("== False", False, 0),
-            ("!= 'true'", False, True),
-            ("!= '0'", 1, 0),
-            ("== '0'", "0", "1"),
-            ("!= TRUE", False, True),
-            ("!= None", False, None),
-            ("== \"'ok'\"", "'ok'", "ok"),
-            ("== it's fine", "it's fine", "its fine"),
-            ("== [1, 2]", [1, 2], 1),
-            ("== false", False, True),
-            ("== 1.10.0", "1.10.0", "1.9.0"),
-            (">= 2026-01-01", "2026-02-01", "2025-12-31"),
-        ]
-    ),
+    [
+        ("!= 'error'", "ok", "error"),
+        ("!== error", "ok", "error"),
+        ("<> error", "ok", "error"),
+        ("=== 'ok'", "ok", "error"),
+        ("== “ok”", "ok", "error"),
+        ("== „all ok“", "all ok", "error"),
+        ("!= error and $.a !== 'down'", "ok", "down"),
+        ("> 1 && $.a<5", 3, 5),
+        ('== "x and $.a == y"', "x and $.a == y", "x"),
+        ('== "True"', "True", True),
+        ("== True", "True", "False"),
+        ("== False", False, True),
+        ("== False", False, 0),
+        ("!= 'true'", False, True),
+        ("!= '0'", 1, 0),
+        ("== '0'", "0", "1"),
+        ("!= TRUE", False, True),
+        ("!= None", False, None),
+        ("== \"'ok'\"", "'ok'", "ok"),
+        ("== it's fine", "it's fine", "its fine"),
+        ("== [1, 2]", [1, 2], 1),
+        ("== false", False, True),
+        ("== 1.10.0", "1.10.0", "1.9.0"),
+        (">= 2026-01-01", "2026-02-01", "2025-12-31"),
+    ],
 )
 def test_a_spelling_with_one_meaning_has_it(admin: Admin, typed: str, passes: Any, fails: Any) -> None:
     text = sheet(json=f"$.a {typed}")
@@ -83,15 +81,14 @@ def test_a_spelling_with_one_meaning_has_it(admin: Admin, typed: str, passes: An
             assert book.ledger.terms.of("a").check.comparisons == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "typed",
-    sample(
-        [
-            *("!= nil", ">= 1.10.0", ">= 1,000", "== 1,000", "< 0,5", "< 5s"),
-            *('> "5"', "== ok or degraded", "!= error and down", "== ok|up", "== ok, up", "== ok;", '== "ok'),
-            *("== ok # note", "== $.b", "== ok*", "== a or $.b == c and $.d == e"),
-        ]
-    ),
+    [
+        *("!= nil", ">= 1.10.0", ">= 1,000", "== 1,000", "< 0,5", "< 5s"),
+        *('> "5"', "== ok or degraded", "!= error and down", "== ok|up", "== ok, up", "== ok;", '== "ok'),
+        *("== ok # note", "== $.b", "== ok*", "== a or $.b == c and $.d == e"),
+    ],
 )
 def test_any_other_slip_is_refused(admin: Admin, typed: str) -> None:
     assert typed in admin.errors(sheet(json=f"$.a {typed}"))[2, "json"]

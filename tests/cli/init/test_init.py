@@ -26,7 +26,6 @@ from super_node.security.permissions import permitted
 from super_node.security.users import Users
 from super_node.settings import Settings, load_settings, shipped_file
 from super_node.web.app import route_of
-from tests.support.examples import sample
 
 Init = Callable[..., tuple[int, str]]
 
@@ -196,9 +195,8 @@ def test_a_wrong_answer_names_its_cause_and_nothing_is_written(
     assert not files()
 
 
-@pytest.mark.parametrize(
-    "name", sample(["no", "null", "true", "1e3", "010", "1.10", "2026-12-25", ".", "x" * 64])
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["no", "null", "true", "1e3", "010", "1.10", "2026-12-25", ".", "x" * 64])
 def test_names_that_yaml_would_misread(init: Init, name: str) -> None:
     assert init("--name", name, "--hosts", "on,null,::2")[0] == 0
     cluster = yaml.safe_load(Path("config.yaml").read_text())["cluster"]

@@ -28,7 +28,6 @@ from tests.cli.payouts.test_reconcile import (
     read,
 )
 from tests.cli.payouts.test_reconcile import exported as exported
-from tests.support.examples import sample
 from tests.support.local_cluster import IBAN, OTHER_IBAN
 
 DEBIT = on("2020-01-02", reference="A")
@@ -88,7 +87,8 @@ def advice(office: Office, *reports: BankReport, kind: str = "camt.053") -> str:
     return " ".join(listed["why"] for listed in read(office, *reports, kind=kind)["unmatched"])
 
 
-@pytest.mark.parametrize("story", sample(STORIES))
+@pytest.mark.slow
+@pytest.mark.parametrize("story", STORIES)
 def test_a_warning_ends_when_its_advice_is_followed(office: Office, story: str) -> None:
     reports, steps = STORIES[story]
     assert advice(office, *reports) and advice(office, *reports)

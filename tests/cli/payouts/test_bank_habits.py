@@ -19,7 +19,6 @@ from tests.cli.payouts.test_period_payout import TURN_MS, Office
 from tests.cli.payouts.test_reconcile import exported as exported
 from tests.cli.payouts.test_reconcile import paid_to_bob
 from tests.pay.test_bank_replies import at, entry, statement, transfer
-from tests.support.examples import sample
 from tests.support.local_cluster import LocalCluster
 
 
@@ -128,7 +127,8 @@ def test_the_bookings_whose_offsets_were_converted_are_known(office: Office) -> 
     assert len(office.ledger.books.journal) == transactions
 
 
-@pytest.mark.parametrize("order", sample([*permutations(range(3))]))
+@pytest.mark.slow
+@pytest.mark.parametrize("order", [*permutations(range(3))])
 @pytest.mark.parametrize("times", [[NIGHT], [NIGHT, MORNING]], ids=["once", "twice"])
 def test_a_time_and_its_local_day_are_one_booking(
     office: Office, order: tuple[int, ...], times: list[str]

@@ -28,7 +28,7 @@ from tests.raft.storage.storage_helpers import (
     segment_path,
     take_snapshot,
 )
-from tests.support.examples import examples, sample
+from tests.support.examples import examples
 
 SMALL = 400  # bytes of a segment: about seven entries
 
@@ -268,7 +268,8 @@ def install_over_a_conflicting_log(life: Life) -> None:
     life.append(1, 5)
 
 
-@pytest.mark.parametrize("sector", sample([32, 4096]))
+@pytest.mark.slow
+@pytest.mark.parametrize("sector", [32, 4096])
 @pytest.mark.parametrize("scenario", [compaction, install_over_an_older_log, install_over_a_conflicting_log])
 def test_power_loss_at_every_operation(scenario: Callable[[Life], None], sector: int) -> None:
     rng = random.Random(sector)

@@ -19,7 +19,7 @@ from super_node.raft.storage.log_store import LogStore
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store, read_log, reopen
-from tests.support.examples import all_in_ci, sample
+from tests.support.examples import all_in_ci
 
 
 @dataclass
@@ -137,7 +137,8 @@ def check_and_go_on(disk: FaultyDisk, model: Model, rng: random.Random) -> None:
         assert reopen(after) == found + new
 
 
-@pytest.mark.parametrize("sector", sample([16, 4096]))
+@pytest.mark.slow
+@pytest.mark.parametrize("sector", [16, 4096])
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_power_loss_at_every_operation(scenario: Callable[[Driver], None], sector: int) -> None:
     rng = random.Random(sector)

@@ -35,7 +35,7 @@ from tests.raft.storage.storage_helpers import (
     snapshot_path,
     take_snapshot,
 )
-from tests.support.examples import all_in_ci, sample
+from tests.support.examples import all_in_ci
 
 
 def with_snapshots(*indexes: int) -> FaultyDisk:
@@ -379,7 +379,8 @@ def receive_two(disk: FaultyDisk, note: Callable[[int], None]) -> None:
     store.prune(keep=1)
 
 
-@pytest.mark.parametrize("sector", sample([64, 4096]))
+@pytest.mark.slow
+@pytest.mark.parametrize("sector", [64, 4096])
 @pytest.mark.parametrize("scenario", [take_three, receive_two])
 def test_power_loss_at_every_operation_leaves_a_whole_snapshot(
     scenario: Callable[[FaultyDisk, Callable[[int], None]], None], sector: int

@@ -49,7 +49,6 @@ from tests.raft.worker.runtime_support import (
     leading,
     passed_on,
 )
-from tests.support.examples import sample
 
 SET = [b"SET", b"a", b"1"]
 
@@ -426,7 +425,8 @@ ODD: list[PeerMessage] = [
 ]
 
 
-@pytest.mark.parametrize("message", sample(ODD), ids=lambda m: f"{type(m).__name__}{ODD.index(m)}")
+@pytest.mark.slow
+@pytest.mark.parametrize("message", ODD, ids=lambda m: f"{type(m).__name__}{ODD.index(m)}")
 @pytest.mark.parametrize("role", ["leader", "follower", "candidate"])
 def test_no_odd_message_ends_the_worker(role: str, message: PeerMessage) -> None:
     check_odd_message(Bench(), role, message)

@@ -20,7 +20,7 @@ from super_node.raft.worker.applier import COMMANDS_PER_ITERATION, UnknownEntryE
 from super_node.raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES, MAX_ENTRY_COMMANDS
 from tests.raft.tiny import TinyMachine, TinyRequest
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading, passed_on
-from tests.support.examples import examples, sample
+from tests.support.examples import examples
 
 
 def test_all_that_arrives_in_a_turn_is_one_entry_and_one_sync() -> None:
@@ -204,17 +204,16 @@ def test_what_is_left_of_a_turn_that_filled_an_entry_shares_its_sync() -> None:
     assert len(bench.logged()) == before + 2, "the next turn gathers again"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "count"),
-    sample(
-        [
-            pytest.param([b"SET", b"k", b"v" * 1000], 2000, id="values"),
-            pytest.param([b"INCR", b"n"], 3 * MAX_ENTRY_COMMANDS, id="short ones"),
-            pytest.param([b"DEL", *[b""] * 50_000], 40, id="many empty words"),
-            pytest.param([b"DEL", *[b"a"] * 50_000], 40, id="many short words"),
-            pytest.param([b"SET", b"k", b"v" * (MAX_ENTRY_BYTES + 1)], 3, id="each larger than an entry"),
-        ]
-    ),
+    [
+        pytest.param([b"SET", b"k", b"v" * 1000], 2000, id="values"),
+        pytest.param([b"INCR", b"n"], 3 * MAX_ENTRY_COMMANDS, id="short ones"),
+        pytest.param([b"DEL", *[b""] * 50_000], 40, id="many empty words"),
+        pytest.param([b"DEL", *[b"a"] * 50_000], 40, id="many short words"),
+        pytest.param([b"SET", b"k", b"v" * (MAX_ENTRY_BYTES + 1)], 3, id="each larger than an entry"),
+    ],
 )
 def test_entries_stay_within_their_bound(command: list[bytes], count: int) -> None:
     """An entry that no frame can carry would end the leader, and the next one that takes the commands."""

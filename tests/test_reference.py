@@ -86,8 +86,12 @@ def test_the_pages_do_not_depend_on_the_environment(tmp_path: Path) -> None:
 
 def test_every_command_is_described_once() -> None:
     names = sorted(name.decode() for name in COMMANDS)
-    assert sorted(name for release in DATA["since"].values() for name in release) == names
     assert sorted(DATA["commands"]) == [name for name in names if is_own(name)]
+
+
+@pytest.mark.parametrize("name", PAGES)
+def test_the_page_names_no_release(name: str) -> None:
+    assert re.findall(r"(?<![\d.])0\.[1-9]\d*\.\d+(?!\.?\d)", text_of(name)) == []
 
 
 def test_every_command_is_on_exactly_one_page() -> None:

@@ -92,10 +92,7 @@ A command's **kind** determines where it runs:
 **Permissions** apply once `security.users_file` is set, and use Redis ACL rules. A user needs one of the
 listed rules, or `+@all`. A command with subcommands can also be granted as a whole, as in `+follower`, but
 that excludes the subcommands marked `+@admin`. `~follower:NAME` is the permission to act for the follower
-NAME, and `~*` includes it.
-
-**Since** is the release that introduced the command. During a rolling upgrade, the cluster rejects a new read
-or write command until every member runs a release that has it."""
+NAME, and `~*` includes it."""
 
 _ERRORS = """\
 ## Errors
@@ -212,7 +209,6 @@ def _own_command(command: Command, entry: Tree) -> Blocks:
         (
             f"- **Kind:** {command.kind.value}",
             f"- **Permission:** {_permission(command)}",
-            f"- **Since:** {_since(command)}",
             f"- **Reply:** {_reply(entry)}",
         )
     )
@@ -236,8 +232,8 @@ def _redis_commands() -> Blocks:
     for group, commands in groups.items():
         yield f"### {_REDIS_GROUPS[group]}"
         yield table(
-            ("Command", "Description", "Kind", "Permission", "Since"),
-            ((code(c.use), _help(c), c.kind.value, _permission(c), _since(c)) for c in commands),
+            ("Command", "Description", "Kind", "Permission"),
+            ((code(c.use), _help(c), c.kind.value, _permission(c)) for c in commands),
         )
         yield DATA["groups"].get(group, "")
 
@@ -258,13 +254,6 @@ def _permission(command: Command) -> str:
     if command.calls is not None:
         pattern = "the script's commands and keys"
     return f"{rules}, and {pattern}" if pattern else rules
-
-
-def _since(command: Command) -> str:
-    for release, names in DATA["since"].items():
-        if command.name.decode() in names:
-            return str(release)
-    raise LookupError(f"add {command.name.decode()} to `since` in docs/generate/fields.yaml")
 
 
 def _error_table(first_column: str, errors: Tree) -> str:

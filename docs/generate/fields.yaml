@@ -120,14 +120,14 @@ shared:
   payout:
     fields: &payout
       name: (string) The payout's name
-      begun_at: (integer or null) When the payout began; can be null for a payout begun before release 0.3.0
+      begun_at: (integer or null) When the payout began; null if that was not recorded
       complete_at: (integer or null) When the payout finished claiming; null until then
       paid_at: (integer or null) When the payout was marked as paid; null until then
       undone_at: (integer or null) When an undo finished; null until then
       members: (integer) 1 if the cluster's own nodes take part, otherwise 0
       min: (integer) The smallest balance that the payout claims
-      followers: (integer or null) The number of followers claimed for; null for a payout begun before release 0.3.0
-      points: (integer or null) The total points claimed; null for a payout begun before release 0.3.0
+      followers: (integer or null) The number of followers claimed for; null if that was not recorded
+      points: (integer or null) The total points claimed; null if that was not recorded
       applied_index: (integer or null) The index of the log entry that last changed the payout
       done: (integer) The number of followers processed so far
       total: (integer) The number of followers to process
@@ -250,7 +250,7 @@ outputs:
       | Two messages of one kind have different references for that day | The amount is listed until you read a camt.053 of that day, or a statement with both |
       | Two camt.053 have different references for that day | They are one booking. The second is listed only when you first read it |
       | A batch lacks the payments that the bank rejected | It is listed. Read the pain.002, and then the statement again |
-      | The bank rejects a duplicate upload, or one of several files of a payout | It changes nothing, and is listed until the payments are debited or returned. Without [own ids](../guides/payment-files.md#payment-ids), a duplicate stays listed after a debit, which may be another cluster's |
+      | The bank rejects a duplicate upload, or one of several files of a payout | It changes nothing, and is listed until the payments are debited or returned |
       | The bank rejects a debited payment | It stays paid, and is in every review until the money is back |
       | A statement of the recipient's account has the payment's arrival | It counts as other income |
       | A transfer comes back as a duplicate | It counts once both debits are known |
@@ -258,10 +258,9 @@ outputs:
       | You have confirmed or returned the payment by hand | The booking does not count again. If it is in another year, `redated` entries move the payment there. A contradiction is listed |
       | You have deducted a second debit by hand | The debit is listed until you reverse the deduction |
       | An overpayment comes back without its id | `money return` returns one overpayment for each new reason, and only then the payment |
-      | Release 0.10.0 has reconciled the payment | The same booking is known, and the payment keeps its year. A later debit is listed until you read the earlier statement again |
       | A UTF-8 file has bytes of another encoding, or begins with a blank line | It is read. Such a byte is shown as the replacement character, U+FFFD |
       | A booking has no status, or a proprietary status | It is listed with the `outcome` `unknown`, and is not stored |
-      | A booking has a time | It counts on the day that the bank has written. A time in UTC counts on its day in `payouts.timezone`. A booking that an earlier release has recorded keeps its date |
+      | A booking has a time | It counts on the day that the bank has written. A time in UTC counts on its day in `payouts.timezone` |
       | A zip archive has an unreadable file | Nothing is recorded. PDF files are skipped |
 
       The next payout's review repeats overpayments, and the listed bookings that name a payment or a file.
@@ -936,7 +935,7 @@ commands:
     sent by: users
     notes: >-
       An own claim is an accepted `REWARD CLAIM`. For the next page, pass the name and the id of the last claim, until the
-      reply is empty. Claims from before the upgrade to 0.9.0 are not listed.
+      reply is empty.
     reply: "[[name, owner, id, amount, at], ...]"
     fields:
       name: (string) The follower's name
@@ -946,7 +945,7 @@ commands:
       at: (integer) When the claim was made
     errors: &own_claim_errors
       NOFOLLOWER: *unknown
-      ERR: The claim is unknown, was rejected, belongs to a payout, or is from before the upgrade to 0.9.0.
+      ERR: The claim is unknown, was rejected, belongs to a payout, or is [not tracked](../operating/upgrade.md#data-of-earlier-releases).
   REWARD SETTLE:
     sent by: users
     notes: The command is idempotent. It changes no balance, and the mark cannot be removed.
@@ -1004,11 +1003,10 @@ commands:
     sent by: users
     notes: >-
       The command is idempotent. For a payout of money, it marks the exported payments as paid, or all due payments if no
-      file was exported. A repeated command also marks the payments that were exported since. The
-      due payments of a payout that 0.9.0 made are always marked.
+      file was exported. A repeated command also marks the payments that were exported since.
     reply: OK
     errors:
-      ERR: The payout is unknown, incomplete or undone, lacks a required approval, or began before release 0.3.0.
+      ERR: The payout is unknown, incomplete or undone, lacks a required approval, or has no recorded totals.
   REWARD SENT:
     sent by: users
     notes: >-
@@ -1033,7 +1031,7 @@ commands:
     fields: *batch_fields
     errors:
       ERR: >-
-        The payout is unknown, has a paid payment or is marked as paid, or began before release 0.3.0. Or a later payout
+        The payout is unknown, has a paid payment or is marked as paid, or has no recorded totals. Or a later payout
         of a period exists, another payout of money is not complete, or `from` skips a batch.
   REWARD PAYOUTS:
     sent by: users
@@ -1171,8 +1169,8 @@ commands:
         (string) JSON with `settings` (each has `key`, `value`, `source`, `user` and `at`) and `differing` (each has a `member`, and the
         `keys` for which its config.yaml does not count). `calendar_pending` is true until the periods follow a new
         `payouts.period` or `payouts.timezone`. `PLAN SHOW` has the plan in force. `former_urls` has each former
-        `web.url` that services still push to, as `url` and the number of `jobs`. `upgraded` is true if the cluster began before
-        0.11.0. `superseded` is present only while the cluster has that problem
+        `web.url` that services still push to, as `url` and the number of `jobs`. `upgraded` is
+        internal. `superseded` is present only while the cluster has that problem
   SETTINGS SECRETS:
     sent by: program
     reply: settings
@@ -1277,8 +1275,8 @@ commands:
   MONEY FIND:
     sent by: users
     notes: >-
-      Every command also accepts the plain id that a
-      [file from before 0.12.0](../operating/upgrade.md#payment-ids-from-before-0120) has. For such an id, the reply has that id as `id`, and the
+      Every command also accepts a [plain id](../operating/upgrade.md#data-of-earlier-releases), which does not depend on the
+      cluster. For such an id, the reply has that id as `id`, and the
       id in the books as `booked_id`.
     arguments:
       payment: &payment_id A payment's id. Only its last 16 characters count, in either case.
@@ -1297,7 +1295,7 @@ commands:
       payout: >-
         (string) JSON with `states` (the number of payments in each), `fingerprint`, `lacks_approval`, and the
         [transactions](mongodb.md#journal) `opened`, `approved` and `exports`. The JSON is `null` if the books do not have
-        the payout. A payout that 0.9.0 made has `has_unrecorded_files`. `approval` has
+        the payout. `has_unrecorded_files` is present if the books have no record of its exports. `approval` has
         `is_required`, `is_complete`, the `users` who have approved, the user who is `excluded` from the next approval, and `tokens`.
         It also has `sole_author` if one user has made all changes that wait for approval,
         `reopened_by` with the users who have reopened a payment since the latest approval,
@@ -1410,7 +1408,7 @@ commands:
   MONEY RECONCILE:
     sent by: program
     notes: >-
-      Only the logs of release 0.10.0 have this command. A client gets an error, and uses `MONEY BANK` instead.
+      A node runs this command only when it replays its log. A client gets an error, and uses `MONEY BANK` instead.
       In an ACL rule, the name grants `MONEY BANK`.
     reply note: Only an error.
     errors:
@@ -1980,7 +1978,7 @@ commands:
       settings until `FLEET REVERT`. For the id of a `REWARD ADJUST`, the points stay in the balance, but their period pays no money for them.
       If the follower has a correction or an excuse with the same id, the command means that.
       What a payout includes stays; once that payout is undone, the same command withdraws the rest. The audit trail has the action
-      `withdraw`. Excuses from before 0.11.0 are final.
+      `withdraw`.
     reply: OK
     errors:
       NOFOLLOWER: *unknown
@@ -1995,7 +1993,7 @@ commands:
     errors:
       NOFOLLOWER: *unknown
       ERR: >-
-        The id is unknown, or the correction has set no values or is from before 0.12.0. For a follower that had no owner, the follower
+        The id is unknown, or the correction has set no values or has no record of the former values. For a follower that had no owner, the follower
         has been transferred since, or a payout is not complete.
   PERIOD PREVIEW:
     sent by: program
@@ -2358,10 +2356,10 @@ collections:
       unmeasured_s: (double)
       uptime_percent: (double or null)
       unmeasured_percent: (double or null)
-      untimed: &untimed (object or null) The turns from before the upgrade to release 0.9.0; null if there were none
+      untimed: &untimed (object or null) The turns that were scored [without counting time](../operating/upgrade.md#data-of-earlier-releases); null if there were none
       untimed.answered: &untimed_answered (int32) The number of answered turns
       untimed.missed: &untimed_missed (int32) The number of missed turns
-      untimed.turn_ms: &turn_ms (int32) The time between two turns at the upgrade
+      untimed.turn_ms: &turn_ms (int32) The time between two of those turns
       counted_until: (date)
       health:
       health_since: (date)
@@ -2428,7 +2426,7 @@ collections:
     notes: >-
       The values are running totals. To get one day's figures, subtract the follower's previous document. The percentages
       also cover the whole enrollment, so compute a day's uptime from the differences of `up_s` and `down_s`. The fields
-      from `up_s` on are absent for days before the upgrade to release 0.9.0.
+      from `up_s` on are absent until the cluster has counted time for the follower.
     like: Follower
     fields:
       _id: (object) The follower and the day, in this order
@@ -2528,7 +2526,7 @@ collections:
       away[].until: (date)
       away[].reason:
       applied_index: *index
-      name: (string) The display name; empty if it is the id. This field and the following are absent in older documents
+      name: (string) The display name; empty if it is the id. This field and the following can be absent
       group:
       owner:
       former_owners: (array) The transfers, in order, each with the follower's running totals at that moment
@@ -2611,7 +2609,7 @@ collections:
       from: (date) When the first occurrence begins
       seconds: (int32) The length
       zone: (string) The time zone of a weekly window; empty if the window is not repeated, or was canceled
-      changed_at: (date or null) When the window was announced or canceled; null before 0.10.0
+      changed_at: (date or null) When the window was announced or canceled; null if that was not recorded
       next_week: (int32) The first repetition that is not in `spans` yet, in weeks since `from`
       spans: (array) The occurrences of the last 35 days and of the next two weeks
       spans[].from: *span_from
@@ -2632,11 +2630,11 @@ collections:
       balance: (int64) The balance after the claim
       applied_index: *index
       payout: >-
-        (string) The name of the payout that made the claim; empty for the follower's own claim. Absent in documents
-        written before release 0.3.0
+        (string) The name of the payout that made the claim; empty for the follower's own claim. Absent if
+        that was not recorded
       owner: >-
         (string) The id of the owner whose points the claim has taken; empty if there is none. Present only in accepted
-        own claims since release 0.9.0. Such a claim waits for payment until it has a document in `paid_claims`
+        own claims whose payment is tracked. Such a claim waits for payment until it has a document in `paid_claims`
   paid_claims:
     for: each own claim that is marked as paid
     fields:
@@ -2764,8 +2762,8 @@ collections:
       user: (string) Who made it; `(ledger)` if the ledger has completed the books by itself
       action: >-
         (`open`, `import`, `book`, `approve`, `approve part`, `approve token`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `take back`,
-        `revive`, `reopen`, `debit`, `reject`, `return`, `unmatched`, `redate`, `doubt`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
-        0.9.0 or from a list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its
+        `revive`, `reopen`, `debit`, `reject`, `return`, `unmatched`, `redate`, `doubt`, `adjust` or `move`) `open` begins a payout, and `import` a payout that was made
+        outside the books, such as one from a list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its
         entries in `cancel`. `prepare` has the recipients of an `export`. `take back` is `money return`, and `revive` is
         `money confirm` of a returned or cancelled payment. `debit`, `reject` and `return` come from a bank's reply.
         `doubt` has a restore's [owners to check](../operating/restore.md#owners-to-check), and moves no money.
@@ -2790,7 +2788,7 @@ collections:
       booking.number: (int32) Which of the payment's debits, or returns, of that day it is, from 1
       booking.is_duplicate: (boolean) Whether the transfer has come back as a duplicate
       booking.owner: (string) For `unmatched` without a payout, the owner that the id or the account identifies; otherwise empty
-      booking.is_return: (boolean) For `unmatched`, whether it is a return. Before 0.12.0, it was set only without a payout
+      booking.is_return: (boolean) For `unmatched`, whether it is a return
       entries: (array) The entries; may be empty
       entries[].kind: >-
         (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `overpaid`, `refunded`, `noted`, `redated`, `reopened`,
@@ -2919,65 +2917,4 @@ collections:
         (int32) Only after a restore whose `database.intervals_ttl_days` would have shortened the retention: that value.
         The longer retention stays until the key has another value
       cluster_id: >-
-        (string) The id of the cluster that owns the database, as in `RAFT INFO`. Absent if a release before 0.3.0 wrote
-        the checkpoint
-
-# The release that introduced each command.
-since:
-  0.1.0: [
-    ACL CAT, ACL DRYRUN, ACL GENPASS, ACL GETUSER, ACL HELP, ACL LIST, ACL LOAD, ACL LOG, ACL USERS, ACL WHOAMI,
-    APPEND, ASKING, AUTH, CLIENT GETNAME, CLIENT HELP, CLIENT ID, CLIENT INFO, CLIENT LIST, CLIENT SETINFO,
-    CLIENT SETNAME, CLUSTER HELP, CLUSTER INFO, CLUSTER KEYSLOT, CLUSTER MYID, CLUSTER NODES, CLUSTER SHARDS,
-    CLUSTER SLOTS, COMMAND, COMMAND COUNT, COMMAND DOCS, COMMAND HELP, COMMAND INFO, COMMAND LIST, CONFIG GET,
-    CONFIG HELP, DBSIZE, DECR, DECRBY, DEL, DISCARD, ECHO, EXEC, EXISTS, EXPIRE, FLUSHALL, FOLLOWER HELP,
-    FOLLOWER INFO, FOLLOWER JOIN, FOLLOWER LEAVE, FOLLOWER LIST, FOLLOWER PARDON, FOLLOWER REPORT, GET, GETDEL, GETEX,
-    HELLO, INCR, INCRBY, INFO, INTERVAL CURRENT, INTERVAL HELP, INTERVAL SHOW, KEYS, LATENCY HELP, LATENCY HISTORY,
-    LATENCY LATEST, LATENCY RESET, MGET, MSET, MSETNX, MULTI, ONCE, PERSIST, PEXPIRE, PING, PSUBSCRIBE, PTTL,
-    PUNSUBSCRIBE, QUIT, RAFT ADD, RAFT BACKUP, RAFT DIGEST, RAFT HELP, RAFT INFO, RAFT LEADER, RAFT MEMBERS,
-    RAFT PROMOTE, RAFT REMOVE, RAFT SNAPSHOT, RAFT TRANSFER, READONLY, READWRITE, RESET, REWARD ADJUST,
-    REWARD BALANCE, REWARD CLAIM, REWARD HELP, REWARD HISTORY, REWARD PAYOUT, REWARD TOP, SCAN, SELECT, SET,
-    SLOWLOG GET, SLOWLOG HELP, SLOWLOG LEN, SLOWLOG RESET, STRLEN, SUBSCRIBE, TIME, TTL, TYPE, UNSUBSCRIBE, UNWATCH,
-    WATCH,
-  ]
-  0.3.0: [
-    REWARD DUE, REWARD PAID, REWARD PAYOUTS, REWARD START, REWARD UNDO,
-  ]
-  0.6.0: [
-    ACL DELUSER, ACL SETUSER,
-  ]
-  0.7.0: [
-    CLIENT CACHING, CLIENT TRACKING, COPY, DELEX, EVAL, EVALSHA, EXPIREAT, EXPIRETIME, FLUSHDB, GETRANGE, GETSET,
-    PEXPIREAT, PEXPIRETIME, PSETEX, PUBLISH, PUBSUB CHANNELS, PUBSUB HELP, PUBSUB NUMPAT, PUBSUB NUMSUB,
-    PUBSUB SHARDCHANNELS, PUBSUB SHARDNUMSUB, RENAME, RENAMENX, SCRIPT EXISTS, SCRIPT FLUSH, SCRIPT HELP, SCRIPT LOAD,
-    SETEX, SETNX, SPUBLISH, SSUBSCRIBE, SUNSUBSCRIBE, TOUCH, UNLINK,
-  ]
-  0.8.0: [
-    FOLLOWER AWAY, FOLLOWER BACK, FOLLOWER CHECK, FOLLOWER NOTIFY, FOLLOWER WEIGHT, NOTICE FOLLOWERS, NOTICE HELP,
-    NOTICE LEASE, NOTICE LIST, NOTICE MARK, NOTICE MARKS,
-  ]
-  0.9.0: [
-    NOTICE FAILING, NOTICE PAYMENTS, REWARD SETTLE, REWARD UNPAID,
-    FLEET ANNOUNCE, FLEET APPLY, FLEET AUDIT, FLEET CANCEL, FLEET EXCUSE, FLEET HELP, FLEET LEASE, FLEET LIST, FLEET TEST,
-    FLEET WINDOWS, FOLLOWER AUDIT, FOLLOWER RETIRE, FOLLOWER SET, OWNER HELP, OWNER LIST, OWNER SET,
-    PERIOD COMMIT, PERIOD HELP, PERIOD LIST, PERIOD RECORD, PERIOD SHARES, PERIOD START,
-  ]
-  0.10.0: [
-    FOLLOWER OUTAGES, MONEY ENTRIES, NOTICE CONTEXT, REQUEST ACCEPT, REQUEST ACCOUNT, REQUEST DISPUTE, REQUEST HELP,
-    REQUEST LIST, REQUEST REJECT, REQUEST URL, REQUEST WITHDRAW,
-    FLEET POST, FLEET POSTS, FLEET TESTALL, FLEET UNPOST,
-    FOLLOWER PUSH,
-    LOGIN ADD, LOGIN HELP, LOGIN INVITE, LOGIN LINK, LOGIN LIST, LOGIN RESTORE, LOGIN REVOKE, NOTICE LINK,
-    MONEY ADJUST, MONEY APPROVE, MONEY BALANCES, MONEY BOOK, MONEY CONFIRM, MONEY EXPORT, MONEY FIND, MONEY HELP,
-    PERIOD BEFORE, REWARD BEFORE,
-    MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
-    MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
-  ]
-  0.11.0: [FLEET CORRECT, FLEET CORRECTIONS, FLEET PREVIEW, FLEET WITHDRAW,
-    NOTICE INVITE, NOTICE WORK, NOTICE DOWNTIME, NOTICE WARN, OWNER ERASE, OWNER UNSETTLED, MONEY REOPEN,
-    SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
-    LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
-    NODE INVITE]
-  0.12.0: [NOTICE DETAILS, NOTICE HEALTH,
-    NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, MONEY REPEAT, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]
-  0.13.0: [MONEY SENT, PERIOD GAPS, REWARD SENT]
-  0.14.0: [FLEET EDIT, FLEET UNDO, LOGIN ROLE, OWNER REMOVE]
+        (string) The id of the cluster that owns the database, as in `RAFT INFO`. Absent if that was not recorded

@@ -21,7 +21,7 @@ from super_node.status import NodeStatus
 _INTRODUCTION = """\
 # Python API reference
 
-The names on this page stay compatible across releases. All other modules are internal. The library
+The names on this page are the public API. All other modules are internal. The library
 `super_raft` has the same names as `super_node`, except `main` and `database.client`. There, `RaftNode`
 requires a `machine`, and `Settings` and `NodeStatus` have only the Raft's part. Its `load_settings` ignores
 other programs' sections.

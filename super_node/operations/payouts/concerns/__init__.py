@@ -75,6 +75,7 @@ def concerns_in(scope: Scope, progress: Progress) -> list[Concern]:
         all_concerns += [concern._replace(is_warning=is_new) for concern in about_undone]
 
     all_concerns += payees.due_payments(payout)
+    all_concerns += payees.outdated_files(payout)
     all_concerns += payees.reopened_payments(payout)
     return all_concerns
 

@@ -38,6 +38,7 @@ _MAX_ASKED = 200  # owners whose payments are read one by one; for more, all pay
 # A sheet of owners, or a reply of the bank, causes these for many owners at once.
 _CHANGED = "several accounts have changed: confirm each with its owner"
 _REPLACED = "several accounts have changed since the payout was made: confirm each with its owner"
+_OUTDATED = "several accounts were replaced after the export: do not upload a file that has the former ones"
 _NEW = "several accounts have never been paid: confirm each with its owner"
 _FAILED = "several payments came back or were refused, but their accounts are still the same"
 _KEPT = "this payout keeps the former accounts of several owners"
@@ -113,6 +114,21 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
         )
         text = f"{state}: {abridged(named)}. If you have paid one by hand, {fix}"
         yield warning(ConcernCode.STILL_DUE, text, [payment.owner for payment in due])
+
+
+def outdated_files(payout: PeriodPayout) -> Iterator[Concern]:
+    """Yield the unconfirmed payments whose accounts were replaced after the export."""
+    for payment in payout.payments:
+        if payment.state == PaymentState.EXPORTED and payment.recipient is None:
+            text = (
+                f"the account of {owner_label(payment.owner)} was replaced after the export, but the file "
+                f"pays {payment.account}. If the bank has not executed that file, do not upload it: "
+            )
+            text += worded(
+                f"run `money return {payment.id} --reason TEXT`, and export again with --reissue",
+                page="mark this payment as returned, and download a new file",
+            )
+            yield Concern(ConcernCode.REPLACED_ACCOUNT, text, [payment.owner], summary=_OUTDATED)
 
 
 def token_contracts(scope: Scope) -> Iterator[Concern]:

@@ -54,7 +54,10 @@ class Remainder(Enum):
     ADDRESS = "the address for notifications about {} was removed: its owner must enter it again"
     CHANGED_AGAIN = "what was changed again since then stays, for {}"
     OWNER = "the added owner {} stays, with a service or with pay"
-    PAID = "the pay for {} has a payout, and stays as it is: a bonus or deduction can make up for it"
+    PAID = (
+        "the pay for {} has a payout, and stays as it is: undo that payout and repeat this undo, or make up "
+        "for it with a bonus or deduction"
+    )
 
 
 class RestoredSetting(NamedTuple):
@@ -64,6 +67,7 @@ class RestoredSetting(NamedTuple):
     what: str
     value: str
     command: CommandWords
+    follows_transfer: bool  # the service first returns to its owner, so that the other owner sees nothing
 
 
 class ActUndo:
@@ -168,7 +172,15 @@ class ActUndo:
             elif entry.action == AuditAction.OWNER_ACCOUNT and (entry.old or "").lower() in taken_accounts:
                 self.remainders[Remainder.ACCOUNT].append(self._name(entry))
             else:
-                self.settings.append(RestoredSetting(self._name(entry), *_restoration(entry)))
+                is_transferred = self._is_transferred(entry.follower or "")
+                self.settings.append(RestoredSetting(self._name(entry), *_restoration(entry), is_transferred))
+
+    def _is_transferred(self, service: str) -> bool:
+        """Return whether the undo gives an enrolled service to another owner."""
+        if service not in self._owners:
+            return False
+        current = self._roster.followers[service]
+        return not current.retired and self._owners[service] != current.owner
 
     def _later_standing(self) -> Iterable[ListedAuditEntry]:
         last = max(entry.serial for entry in self._entries)
@@ -251,8 +263,9 @@ class ActUndo:
     ) -> None:
         """Undo the act. Preview it first, which validates the corrections. rules: the version in force."""
         # The checks come first, because a service that returns without a check waits for its own reports.
-        commands = [setting.command for setting in self.settings]
+        commands = [setting.command for setting in self.settings if not setting.follows_transfer]
         commands += chain.from_iterable(self._pay_commands(record_id, reason).values())
+        commands += [setting.command for setting in self.settings if setting.follows_transfer]
         commands += map(owner_commands.remove_command, self.removed_owners)
 
         kind = ActKind.UNDO if rules >= Rules.ACTS else ActKind.SHEET

@@ -53,6 +53,20 @@ def test_pages_and_json_have_nothing_of_the_other_owner(
         assert [word for word in hidden if word in page.body.decode()] == [], path
 
 
+@pytest.mark.parametrize("options", [["--onward"], []])
+def test_a_corrected_owner_names_neither_owner_to_the_other(local: LocalNetwork, options: list[str]) -> None:
+    local.cluster.add_fleet()
+    local.cluster.run_interval()
+    period = "current" if options else local.cluster.close_period()
+    correction = ["late", "--follower", "roof", "--period", period, "--owner", "bob", "--reason", "sold"]
+    result = local.cluster.command("fleet", "correct", *correction, *options)
+    assert result.code == 0, result
+
+    trails = {name: local.visitor(owner=name).get("/api/v1/audit").body.decode() for name in ("ann", "bob")}
+    assert '"late"' in trails["ann"] + trails["bob"]
+    assert '"bob"' not in trails["ann"] and '"ann"' not in trails["bob"]
+
+
 def test_the_new_owner_gets_no_uptime_of_a_shared_period(sold: LocalNetwork) -> None:
     def period(visitor: Visitor) -> object:
         return json.loads(visitor.get("/api/v1/followers/roof").body).get("period")

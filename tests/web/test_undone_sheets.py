@@ -345,6 +345,53 @@ def test_the_form_asks_for_a_whole_weight(office: Office) -> None:
     assert page.invalid == ["weight"] and "whole number" in page.text and "upload option" not in page.text
 
 
+def test_an_undone_sale_shows_neither_owner_the_other_owners_values(local: LocalNetwork) -> None:
+    office = Office(local)
+    head = "id,name,url,owner,email,account"
+    others = (
+        f"b,Mill,https://b.example,bob,bob@example.org,{BOB}",
+        f"c,Shed,https://c.example,ann,ann@example.org,{ANN}",
+    )
+    office.upload("a,Attic,https://attic.example,ann,,", *others, head=head)
+    office.cluster.set_plan()
+    office.cluster.run_interval()
+    local.start_notifier()
+    office.upload("a,Barn,https://barn.example,bob,,", *others, head=head)
+    office.cluster.run_interval()
+    office.undo()
+    service = read_roster(office.cluster).followers["a"]
+    assert (service.owner, service.name) == ("ann", "Attic") and b"attic.example" in office.fleet()
+
+    period = office.cluster.close_period()
+    office.cluster.pay(period)
+    mails = local.mails()
+    for owner, hidden in (("ann", ["barn", '"bob"']), ("bob", ["attic", '"ann"'])):
+        visitor = local.visitor(owner=owner)
+        texts = [visitor.get(path).body.decode() for path in ("/api/v1/audit", f"/o/{owner}/{period}")]
+        texts += [mail.title + mail.body for mail in mails if mail.to == f"{owner}@example.org"]
+        assert len(texts) > 2
+        assert [(word, text) for word in hidden for text in texts if word in text.lower()] == []
+
+
+def test_a_payout_warns_of_a_file_whose_account_is_replaced(office: Office) -> None:
+    office.cluster.set_plan()
+    for key, value in (("payer_name", "Fleet"), ("payer_iban", "NL91ABNA0417164300")):
+        assert office.local.run("settings", "set", f"payouts.{key}", value).code == 0
+    office.upload(RIGHT[0], f"b,Bob,{OTHER},1")
+    period = office.cluster.close_period()
+    office.cluster.pay(period)
+    export = ["payout", period, "--json"]
+    assert office.local.run(*export, "--sepa", office.local.config.with_name("file.xml")).code == 0
+    assert "replaced_account" not in str(office.local.run(*export).json["concerns"])
+
+    office.upload(*RIGHT)
+    (concern,) = (
+        row for row in office.local.run(*export).json["concerns"] if row["code"] == "replaced_account"
+    )
+    assert concern["owners"] == ["Bob"] and OTHER in concern["text"]
+    assert "do not upload" in office.local.visitor("treasurer").get(f"/payouts/payout?name={period}").text
+
+
 # --- Push tokens
 
 

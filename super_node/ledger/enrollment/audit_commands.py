@@ -24,7 +24,8 @@ ENTRIES_A_PAGE = 1000
 _MAX_EXAMINED = 50_000
 # The old value can be a former owner's URL or address, or that owner's name for the service.
 _INHERITED = (AuditAction.CHECK, AuditAction.NOTIFY, AuditAction.NAME)
-_HIDDEN = msgspec.json.encode("…")
+_HIDDEN_TEXT = "…"
+_HIDDEN = msgspec.json.encode(_HIDDEN_TEXT)
 
 _parse_before = arguments.integer_named("before", low=0)
 Before = Annotated[int, _parse_before]
@@ -78,6 +79,9 @@ def audit_follower(
 
 def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | None:
     """Return an entry as an owner's login may read it; None if it concerns other owners."""
+    if entry.action == AuditAction.CORRECT:
+        entry = _without_other_owners(owner, entry)
+
     terms = ledger.terms.of(entry.follower or "")
     if not terms.former_owners:
         return entry if owner in (entry.owner, terms.owner) else None
@@ -98,6 +102,15 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
     if entry.action in _INHERITED and entry.old != b"null" and entry.at >= terms.former_owners[0].until:
         return msgspec.structs.replace(entry, old=_HIDDEN)
     return entry
+
+
+def _without_other_owners(owner: str, correction: AuditEntry) -> AuditEntry:
+    """Return a correction without the other owner whom it has named or replaced."""
+    record = msgspec.json.decode(correction.new)
+    for terms in (record.get("values"), record.get("replaced")):
+        if terms and terms.get("owner") not in (None, "", owner):
+            terms["owner"] = _HIDDEN_TEXT
+    return msgspec.structs.replace(correction, new=msgspec.json.encode(record))
 
 
 def _own_side(owner: str, transfer: AuditEntry) -> AuditEntry | None:

@@ -1,4 +1,4 @@
-"""Refuses to restore a state that lacks changes in a backup of its cluster, or of a successor."""
+"""Refuses to restore a state if a backup or data directory of its cluster, or of a successor, is newer."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Source(NamedTuple):
 
 
 def refuse_outdated(source: Source, settings: Settings, stage: Stage, advance: Advance) -> None:
-    """Raise RestoreError if an intact backup has changes that the restored state lacks."""
+    """Raise RestoreError if an intact backup or data directory has changes that the restored state lacks."""
     source_id = _cluster_id(source.header)
     by_cluster: dict[str, list[tuple[int, Path]]] = defaultdict(list)
     for file in _backups_near(source.path, settings):
@@ -58,20 +58,52 @@ def refuse_outdated(source: Source, settings: Settings, stage: Stage, advance: A
             except RestoreError:  # a damaged backup is no alternative
                 continue
 
-            shared = source.last_index
-            is_continued = cluster_id == source.continued_id or succeeds(source.continued_id, cluster_id)
-            if cluster_id != source_id and not is_continued:
-                shared = _shared_index(ledger, shared)
-            if has_changed(ledger, shared):
+            if _has_later_changes(ledger, cluster_id, source):
                 newer.append((ledger.lineage.restored_at, index, file))
             break
 
+    newer += _newer_directories(source, settings, stage, advance)
     if newer:
+        newest = max(newer)[-1]
+        kind = "data directory" if newest.is_dir() else "backup"
         raise RestoreError(
-            f"{source.path}: lacks later changes, which may include payouts. Restore the newer backup "
-            f"{max(newer)[-1]}. Only if you must discard those changes, add --overrule, and --paid with the "
+            f"{source.path}: lacks later changes, which may include payouts. Restore the newer {kind} "
+            f"{newest}. Only if you must discard those changes, add --overrule, and --paid with the "
             "list of each later payout. Nothing was restored"
         )
+
+
+def _newer_directories(
+    source: Source, settings: Settings, stage: Stage, advance: Advance
+) -> Iterator[tuple[int, int, Path]]:
+    """Yield the directories in storage.data_dir that have later changes, such as node-1.old.
+
+    Each comes after the time of its cluster's restore and its last index."""
+    for directory in Path(settings.storage.data_dir).glob("node-*/"):
+        if source.path.resolve() == directory.resolve():
+            continue
+        try:
+            loaded = load_state(directory, stage, advance)[0]
+        except RestoreError:  # an empty or damaged directory is no alternative
+            continue
+
+        ledger = loaded.machine.ledger
+        if ledger.lineage.successor is not None:  # its books are outdated, whatever its index
+            continue
+        cluster_id = _cluster_id(loaded.header)
+        is_same_cluster = bool(cluster_id) and cluster_id == _cluster_id(source.header)
+        is_related = is_same_cluster or ledger.lineage.succeeds(source.lineage)
+        if is_related and _has_later_changes(ledger, cluster_id, source):
+            yield ledger.lineage.restored_at, loaded.header.index, directory
+
+
+def _has_later_changes(ledger: Ledger, cluster_id: str, source: Source) -> bool:
+    """Return whether a ledger of the source's cluster, or of a successor, has changes that it lacks."""
+    shared = source.last_index
+    is_continued = cluster_id == source.continued_id or succeeds(source.continued_id, cluster_id)
+    if cluster_id != _cluster_id(source.header) and not is_continued:
+        shared = _shared_index(ledger, shared)
+    return has_changed(ledger, shared)
 
 
 def _shared_index(successor: Ledger, index: int) -> int:

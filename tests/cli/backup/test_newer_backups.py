@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from copy import deepcopy
 from pathlib import Path
 
 import pytest
 
 from super_node.demo.mongodb import EmbeddedServer
+from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.restore.errors import RestoreError
 from super_node.restore.new_cluster import restore
 from super_node.runtime.rules import NEWEST
 from tests.cli.backup.backup_support import write_snapshot
 from tests.cli.backup.test_roll_forward import Lost
+from tests.cli.backup.test_survivor import survivor
 from tests.support.ports import absent_mongodb
 
 CLUSTER_ID = "ab" * 16
@@ -44,6 +47,21 @@ def test_the_newer_backup_is_named(tmp_path: Path, place: str) -> None:
 
     lost.file = newer
     assert lost.restore().index == lost.data.machine.applied_index
+
+
+@pytest.mark.parametrize("cluster_id", [CLUSTER_ID, "cd" * 16], ids=["same cluster", "other cluster"])
+def test_a_newer_data_directory_is_named(tmp_path: Path, cluster_id: str) -> None:
+    lost = paid_after_backup(tmp_path, absent_mongodb())
+    aside = survivor(Path(lost.settings.storage.data_dir) / "node-3.old", None)
+    with closing(NodeStorage.open(aside, "old", 3, prepare_ahead=False)) as storage:
+        write_snapshot(storage.snapshots, lost.data.machine, cluster_id)
+    NodeStorage.open(aside, "old", 3, prepare_ahead=False).close()
+
+    if cluster_id == CLUSTER_ID:
+        with pytest.raises(RestoreError, match=f"Restore the newer data directory {aside}"):
+            lost.restore()
+        lost.file = aside
+    assert lost.restore().file == str(lost.file)
 
 
 @pytest.mark.parametrize("option", ["overrule", "is_drill"])

@@ -28,6 +28,7 @@ MAX_ROWS = 1_048_575  # Excel's limit, without the header row
 # so own_title() can tell whether the file is still as to_xlsx wrote it.
 _COMMENT_PREFIX = b"super node: "
 _SAMPLE_ROWS = 1000  # the number of rows from which the columns' widths are computed
+_MAX_WIDTH = 255  # of a column in Excel, in characters
 _MAX_DIGITS = 15  # a spreadsheet keeps this many significant digits of a number
 _MAX_DECIMALS = 30  # Excel's number formats can show this many decimals
 _NOT_IN_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
@@ -73,7 +74,8 @@ def to_xlsx(
     """
     rows = iter(rows)
     sample = list(islice(rows, _SAMPLE_ROWS))
-    widths = [max(14, max(map(_width, column)) + 2) for column in zip(head, *sample, strict=True)]
+    longest = [max(map(_width, column)) for column in zip(head, *sample, strict=True)]
+    widths = [min(max(14, length + 2), _MAX_WIDTH) for length in longest]
 
     head_row = f"<row>{''.join(_text(name, _BOLD) for name in head)}</row>"
     name = re.sub(r"[\\/?*\[\]:']", "-", title)[:31]  # Excel's limits for the name of a sheet

@@ -187,6 +187,9 @@ outputs:
         (object or null) While it needs approval: the `users` who have approved it before, the user who is `excluded` from the next
         approval or null, and `has_unknown_maker`, which is true if a restore has lost the maker, so that two users must approve
       payments: (array) The payments with their ids and states, as in [`money payments`](#money-payments)
+      books: >-
+        (object or null) For [`restore`](../operating/restore.md#what-a-list-changes): all nonzero `balances` at this moment, each with
+        `owner`, `owed` and `currency`, and `as_of`, the time of the books' latest transaction; null in a dry run
       payment_files: (object) The `files` that were written, the owners `left_out`, and `warnings`; only with such an option
       statements: (object) The `directory`, the number of `statements`, the files `record` and `anonymous`, and `warnings`; only with `--statements`
   plan show:
@@ -1293,7 +1296,8 @@ commands:
     reply: payout
     fields:
       payout: >-
-        (string) JSON with `states` (the number of payments in each), `fingerprint`, `lacks_approval`, and the
+        (string) JSON with `states` (the number of payments in each), `fingerprint`, `lacks_approval`, `books_as_of`
+        (the time of the books' latest transaction), and the
         [transactions](mongodb.md#journal) `opened`, `approved` and `exports`. The JSON is `null` if the books do not have
         the payout. `has_unrecorded_files` is present if the books have no record of its exports. `approval` has
         `is_required`, `is_complete`, the `users` who have approved, the user who is `excluded` from the next approval, and `tokens`.

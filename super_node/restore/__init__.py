@@ -23,7 +23,8 @@ There are four sources. They are applied in this order, and each adds to the sou
     members, cluster id, node identities         new, for the nodes of the new config.yaml (directories.py)
 
 No balance of money is stored: ledger/money/books.py derives it from the journal. from_mongodb/later_books.py
-continues the journal, and from_lists/listed_payouts.py books any difference that a list shows.
+continues the journal, and from_lists/listed_payouts.py books any difference that a list shows. A list has
+all balances as they were when it was saved, and the newest books apply: a list's, MongoDB's or the backup's.
 
 Where the sources do not establish an owner's money, the restore records a doubt in the books
 (ledger/money/doubts.py), and the next payout's review shows it. --backup-only and --drill use neither MongoDB

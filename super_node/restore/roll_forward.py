@@ -25,7 +25,7 @@ from super_node.ledger.versioned import rules_needed
 from super_node.machine import snapshot
 from super_node.machine.machine import activate_rules
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
-from super_node.restore.from_lists.listed_payouts import ListChanges, MoneyPayoutList, add_payout_from_list
+from super_node.restore.from_lists.listed_payouts import ListChanges, MoneyPayoutList, add_payouts_from_lists
 from super_node.restore.from_lists.paid_lists import ListReference, PaidListError, read_paid_list
 from super_node.restore.from_mongodb.history import apply_history
 from super_node.restore.from_mongodb.later import LaterRows
@@ -274,14 +274,21 @@ def _add_lists(
         context = msgspec.structs.replace(context, rules=max(context.rules, needed))
         complete_books(ledger, context)
 
-    # Each list has the balances after its payout, so the newest list must come last.
-    money_lists.sort(key=lambda listed: (listed.serial, not listed.period, listed.period))
-    for listed in money_lists:
-        of_list = add_payout_from_list(ledger, context, listed)
+    # A list's balances may include the left-out payments, which would then be deducted twice.
+    books_as_of = context.at_ms if left_out else _books_as_of(ledger, context)
+    for of_list in add_payouts_from_lists(ledger, context, money_lists, books_as_of):
         changes.claims.extend(of_list.claims)
         changes.accounts.extend(of_list.accounts)
         changes.undone.extend(of_list.undone)
     return context, changes
+
+
+def _books_as_of(ledger: Ledger, context: Context) -> int:
+    """Return the time of the latest transaction that this restore has not made; 0 if there is none."""
+    for transaction in reversed(ledger.books.journal):
+        if transaction.applied_index < context.index:
+            return transaction.at
+    return 0
 
 
 def _without_secrets(ledger: Ledger) -> tuple[str, ...]:

@@ -118,7 +118,8 @@ def run(
     has_lists = options.json or options.csv or options.xlsx
     if has_lists and export:  # the lists must have the new states
         payout = with_books(cluster, payout)
-    written = _write_lists(cluster, settings, options, kind, payout)
+    books = money_list.read_books(cluster, payout.books) if has_lists else None
+    written = _write_lists(cluster, settings, options, kind, payout, books)
     if export:
         written["payment_files"] = export
     if options.json:
@@ -136,6 +137,7 @@ def run(
             "needs_approval": payout.needs_approval,
             "approval": _approval_as_json(payout),
             "payments": [*map(payment_as_json, payout.payments)],
+            "books": books,
         }
         print_json(shown | money_list.json_fields(payout.period, payout.plan, payout.listed))
     elif payout.run.to_pay and not options.csv:
@@ -292,7 +294,12 @@ def _write_payment_files(
 
 
 def _write_lists(
-    cluster: Asker, settings: Settings, options: argparse.Namespace, kind: str, payout: PeriodPayout
+    cluster: Asker,
+    settings: Settings,
+    options: argparse.Namespace,
+    kind: str,
+    payout: PeriodPayout,
+    books: money_list.SavedBooks | None,
 ) -> dict[str, Any]:
     """Write the lists and statements that the options ask for, and return what --json shows of them."""
     name, period, result = payout.name, payout.period, payout.listed
@@ -303,6 +310,7 @@ def _write_lists(
         result,
         payout.serial,
         payout.states,
+        books,
         needs_approval=payout.needs_approval,
     )
     shown: dict[str, Any] = {}

@@ -253,6 +253,7 @@ def show_payout(ledger: Ledger, context: Context, name: PayoutName) -> BookedPay
         exports=[ListedTransaction.of(export, pages=pages) for export, pages in book.exports],
         has_unrecorded_files=booking.has_unrecorded_files(context, ledger.payout_records[name]),
         is_superseded=bool(ledger.lineage.successor),
+        books_as_of=ledger.books.journal[-1].at,
     )
 
 

@@ -179,6 +179,7 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     exports: list[ListedTransaction]
     has_unrecorded_files: bool = False
     is_superseded: bool = False  # whether the cluster has a successor: see ledger/lineage.py
+    books_as_of: int | None = None  # the time of the journal's latest transaction, whatever its payout
 
     @property
     def file_seed(self) -> str:

@@ -23,7 +23,8 @@ EXPLANATIONS = {
     ),
     JournalEntryKind.UNKNOWN_BALANCE: (
         "a list does not say whether its amounts include returned payments or withheld debts, so they count "
-        "as earnings: compare the earlier payments with the bank's statements"
+        "as earnings, or it lacks the bonuses and deductions since its payout: compare the earlier payments "
+        "with the bank's statements, and repeat those adjustments"
     ),
     JournalEntryKind.OTHER_ACCOUNT: (
         "a list and the backup have different accounts, and either may be newer. The backup's account "

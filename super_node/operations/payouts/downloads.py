@@ -249,7 +249,7 @@ def list_notes(kind: str, payout: PeriodPayout) -> list[tuple[str, Cell]]:
     ]
 
 
-def list_file(payout: PeriodPayout) -> Download:
+def list_file(cluster: Asker, payout: PeriodPayout) -> Download:
     """Return the list as a workbook, which `restore` can read."""
     content = io.BytesIO()
     rows = money_list.rows(
@@ -258,6 +258,7 @@ def list_file(payout: PeriodPayout) -> Download:
         payout.listed,
         payout.serial,
         payout.states,
+        money_list.read_books(cluster, payout.books),
         typed=True,
         needs_approval=payout.needs_approval,
     )

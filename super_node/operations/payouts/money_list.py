@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import datetime
 from decimal import Decimal
-from typing import Any
+from typing import Annotated, Any
 
+import msgspec
 from msgspec.structs import asdict
 
 from super_node.database.documents import to_date
 from super_node.database.xlsx import Cell
 from super_node.ledger.measurement.uptime import percent
+from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, Payment
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger_client import LedgerClient
 from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan, thresholds
+from super_node.runtime.asking import Asker
 
 HEAD = (
     "payout",
@@ -31,7 +36,40 @@ HEAD = (
     "serial",
     "state",
     "debt",
+    "as_of",
+    "balances",
 )
+BALANCE_SEPARATOR = "; "
+_MAX_CELL = 32_000  # characters; Excel cuts off a cell at 32,767
+
+
+class OwedBalance(msgspec.Struct, frozen=True):
+    """What an owner is owed in one currency. A debt is negative."""
+
+    owner: str
+    owed: Annotated[str, msgspec.Meta(pattern=r"^-?[0-9]{1,60}(\.[0-9]{1,36})?\Z")]
+    currency: Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,15}\Z")]
+
+
+class SavedBooks(msgspec.Struct, frozen=True):
+    """All nonzero balances at the moment when a list is saved, for `restore`.
+
+    as_of: the time of the latest transaction, which shows whether a list or a backup has the newer books."""
+
+    as_of: Annotated[datetime, msgspec.Meta(tz=True)]
+    balances: list[OwedBalance]
+
+
+def read_books(cluster: Asker, booked: BookedPayout | None) -> SavedBooks | None:
+    """Return the balances for a payout's list; None if it is not booked. Raises ClusterError."""
+    if booked is None or booked.books_as_of is None:
+        return None
+
+    balances = [
+        OwedBalance(balance.owner, balance.owed, balance.currency)
+        for balance in LedgerClient(cluster).money.all_balances(owed=True)
+    ]
+    return SavedBooks(to_date(booked.books_as_of), balances)
 
 
 def rows(
@@ -40,6 +78,7 @@ def rows(
     result: PayoutResult,
     serial: int,
     states: Mapping[str, PaymentState],
+    books: SavedBooks | None,
     *,
     typed: bool,
     needs_approval: bool = False,
@@ -57,6 +96,7 @@ def rows(
 
     text_cell: Callable[[str], Cell] = str if typed else as_csv_text
     money_cell: Callable[[str], Cell] = Decimal if typed else str
+    as_of, balances = _book_cells(books, result.payments)
     for payment in result.payments:
         debt = debt_after(payment.debt, payment.earned, payment.back_pay)
         notes = [note for note in (caution, note_of(payment)) if note]
@@ -73,7 +113,27 @@ def rows(
             serial,
             states.get(payment.owner, ""),
             money_cell(debt) if debt else "",
+            as_of,
+            text_cell(balances.get(payment.owner, "")),
         )
+
+
+def _book_cells(books: SavedBooks | None, payments: Sequence[Payment]) -> tuple[str, dict[str, str]]:
+    """Return the cell `as_of`, and the cells `balances` by owner. All are empty if one would be too long.
+
+    The first row also has the balances of the owners without a row, because somebody may pay each row."""
+    if books is None or not payments:
+        return "", {}
+
+    by_row: dict[str, list[str]] = {payment.owner: [] for payment in payments}
+    for balance in books.balances:
+        row_owner = balance.owner if balance.owner in by_row else payments[0].owner
+        by_row[row_owner].append(f"{balance.owner} {balance.owed} {balance.currency}")
+
+    cells = {owner: BALANCE_SEPARATOR.join(texts) for owner, texts in by_row.items()}
+    if any(len(cell) > _MAX_CELL for cell in cells.values()):
+        return "", {}
+    return books.as_of.isoformat(timespec="milliseconds"), cells
 
 
 def debt_after(debt: str, earned: str, back_pay: str) -> str:

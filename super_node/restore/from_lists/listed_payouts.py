@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.commands import RefusedError
+from super_node.database.documents import plain
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.account_syntax import OTHER
 from super_node.ledger.enrollment.owner_commands import change_owner
@@ -24,6 +25,7 @@ from super_node.ledger.points import payouts
 from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import Claim, OfPeriod, PayoutRecord
 from super_node.ledger.state import Context, Ledger
+from super_node.operations.payouts.money_list import SavedBooks
 from super_node.restore.from_mongodb.later_books import complete_books
 from super_node.runtime.rules import Rules
 
@@ -44,11 +46,13 @@ class MoneyPayoutList(NamedTuple):
     withheld: int | None = None  # only xlsx: the sum that has repaid debts, as journal.exact
     precedes_export: bool = False  # it does not show that anything was sent
     paid_dates: Mapping[str, int] = {}  # only JSON: when each paid payment counts, by owner
+    books: SavedBooks | None = None  # the balances when the list was saved
 
     @property
     def needs_books(self) -> bool:
         """Whether it says anything that a stored state from before Rules.BOOKS cannot hold."""
-        return not self.period or bool(self.unpaid) or any(payment.debt != "0" for payment in self.payments)
+        has_debts = any(payment.debt != "0" for payment in self.payments)
+        return not self.period or bool(self.unpaid) or has_debts or self.books is not None
 
 
 class ListChanges(NamedTuple):
@@ -60,7 +64,75 @@ class ListChanges(NamedTuple):
     undone: list[str]
 
 
-def add_payout_from_list(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> ListChanges:
+def add_payouts_from_lists(
+    ledger: Ledger, context: Context, lists: Sequence[MoneyPayoutList], books_as_of: int
+) -> list[ListChanges]:
+    """Record the payouts, and take the balances from the list that was saved last. Raises RefusedError.
+
+    books_as_of: the time of the ledger's latest transaction. Older balances are not taken."""
+    saved = [listed for listed in lists if listed.books and _as_of(listed) >= books_as_of]
+    latest = max(saved, key=_as_of, default=None)
+
+    # Each list has the balances after its payout, so the newest payout must come last.
+    covered = []
+    uncovered = []
+    for listed in sorted(lists, key=lambda listed: (listed.serial, not listed.period, listed.period)):
+        if latest is not None and listed.serial <= _as_of(latest) // 1000:
+            covered.append(listed)
+        else:
+            uncovered.append(listed)
+
+    changes = [_add_payout(ledger, context, listed) for listed in covered]
+    if latest is not None:
+        _take_saved_balances(ledger, context, latest)
+    for listed in uncovered:
+        _doubt_later_changes(ledger, context, listed)
+        changes.append(_add_payout(ledger, context, listed))
+    return changes
+
+
+def _as_of(listed: MoneyPayoutList) -> int:
+    assert listed.books is not None
+    at_ms: int = plain(listed.books.as_of)
+    return at_ms
+
+
+def _take_saved_balances(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> None:
+    """Give all owners the balances that they had when the list was saved."""
+    assert listed.books is not None
+    decimals = dict(ledger.books.decimals)
+    by_currency = {currency: dict.fromkeys(owners, 0) for currency, owners in ledger.books.balances.items()}
+    for balance in listed.books.balances:
+        decimals.setdefault(balance.currency, journal.decimals_of(balance.owed))
+        by_currency.setdefault(balance.currency, {})[balance.owner] = exact(balance.owed)
+        if balance.owner not in ledger.owners and not balance.owner.startswith(UNOWNED):
+            change_owner(ledger, context, arguments.owner_id(balance.owner.encode()), {})
+
+    for currency, balances in by_currency.items():
+        _set_balances(ledger, context, listed.payout, balances, currency, decimals[currency])
+
+
+def _doubt_later_changes(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> None:
+    """Name the owners of a list that does not establish their balances after its payout.
+
+    The doubt precedes the payout in the journal, so the bank's later returns of its payments are recorded."""
+    record = ledger.payout_records.get(listed.payout)
+    if record is not None and record.complete_at is not None:
+        is_older_than_ledger = listed.books is not None
+        if is_older_than_ledger or (record.paid_at is not None and not listed.unpaid):
+            return
+
+    doubts.record_doubt(
+        ledger,
+        context,
+        JournalEntryKind.UNKNOWN_BALANCE,
+        [payment.owner for payment in listed.payments],
+        currency=listed.totals.currency,
+        decimals=journal.decimals_of(listed.totals.total),
+    )
+
+
+def _add_payout(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> ListChanges:
     """Record the payout as paid. No owner is notified of it.
 
     The result has only payments and no hash. Each listed owner is then owed what the list has carried. Raises
@@ -242,25 +314,34 @@ def _require_consistent(ledger: Ledger, listed: MoneyPayoutList) -> None:
 
 
 def _take_openings(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> None:
-    """Give the owners the balances that they had before the payout.
-
-    A list does not explain a difference from the books, so that is also recorded as a doubt."""
-    books = ledger.books
+    """Give the owners the balances that they had before the payout."""
     currency = listed.totals.currency
     decimals = journal.decimals_of(listed.totals.total)
     uncertain = _without_opening(ledger, listed, decimals)
 
+    _set_balances(ledger, context, listed.payout, _openings(ledger, listed), currency, decimals)
+    doubts.record_doubt(
+        ledger, context, JournalEntryKind.UNKNOWN_BALANCE, uncertain, currency=currency, decimals=decimals
+    )
+
+
+def _set_balances(
+    ledger: Ledger, context: Context, payout: str, balances: Mapping[str, int], currency: str, decimals: int
+) -> None:
+    """Book the differences to the balances from a payout's list.
+
+    A list does not explain a difference from the books, so that is also recorded as a doubt."""
     entries = []
-    for owner, opening in _openings(ledger, listed).items():
-        owed = books.owed(owner, currency)
-        if rounded_down(opening, decimals) != rounded_down(owed, decimals):
+    for owner, balance in balances.items():
+        owed = ledger.books.owed(owner, currency)
+        if rounded_down(balance, decimals) != rounded_down(owed, decimals):
             entries.append(
                 journal.credit(
-                    JournalEntryKind.CARRIED, owner, BookAccount.CLEARING, opening - owed, decimals
+                    JournalEntryKind.CARRIED, owner, BookAccount.CLEARING, balance - owed, decimals
                 )
             )
 
-    reason = f"the list of payout {listed.payout} has another balance than the backup"
+    reason = f"the list of payout {payout} has another balance than the backup"
     for begin in range(0, len(entries), ENTRIES_A_PAGE):
         page_entries = entries[begin : begin + ENTRIES_A_PAGE]
         booking.post_transaction(
@@ -276,9 +357,6 @@ def _take_openings(ledger: Ledger, context: Context, listed: MoneyPayoutList) ->
     changed = [entry.owner for entry in entries]
     doubts.record_doubt(
         ledger, context, JournalEntryKind.OTHER_BALANCE, changed, currency=currency, decimals=decimals
-    )
-    doubts.record_doubt(
-        ledger, context, JournalEntryKind.UNKNOWN_BALANCE, uncertain, currency=currency, decimals=decimals
     )
 
 

@@ -29,6 +29,7 @@ from super_node.ledger.money.journal import MAX_DECIMALS, exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason, Money, Payment, Sums
 from super_node.operations.payouts import money_list
+from super_node.operations.payouts.money_list import OwedBalance, SavedBooks
 from super_node.pay.currency_units import to_money
 from super_node.pay.plan import Plan, plan_of
 from super_node.raft.settings import ConfigError
@@ -51,7 +52,7 @@ logger = logging.getLogger(__name__)
 
 _COLUMNS = {"follower": (), "points": ()}
 _OF_PERIOD = dict.fromkeys(money_list.HEAD, ())
-_OPTIONAL = ("name", "account", "serial", "state", "debt")
+_OPTIONAL = ("name", "account", "serial", "state", "debt", "as_of", "balances")
 _PERIOD = re.compile(r"[0-9]{4}-(W[0-9]{2}|[0-9]{2}(-[0-9]{2})?)(\.[0-9]{1,9})?")
 _PLAIN = re.compile(r"[0-9]{1,50}(\.[0-9]{1,36})?")
 _FIX = "use the file as `payout` wrote it"
@@ -106,17 +107,23 @@ def _read(
     path: Path, name: str, followers: Collection[str], reference: ListReference, encoding: str | None
 ) -> PaidList | MoneyPayoutList:
     content = read_file(path, WHOLE_LEDGER)
+    if len(content) < 4096 and not decode_text(content).strip():
+        raise PaidListError("is empty: save the payout's list again, or use another copy")
+
     is_json = decode_text(content[:4096]).lstrip().startswith("{")
     openings = None
     paid_dates: dict[str, int] = {}
     if is_json:
-        name_in_file, table, openings, paid_dates = _json(decode_text(content))
+        name_in_file, table, openings, paid_dates, books = _json(decode_text(content))
     else:
         name_in_file, table = _table(path, content, encoding)
+        books = _saved_books(table.rows)
 
     if "period" in table.columns:
         listed = _period_list(table, name, reference)
-        return _with_sums(listed._replace(openings=openings, paid_dates=paid_dates), table.notes)
+        if books is not None:
+            _check_payees(books)
+        return _with_sums(listed._replace(openings=openings, paid_dates=paid_dates, books=books), table.notes)
 
     if not (name or name_in_file):
         raise PaidListError(f"does not contain the payout's name: use --paid NAME={path}")
@@ -132,9 +139,9 @@ def _payout(name: str, name_in_file: str) -> str:
     return arguments.claim_id((name or name_in_file).encode("utf-8", "replace"), "payout")
 
 
-def _json(text: str) -> tuple[str, Table, dict[str, int], dict[str, int]]:
-    """Return the payout's name, its claims or its owners as a table, the balances before it, and the dates of
-    its paid payments."""
+def _json(text: str) -> tuple[str, Table, dict[str, int], dict[str, int], SavedBooks | None]:
+    """Return the payout's name, its claims or its owners as a table, the balances before it, the dates of
+    its paid payments, and the balances when the list was saved."""
     try:
         printed = msgspec.json.decode(text, type=_Printed)
     except (msgspec.MsgspecError, RecursionError) as problem:
@@ -143,7 +150,7 @@ def _json(text: str) -> tuple[str, Table, dict[str, int], dict[str, int]]:
     if not printed.currency:
         claims = ({"follower": claim.follower, "points": str(claim.points)} for claim in printed.claims)
         claim_rows = [Row(line, cells) for line, cells in enumerate(claims, 2)]
-        return printed.payout, Table({}, [], claim_rows), {}, {}
+        return printed.payout, Table({}, [], claim_rows), {}, {}, None
 
     shared = {"payout": printed.payout, "period": printed.period or "", "currency": printed.currency}
     shared["serial"] = str(printed.serial)
@@ -162,7 +169,7 @@ def _json(text: str) -> tuple[str, Table, dict[str, int], dict[str, int]]:
     for payment in printed.payments:
         if payment.state == PaymentState.PAID and payment.at is not None:
             paid_dates[payment.owner] = plain(payment.at)
-    return printed.payout, Table({"period": "period"}, [], rows), openings, paid_dates
+    return printed.payout, Table({"period": "period"}, [], rows), openings, paid_dates, printed.books
 
 
 class _PrintedClaim(msgspec.Struct):
@@ -197,6 +204,7 @@ class _Printed(msgspec.Struct):
     currency: str = ""
     owners: list[_PrintedOwner] = []
     payments: list[_PrintedPayment] = []
+    books: SavedBooks | None = None
 
 
 def _table(path: Path, content: bytes, encoding: str | None) -> tuple[str, Table]:
@@ -326,6 +334,31 @@ def _period_list(table: Table, name: str, reference: ListReference) -> MoneyPayo
     return _with_states(
         MoneyPayoutList(_payout(name, name_in_file), period, plan, payments, totals, serial), rows
     )
+
+
+def _saved_books(rows: Sequence[Row]) -> SavedBooks | None:
+    """Return the balances when the list was saved; None if it lacks them."""
+    dated = [row for row in rows if row.cells.get("as_of") and "balances" in row.cells]
+    if not dated:
+        return None
+
+    texts = []
+    for row in dated:
+        if cell := row.cells["balances"].removeprefix("'"):
+            texts += cell.split(money_list.BALANCE_SEPARATOR)
+
+    fields = OwedBalance.__struct_fields__
+    balances = [dict(zip(fields, text.split(" ", 2), strict=False)) for text in texts]
+    try:
+        return msgspec.convert({"as_of": _same_in_all(dated, "as_of"), "balances": balances}, SavedBooks)
+    except msgspec.ValidationError as problem:
+        raise PaidListError(f"the column as_of or balances was changed ({problem}): {_FIX}") from problem
+
+
+def _check_payees(books: SavedBooks) -> None:
+    for balance in books.balances:
+        if not _is_name(balance.owner.removeprefix(UNOWNED)):
+            raise PaidListError(f"has a balance of {balance.owner[:80]!r}, which is not an owner id: {_FIX}")
 
 
 def _with_sums(listed: MoneyPayoutList, notes: Mapping[str, str]) -> MoneyPayoutList:

@@ -123,7 +123,7 @@ def _was_just_downloaded(payout: PayoutDescription) -> bool:
 
 @pages.get("/payouts/list.xlsx", Needs(*READ), slow=True)
 def payment_list() -> Response:
-    return download(*downloads.list_file(booked(named_payout())[0]))
+    return download(*downloads.list_file(visit.cluster, booked(named_payout())[0]))
 
 
 @pages.get("/payouts/statements.zip", Needs(*READ, "FLEET AUDIT", "MONEY JOURNAL"), slow=True)

@@ -49,6 +49,12 @@ def test_a_saved_list_reads_like_the_printed_one(keep: Keep, content: str | byte
     assert read_paid_list(keep(content), KNOWN) == PaidList("2026-11", CLAIMS)
 
 
+@pytest.mark.parametrize("content", ["", "\ufeff\r\n"])
+def test_an_empty_file_is_called_empty(keep: Keep, content: str) -> None:
+    with pytest.raises(PaidListError, match="list: is empty"):
+        read_paid_list(keep(content), KNOWN)
+
+
 @pytest.mark.parametrize(
     ("row", "line"),
     [

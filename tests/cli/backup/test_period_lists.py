@@ -309,6 +309,114 @@ def test_a_debt_that_the_backup_has_is_no_doubt(tmp_path: Path, deduction: str) 
     assert other_doubts(restored) == []
 
 
+def set_off(book: Book) -> None:
+    """Pay November, in which a deduction makes Ann's payment be set off. 0042 gets a bonus."""
+    book.payout("nov", "--period", "2026-11")
+    book.live(1)
+    book.do("MONEY ADJUST", "ann", "-150", "EUR", "advance", "1")
+    book.do("MONEY ADJUST", "0042", "7", "EUR", "cable", "2")
+    book.ok("MONEY RETURN", book.ledger.books.payments[0].id, "set off")
+
+
+def owed(book: Book) -> dict[tuple[str, str], str]:
+    balances = LedgerClient(book).money.all_balances(owed=True)
+    return {(balance.owner, balance.currency): balance.owed for balance in balances}
+
+
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
+@pytest.mark.parametrize("has_payout", [False, True])
+def test_a_list_has_the_changes_since_its_payout(tmp_path: Path, suffix: str, has_payout: bool) -> None:
+    lost = Book(6)
+    restored = Book(6)
+    set_off(lost)
+    if has_payout:
+        restored.payout("nov", "--period", "2026-11")
+
+    restored.restore(lost.write(tmp_path / f"nov.{suffix}", "nov"))
+
+    assert owed(restored) == owed(lost)
+    assert owed(restored)["ann", "EUR"] == "850.10"
+    assert other_doubts(restored) == [("other balance", ["0042", "ann"])]
+
+
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
+@pytest.mark.parametrize("saved_last", ["nov", "rest"])
+def test_the_list_saved_last_has_the_owners_without_a_row(
+    tmp_path: Path, suffix: str, saved_last: str
+) -> None:
+    lost = Book(6)
+    restored = Book(6)
+    set_off(lost)
+    lost.payout("rest", "--owed")
+    lost.payout("rest", "--paid")
+    lists = [lost.write(tmp_path / f"{name}.{suffix}", name) for name in ("nov", "rest")]
+    lost.live(1)
+    lost.do("OWNER SET", "-new")
+    lost.do("MONEY ADJUST", "-new", "-3", "EUR", "advance", "3")
+    lost.do("MONEY ADJUST", "0042", "-2000", "EUR", "advance", "4")
+
+    restored.restore(lost.write(tmp_path / f"last.{suffix}", saved_last), *lists)
+
+    assert owed(restored) == owed(lost)
+    assert owed(restored)["-new", "EUR"] == "-3.00"
+
+
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
+def test_a_list_has_the_debits_of_an_undone_payout(tmp_path: Path, suffix: str) -> None:
+    lost = Book(6)
+    restored = Book(6)
+    lost.payout("wrong", "--period", "2026-11", "--pool", "6000")
+    lost.payout("wrong", "--undo")
+    lost.payout("nov", "--period", "2026-11")
+    undone, payment = lost.ledger.books.payments
+    debit = replies.entry("DBIT", replies.at("NtryDtls", replies.transfer(undone.id)), amount="2000.00")
+    reconcile(lost, replies.statement(debit))
+    lost.ok("MONEY RETURN", payment.id, "set off")
+
+    restored.restore(lost.write(tmp_path / f"nov.{suffix}", "nov"))
+
+    assert owed(restored)["ann", "EUR"] == "-999.90"
+
+
+def test_a_newer_backup_keeps_its_balances(tmp_path: Path) -> None:
+    book = Book(6)
+    set_off(book)
+    listed = book.write(tmp_path / "nov.json", "nov")
+    book.live(1)
+    book.do("MONEY ADJUST", "ann", "-50", "EUR", "advance", "3")
+
+    book.restore(listed)
+
+    assert (owed(book)["ann", "EUR"], other_doubts(book)) == ("800.10", [])
+
+
+@pytest.mark.parametrize("cause", ["earlier release", "too many balances"])
+def test_a_list_without_balances_names_its_owners(tmp_path: Path, cause: str) -> None:
+    lost = Book(6)
+    restored = Book(6)
+    set_off(lost)
+    if cause == "earlier release":
+        printed = json.loads(lost.payout("nov", "--json"))
+        printed.pop("books", None)
+        (tmp_path / "list.csv").write_text(json.dumps(printed))
+    else:
+        with mock.patch("super_node.operations.payouts.money_list._MAX_CELL", 10):
+            lost.write(tmp_path / "list.csv", "nov")
+
+    restored.restore(str(tmp_path / "list.csv"))
+
+    assert other_doubts(restored) == [("unknown balance", ["0042", "ann", "service:c"])]
+    assert not restored.ledger.books.may_be_repaid(restored.ledger.books.payments[0])
+
+
+@pytest.mark.parametrize("cell", ["ann 850,10 EUR", "ann 850.10", "a/n 850.10 EUR"])
+def test_a_mangled_balance_is_refused(tmp_path: Path, cell: str) -> None:
+    lost = Book(6)
+    set_off(lost)
+    with pytest.raises(PaidListError, match="balance"):
+        read(tmp_path, lost.payout("nov", "--csv").replace("ann 850.10 EUR", f'"{cell}"'))
+
+
 def other_doubts(book: Book, *payout: str) -> list[tuple[str, list[str]]]:
     """Return the doubts apart from the one that every list from before the export causes."""
     return [each for each in LedgerClient(book).money.all_doubts(*payout) if each.kind != "maybe unsent"]
@@ -371,7 +479,7 @@ def test_the_list_of_an_unknown_period_is_printed_again(tmp_path: Path) -> None:
     book = Book(2)
     assert book.restore(str(tmp_path / "list")) == 0
     assert "1,000.10 EUR to 1 owner" in book.payout("nov")
-    without_serial = [line.rsplit(",", 3)[0] for line in book.payout("nov", "--csv").splitlines()]
+    without_serial = [line.rsplit(",", 5)[0] for line in book.payout("nov", "--csv").splitlines()]
     assert without_serial == (tmp_path / "list").read_text().splitlines()
 
 

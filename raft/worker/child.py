@@ -12,7 +12,7 @@ calls, and C code without locks. It must not write log messages, import, print o
 no hook, finalizer or signal handler of the program either: see raft/system/isolated_fork.py.
 
 The child first releases every file except its pipe to the parent, including the connections of libraries such
-as pymongo. The child dies with its parent, and is killed after a time limit.
+as pymongo. The child dies with its parent, and is killed if it is stuck, or after a time limit.
 
 To keep the clients' latency low, the child runs at a low priority and sleeps after each chunk. Its file
 is fsynced in small pieces (raft/storage/snapshots.py), so an fsync of the log never waits for the whole file.
@@ -22,12 +22,14 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import signal
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
+from pathlib import Path
 
 from ..replicated import NICE, ReplicatedMachine
 from ..storage.errors import DiskFullError, NoSnapshotError
@@ -36,6 +38,7 @@ from ..system.isolated_fork import fork_isolated
 from ..system.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
+STUCK_S = 5.0  # a child whose threads have all slept for this long waits for a lock that nobody will release
 # After each chunk (256 KiB), the child sleeps for as long as the chunk took plus SLEEP_S, up to MAX_SLEEP_S.
 # The child thus slows down further when the CPU or the disk is busy. While a chunk takes less than
 # MAX_SLEEP_S, the child uses at most about half a core. SLEEP_S limits its writes to about 40 MB/s.
@@ -58,6 +61,7 @@ class ChildResult(Enum):
     KILLED = -1  # a signal from outside the node, for example from the kernel when memory ran out
     TIMEOUT = -2
     CANCELLED = -3
+    STUCK = -4
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,10 +82,12 @@ class Child:
         self._pipe = pipe
         self._started = time.monotonic()
         self._deadline = self._started + timeout_s
+        self._next_look = self._started + STUCK_S
+        self._last_sleep: list[bytes] = []  # see _sleep_of
         self._outcome: Outcome | None = None
 
     def poll(self) -> Outcome | None:
-        """Return the outcome, or None while the child runs. Kill a child that has exceeded its time limit."""
+        """Return the outcome, or None while the child runs. Kill a child that is stuck, or too slow."""
         if self._outcome is not None:
             return self._outcome
 
@@ -93,7 +99,18 @@ class Child:
             return self._end(*_result_of(status))
         if time.monotonic() >= self._deadline:
             return self._kill(ChildResult.TIMEOUT, "took too long")
+        if self._is_stuck():
+            return self._kill(ChildResult.STUCK, "it waits for a lock that another thread held at the fork")
         return None
+
+    def _is_stuck(self) -> bool:
+        now = time.monotonic()
+        if now < self._next_look:
+            return False
+        self._next_look = now + STUCK_S
+        previous = self._last_sleep
+        self._last_sleep = _sleep_of(self.pid)
+        return bool(previous) and self._last_sleep == previous
 
     def wait(self) -> Outcome:
         """Block until the child has ended."""
@@ -224,6 +241,19 @@ def _report(pipe: int, result: ChildResult, content: bytes) -> None:
 
 
 # --- in the parent
+
+
+def _sleep_of(pid: int) -> list[bytes]:
+    """Return how often each thread of a process has been suspended, or [] unless all of them sleep.
+
+    A thread that waits for the disk or for a processor does not sleep."""
+    try:
+        statuses = [path.read_bytes() for path in Path(f"/proc/{pid}/task").glob("*/status")]
+    except OSError:  # a thread has just ended
+        return []
+    if not all(b"\nState:\tS" in status for status in statuses):
+        return []
+    return re.findall(rb"ctxt_switches:\t(\d+)", b"".join(statuses))
 
 
 def _result_of(status: int) -> tuple[ChildResult, str]:

@@ -392,6 +392,22 @@ def test_handlers_tracers_and_audit_logs_do_not_reach_the_child(tmp_path: Path) 
     assert (done.stdout, done.stderr, names(tmp_path)) == (" b'untouched'\n", "", ["file"])
 
 
+@pytest.mark.parametrize("is_stuck", [True, False])
+def test_only_a_child_that_waits_for_a_lock_is_killed(
+    monkeypatch: pytest.MonkeyPatch, is_stuck: bool
+) -> None:
+    def work() -> None:
+        with lock:
+            for _ in range(200):
+                time.sleep(0.005)
+
+    monkeypatch.setattr("super_node.raft.worker.child.STUCK_S", 0.3)
+    lock = threading.Lock()
+    if is_stuck:
+        lock.acquire()
+    assert end_of(start(work)).result is (ChildResult.STUCK if is_stuck else ChildResult.DONE)
+
+
 def test_a_child_removes_its_large_file_when_the_disk_is_full(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -38,7 +38,18 @@ from .client_messages import SNAPSHOT, NodeReport
 from .clients import ClientService
 from .codec import COMMAND, Codec
 from .machine import AdaptedMachine, is_user_command
-from .requests import ADD, PROTOCOL, QUERY, REMOVE, STEP_MS, TARGETS, WATCH, CommandWeight, MachineRequest
+from .requests import (
+    ADD,
+    PROTOCOL,
+    QUERY,
+    REMOVE,
+    STEP_MS,
+    TARGETS,
+    TYPED_PROTOCOL,
+    WATCH,
+    CommandWeight,
+    MachineRequest,
+)
 from .services import AdapterServices
 from .upgrades import Upgrades
 from .watches import Watches
@@ -58,17 +69,22 @@ class _Forwarded(MachineRequest):
         command_weight: CommandWeight,
         upgrades: Upgrades,
         codec: Codec,
+        is_typed: bool,
     ) -> None:
         super().__init__(commands, True, command_weight)  # `writes` is True: queries are never forwarded
         self._upgrades = upgrades
         self._codec = codec
+        self._is_typed = is_typed  # whether the sender's machine has types
 
     def may_be_logged(self, rules: int) -> bool:  # noqa: ARG002
         """Return whether all members can read the commands. Their sender may have newer code."""
-        if not self._codec.has_types:
+        if not self._codec.has_types and not self._is_typed:
             return True
         schema = self._upgrades.for_next_entry()
-        return not any(self._codec.problem_with(command[1], COMMAND, schema) for command in self.commands)
+        return not any(
+            self._codec.problem_with(command[1], COMMAND, schema, is_typed=self._is_typed)
+            for command in self.commands
+        )
 
 
 class Adapter(Application):
@@ -158,10 +174,11 @@ class Adapter(Application):
     # --- requests -------------------------------------------------------------------------------------
 
     def new_request(self, commands: list[list[bytes]], protocol: int) -> Request | None:
-        if protocol != PROTOCOL:
+        if protocol not in (PROTOCOL, TYPED_PROTOCOL):
             return None
 
-        request = _Forwarded(commands, self.calls.command_weight, self._upgrades, self._codec)
+        is_typed = protocol == TYPED_PROTOCOL
+        request = _Forwarded(commands, self.calls.command_weight, self._upgrades, self._codec, is_typed)
         first = commands[0]
         if first[0] in TARGETS and len(first) == 2:  # ADD, REMOVE or TRANSFER, with its one argument
             request.target = TARGETS[first[0]]

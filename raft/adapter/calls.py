@@ -24,7 +24,16 @@ from .codec import COMMAND, QUESTION, Codec
 from .future import CallFuture, Wakeups
 from .machine import APPLY, is_inside_machine
 from .replies import FAILED, decode_failure
-from .requests import ADD, QUERY, TARGETS, WATCH, CommandWeight, MachineRequest, fingerprint_of
+from .requests import (
+    ADD,
+    QUERY,
+    TARGETS,
+    TYPED_PROTOCOL,
+    WATCH,
+    CommandWeight,
+    MachineRequest,
+    fingerprint_of,
+)
 from .typed import UnreadableError
 
 HOW_TO_UPGRADE: Final = (
@@ -113,7 +122,10 @@ class Calls:
 
     def propose(self, command: object, timeout_s: float) -> Future[Any]:
         _refuse_inside_machine()
-        return self._submit(Call([APPLY, self._encode(command, COMMAND)], True, self), timeout_s)
+        call = Call([APPLY, self._encode(command, COMMAND)], True, self)
+        if self._codec.has_types:
+            call.protocol = TYPED_PROTOCOL
+        return self._submit(call, timeout_s)
 
     def query(self, question: object, timeout_s: float) -> Future[Any]:
         return self._submit(Call([QUERY, self._encode(question, QUESTION)], False, self), timeout_s)

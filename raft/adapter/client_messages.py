@@ -43,6 +43,7 @@ class Write(msgspec.Struct, frozen=True, array_like=True, tag="w"):
     number: Annotated[int, Meta(ge=1, le=2**63 - 1)]
     commands: Annotated[list[bytes], Meta(min_length=1, max_length=MAX_ENTRY_COMMANDS)]
     timeout_ms: TimeoutMs  # how long the client may still resend them
+    is_typed: bool = False  # the client's machine has types
 
 
 class Ask(msgspec.Struct, frozen=True, array_like=True, tag="a"):

@@ -49,7 +49,7 @@ from .codec import COMMAND, QUESTION, Codec
 from .leases import QUARANTINE_MS, Leases
 from .machine import APPLY
 from .replies import MAX_TEXT, encode_exception, escaped
-from .requests import PROTOCOL, QUERY, TARGETS, WATCH, CommandWeight, MachineRequest
+from .requests import PROTOCOL, QUERY, TARGETS, TYPED_PROTOCOL, WATCH, CommandWeight, MachineRequest
 from .upgrades import Upgrades
 from .watches import Watches
 
@@ -238,11 +238,12 @@ class ClientService:
         """Return the request for a Write, which is handled like the Forward of a Raft follower."""
         if not message.session.startswith(SESSION_PREFIX):
             raise ProtocolViolation("a client may use only a session that a node has lent to it")
-        if not self._check(client, message.request_id, message.commands, COMMAND):
+        if not self._check(client, message.request_id, message.commands, COMMAND, message.is_typed):
             return None
 
         commands = [[APPLY, command] for command in message.commands]
-        forward = Forward(message.request_id, PROTOCOL, commands, message.session, message.number)
+        protocol = TYPED_PROTOCOL if message.is_typed else PROTOCOL
+        forward = Forward(message.request_id, protocol, commands, message.session, message.number)
         send_reply = partial(self.reply, client)
         inner = request_in(forward, self._application, send_reply)
         if inner is None:
@@ -269,7 +270,9 @@ class ClientService:
             request.target = TARGETS.get(name, Target.NODE)
         return request
 
-    def _check(self, client: Client, request_id: int, values: list[bytes], role: str) -> bool:
+    def _check(
+        self, client: Client, request_id: int, values: list[bytes], role: str, is_typed: bool = False
+    ) -> bool:
         """Return whether the commands or the question are acceptable. If not, send a Refusal."""
         in_force = self._upgrades.for_next_entry() if role == COMMAND else None
         problems: dict[int, str] = {}
@@ -277,7 +280,7 @@ class ClientService:
             if len(value) > self._max_request_bytes:
                 problem = f"it exceeds the node's limits.max_request_bytes, {self._max_request_bytes}"
             else:
-                problem = self._codec.problem_with(value, role, in_force)
+                problem = self._codec.problem_with(value, role, in_force, is_typed=is_typed)
             if problem:
                 problems[position] = escaped(
                     f"node {self._raft.node_id} refuses the {role}: {problem[:MAX_TEXT]}"

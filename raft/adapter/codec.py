@@ -21,10 +21,11 @@ from ..worker.forwarded import MAX_REPLY_BYTES
 from . import plain
 from .replies import NONE
 from .typed import Types
-from .typed.classes import is_scalar
+from .typed.classes import TAG, is_scalar
 
 COMMAND: Final = "command"
 QUESTION: Final = "question"
+TYPES: Final = "(types)"  # among the names in the schema of every machine with types
 _LISTED_NAMES: Final = 5  # in an error message
 
 
@@ -43,7 +44,7 @@ class Codec:
             self.name = machine_class.__name__
             self.errors = machine_class._raft_errors
             self._types = _types_of(machine_class)
-            names = FIRST_SCHEMA.names if self._types is None else self._types.names
+            names = FIRST_SCHEMA.names if self._types is None else self._types.names | {TYPES}
             self.schema = Schema(machine_class._raft_version, names)
             self._defaults = {} if self._types is None else self._types.simple_defaults()
 
@@ -60,13 +61,18 @@ class Codec:
             value = self._types.flatten_call(value, role, max_bytes)
         return plain.encode(value, role, max_bytes, is_local=is_local)
 
-    def problem_with(self, data: bytes, role: str, in_force: Schema | None = None) -> str:
+    def problem_with(
+        self, data: bytes, role: str, in_force: Schema | None = None, *, is_typed: bool = False
+    ) -> str:
         """Return why another process' COMMAND or QUESTION is not acceptable, or "" if it is.
 
-        With `in_force`, it must also use nothing that this schema lacks."""
+        With `in_force`, it must also use nothing that this schema lacks. is_typed: the sender has types."""
         try:
             value = plain.decode(data)
             plain.encode(value, role)
+            lacks_types = in_force is not None and TYPES not in in_force.names
+            if lacks_types and (is_typed or self.has_types) and _has_tag([value]):
+                return "it is not plain data, and not all members have a machine with types yet"
             if self._types is not None:
                 self._types.check_call(value, role, None if in_force is None else in_force.names)
         except (*DECODE_ERRORS, TypeError, ValueError) as error:
@@ -134,6 +140,14 @@ class Codec:
             return parts[-1]
         return self._types.rebuild(parts[-1], None if only is None else only.names, shared=parts[:-1])
 
+    def check_plain(self, parts: list[Any], written_by: Schema) -> None:
+        """Raise OutdatedMachineError if this code would take the typed values in a state for plain dicts."""
+        if self._types is None and TYPES in written_by.names and _has_tag(parts):
+            raise OutdatedMachineError(
+                f"{self.name} has no types, but a member with types has written a snapshot that is not plain "
+                "data: run the code with types"
+            )
+
     def has_new_fields(self, schema: Schema) -> bool:
         """Return whether this code has added something to one of the schema's classes."""
         return any(name.rpartition(".")[0] in schema.names for name in self.schema.names - schema.names)
@@ -174,6 +188,21 @@ class Codec:
                 f"the cluster's data lacks {', '.join(fields[:_LISTED_NAMES])}: give each new field a "
                 "default that is equal on all nodes"
             )
+
+
+def _has_tag(values: list[Any]) -> bool:
+    """Return whether some plain data stands for a typed value, or contains one."""
+    unvisited = list(values)
+    visited_ids: set[int] = set()
+    while unvisited:
+        value = unvisited.pop()
+        if is_scalar(value) or id(value) in visited_ids:
+            continue
+        visited_ids.add(id(value))
+        if type(value) is dict and TAG in value:
+            return True
+        unvisited += value.values() if type(value) is dict else value
+    return False
 
 
 def _types_of(machine_class: type[Any]) -> Types | None:

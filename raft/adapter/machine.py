@@ -256,6 +256,7 @@ class AdaptedMachine(ReplicatedMachine):
         self.sessions.restore(header.sessions)
 
         self._codec.require(header.schema)
+        self._codec.check_plain(parts, header.written_by)
         try:
             self._loaded = (header, self._codec.rebuild_state(parts), encoded_state)
         except UnreadableError as error:

@@ -11,6 +11,7 @@ from ..worker.writes import MAX_ENTRY_COMMANDS
 from .replies import encode_reply
 
 PROTOCOL: Final = 1  # the version of the replies' encoding: see raft/adapter/replies.py
+TYPED_PROTOCOL: Final = 2  # the same, for the commands of a machine with types: "$" is then no plain key
 STEP_MS: Final = 20.0  # how long the user's machine should run at a time, because heartbeats wait meanwhile
 
 # The commands other than APPLY. They never enter the Raft log. Their arguments are encoded by plain.py.

@@ -30,7 +30,7 @@ from ..adapter.client_messages import (
     Write,
 )
 from ..adapter.replies import encode_reply
-from ..adapter.requests import CommandWeight
+from ..adapter.requests import TYPED_PROTOCOL, CommandWeight
 from ..core.configuration import Server
 from ..core.invariants import ProtocolViolation
 from ..failures import INDETERMINATE, NO_SPACE, Busy, Indeterminate, SessionRefused, Unavailable, decode_error
@@ -231,9 +231,9 @@ class Dispatcher:
         for call in batch.calls:
             call.may_have_run = True
         commands = [call.commands[0][1] for call in batch.calls]
-        write = Write(
-            self._last_request_id, batch.session, batch.number, commands, _timeout_ms(batch.calls, now)
-        )
+        is_typed = batch.calls[0].protocol == TYPED_PROTOCOL
+        timeout_ms = _timeout_ms(batch.calls, now)
+        write = Write(self._last_request_id, batch.session, batch.number, commands, timeout_ms, is_typed)
         self._send(leader.node_id, write)
 
     def _take_commands(self) -> list[Call]:

@@ -11,7 +11,7 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from super_node.raft import NotAppliedError, RaftNode, StateMachine, StorageError
+from super_node.raft import NotAppliedError, RaftClient, RaftNode, StateMachine, StorageError
 from super_node.raft.node import report_of
 from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
 from tests.support.waiting import eventually
@@ -148,6 +148,56 @@ def test_upgrade_runs_at_one_index_once_all_members_have_the_version(nodes: Node
     wait_for_agreement(nodes, (2, 3))
     assert [report_of(nodes[1]).machine_version, report_of(nodes[1]).cluster_version] == [3, 2]
     assert read(nodes[1]) == read(nodes[2]) == ["a", "b", "version 2"]
+
+
+class TypedNotes(StateMachine[str | Decimal, None, list[Any] | tuple[Any, ...]]):
+    """Notes with types, none of which has a name. Its snapshot is not plain data."""
+
+    def __init__(self) -> None:
+        self.notes: list[Any] = []
+
+    def apply(self, command: str | Decimal) -> int:
+        self.notes.append(command)
+        return len(self.notes)
+
+    def query(self, question: None) -> list[Any]:
+        return self.notes
+
+    def snapshot(self) -> tuple[Any, ...]:
+        return tuple(self.notes)
+
+    def restore(self, state: list[Any] | tuple[Any, ...]) -> None:
+        self.notes = list(state)
+
+
+@pytest.mark.slow
+def test_a_typed_value_waits_until_all_members_have_types(nodes: Nodes) -> None:
+    nodes.sections["raft"] = QUICK
+    nodes.start_all()
+    restart(nodes, 3, TypedNotes)
+    with RaftClient(settings=nodes.settings(), machine=TypedNotes) as client:
+        for leader in (1, 3):
+            eventually(lambda leader=leader: not nodes[1].transfer_leadership(leader).exception())
+            for caller in (client, nodes[3]):
+                assert isinstance(caller.propose(Decimal(1), timeout=0.5).exception(), NotAppliedError)
+                caller.propose("plain", timeout=PATIENT_S).result()
+
+        restart(nodes, 1, TypedNotes)
+        restart(nodes, 2, TypedNotes)
+        client.propose(Decimal(2), timeout=PATIENT_S).result()
+    assert [read(node) for node in nodes.running.values()] == [["plain"] * 4 + [Decimal(2)]] * 3
+
+
+@pytest.mark.slow
+def test_code_without_types_refuses_a_typed_snapshot(nodes: Nodes) -> None:
+    nodes.sections["storage"] = {"snapshot_every_entries": 1}
+    nodes.start_all()
+    restart(nodes, 3, TypedNotes)
+    write(nodes[3], "note")
+    wait_for_snapshot(nodes[3])
+    with pytest.raises(StorageError, match="has no types"):
+        restart(nodes, 3, Notes)
+    assert read(nodes.start(3, TypedNotes())) == ["note"]
 
 
 def test_a_new_cluster_runs_every_upgrade_before_its_first_command(nodes: Nodes) -> None:

@@ -9,7 +9,7 @@ logged must stay, or old logs could not be replayed. commands.yaml is recorded a
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import yaml
@@ -32,27 +32,30 @@ def claimed() -> dict[str, int]:
     return {each.name.decode(): int(each.rules) for each in commands} | scripts | of_the_raft
 
 
-def recorded() -> list[str]:
-    """Return the names that the latest release knows."""
+def recorded() -> dict[str, int]:
+    """Return what claimed() returned in the latest release."""
     return yaml.safe_load(FILE.read_text(encoding="utf-8"))
 
 
-def problems(released: Collection[str], claims: Mapping[str, int]) -> Iterator[str]:
+def problems(released: Mapping[str, int], claims: Mapping[str, int]) -> Iterator[str]:
     """Describe each command whose claim contradicts the latest release."""
-    for name in released:
-        if claims.get(name, NEWEST + 1) > OLDEST_RUNNING:
-            yield f"{name} was released, so it must stay available under rules version {OLDEST_RUNNING}"
+    for name, released_version in released.items():
+        version = max(released_version, OLDEST_RUNNING)
+        if claims.get(name, NEWEST + 1) > version:
+            yield f"{name} was released, so it must stay available under rules version {version}"
+
+    latest = max(OLDEST_RUNNING, *released.values())
     for name, version in claims.items():
-        if name not in released and version <= OLDEST_RUNNING:
+        if name not in released and version <= latest:
             yield (
                 f"{name} claims rules version {version}, whose release does not know it and would stop: "
-                f"give it `rules=` with a name for version {OLDEST_RUNNING + 1} from runtime/rules.py"
+                f"give it `rules=` with a name for version {latest + 1} from runtime/rules.py"
             )
 
 
 def main() -> None:
-    """Record today's commands. The next release raises OLDEST_RUNNING to today's version."""
-    FILE.write_text(yaml.safe_dump(sorted(claimed())), encoding="utf-8")
+    """Record today's commands."""
+    FILE.write_text(yaml.safe_dump(claimed()), encoding="utf-8")
 
 
 if __name__ == "__main__":

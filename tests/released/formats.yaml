@@ -6799,3 +6799,4 @@ messages of a RaftClient 101:
   - number int
   - commands list[bytes]
   - timeout_ms int
+  - is_typed bool = False

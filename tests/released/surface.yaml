@@ -64,6 +64,7 @@ commands:
   fleet|cancel: arity 3 write
   fleet|correct: arity -6 write
   fleet|corrections: arity 3 readonly
+  fleet|edit: arity -4 write
   fleet|excuse: arity -6 write
   fleet|help: arity 2
   fleet|lease: arity 4 write
@@ -75,6 +76,7 @@ commands:
   fleet|revert: arity 5 write
   fleet|test: arity -3
   fleet|testall: arity -3
+  fleet|undo: arity -4 write
   fleet|unpost: arity 3 write
   fleet|windows: arity 2 readonly
   fleet|withdraw: arity 5 write
@@ -127,6 +129,7 @@ commands:
   login|proposals: arity 2 readonly
   login|restore: arity 3 write
   login|revoke: arity 3 write
+  login|role: arity -5 write
   mget: arity -2 readonly
   money: arity -2
   money|adjust: arity 7 write
@@ -144,7 +147,7 @@ commands:
   money|journal: arity -3 readonly
   money|move: arity 8 write
   money|owed: arity 5 write
-  money|page: arity 4 readonly
+  money|page: arity -4 readonly
   money|payments: arity -3 readonly
   money|payout: arity 3 readonly
   money|prepare: arity 6 write
@@ -187,6 +190,7 @@ commands:
   owner|erase: arity 3 write
   owner|help: arity 2
   owner|list: arity -2 readonly
+  owner|remove: arity 3 write
   owner|set: arity -3 write
   owner|unsettled: arity 3 readonly
   period: arity -2
@@ -197,7 +201,6 @@ commands:
   period|help: arity 2
   period|list: arity 2 readonly
   period|override: arity 6 write
-  period|page: arity 4 readonly
   period|preview: arity 5 readonly
   period|record: arity 6 write
   period|shares: arity -4 readonly
@@ -377,7 +380,9 @@ http:
         owner: text
         serial: number
         user: text
-      - action: text
+      - act: number
+        act_kind: text
+        action: text
         at: number
         follower: text
         new: text
@@ -554,8 +559,8 @@ http:
       misses_in_row: number
       misses_to_ban: number
       name: text
-      next_turn: number
-      next_turn_at: number
+      next_turn: null
+      next_turn_at: null
       outages:
       - code: text
         from: number
@@ -607,7 +612,7 @@ http:
         site: text
       spam: number
       state: text
-      turn: number
+      turn: null
       unmeasured_percent: number
       unmeasured_s: number
       up_s: number
@@ -737,7 +742,7 @@ http:
         fsync_p99_ms: number
         heard_s: number
         id: number
-        latency_p99_ms: number
+        latency_p99_ms: null
         role: text
         round_trip_ms: null
         site: text
@@ -754,13 +759,13 @@ http:
       database:
         enabled: bool
         waiting_rows: number
+      events:
+      - at: number
+        what: text
       fleet:
         active: number
         banned: number
-        close_to_ban:
-        - ban_threshold: number
-          id: text
-          misses_in_row: number
+        close_to_ban: []
         left: number
         top:
         - balance: number
@@ -807,7 +812,7 @@ http:
         fsync_p99_ms: number
         heard_s: number
         id: number
-        latency_p99_ms: number
+        latency_p99_ms: null
         role: text
         round_trip_ms: null
         site: text
@@ -902,11 +907,13 @@ http:
       maintenance: []
       measuring: bool
       outages:
-      - from: number
+      - down_ms: number
+        from: number
         group: text
         name: text
       page: number
       pages: number
+      service_maintenance: []
       services:
       - badge: text
         days:
@@ -920,9 +927,11 @@ http:
         measured_ms: number
         name: text
         outages:
-        - from: number
+        - down_ms: number
+          from: number
           until: null
-        - from: number
+        - down_ms: number
+          from: number
           until: number
         uptime_percent: number
       - badge: text
@@ -935,9 +944,11 @@ http:
         measured_ms: number
         name: text
         outages:
-        - from: number
+        - down_ms: number
+          from: number
           until: null
-        - from: number
+        - down_ms: number
+          from: number
           until: number
         uptime_percent: number
       - badge: text
@@ -950,7 +961,8 @@ http:
         measured_ms: number
         name: text
         outages:
-        - from: number
+        - down_ms: number
+          from: number
           until: null
         uptime_percent: number
       - badge: text
@@ -963,7 +975,8 @@ http:
         measured_ms: number
         name: text
         outages:
-        - from: number
+        - down_ms: number
+          from: number
           until: null
         uptime_percent: number
       - badge: text
@@ -976,7 +989,8 @@ http:
         measured_ms: number
         name: text
         outages:
-        - from: number
+        - down_ms: number
+          from: number
           until: null
         uptime_percent: number
   /api/v1/records/w:
@@ -1142,6 +1156,7 @@ http:
       commit_index: number
       database_lag: number
       database_state: text
+      disputed: bool
       excused_intervals: number
       expired_keys: number
       figures:
@@ -1154,7 +1169,7 @@ http:
         database_state: text
         disk_free_bytes: number
         fsync_p99_ms: number
-        latency_p99_ms: number
+        latency_p99_ms: null
         newest_rules: number
         problem_starts: []
         problems: []
@@ -1178,8 +1193,10 @@ http:
         http_port: number
         id: number
         raft_port: number
+      missing_founders: []
       newest_rules: number
       node_id: number
+      outdated: []
       pending_requests: number
       priority: number
       ready: bool
@@ -1192,6 +1209,7 @@ http:
         '1': text
       snapshot_index: number
       snapshotting: bool
+      state: text
       term: number
       timing:
         election_timeout_ms:
@@ -1219,6 +1237,8 @@ mongodb:
     reason: text
   audit:
     _id: Int64
+    act: Int64
+    act_kind: text
     action: text
     applied_index: Int64
     at: datetime
@@ -1347,6 +1367,7 @@ mongodb:
     name: text
     owner: text
     postcode: text
+    removed: bool
     street: text
     town: text
   paid_claims: {}
@@ -1575,9 +1596,11 @@ options:
     --help: switch
     --json: switch
     --prune: switch
+    --renamed-to: takes a value
     --round-weights: switch
     --scale-weights: takes a value
     --sheet: takes a value
+    --sold-to: takes a value
     --timezone: takes a value
     FILE: argument
   fleet correct:
@@ -1697,6 +1720,7 @@ options:
     --email: takes a value
     --help: switch
     --json: switch
+    --new-role: takes a value
     --owner: takes a value
     --role: takes a value
     --valid: takes a value
@@ -1777,6 +1801,7 @@ options:
     --reason: takes a value
   notify:
     --config: takes a value
+    --encoding: takes a value
     --help: switch
     --retire: switch
     --test: takes a value
@@ -1813,6 +1838,7 @@ options:
     --statements: takes a value
     --undo: switch
     --xlsx: takes a value
+    --yes: switch
     NAME: argument
   payouts:
     --config: takes a value
@@ -1843,6 +1869,7 @@ options:
     --backup-only: switch
     --config: takes a value
     --drill: switch
+    --encoding: takes a value
     --help: switch
     --json: switch
     --overrule: switch
@@ -1866,6 +1893,7 @@ options:
     --config: takes a value
     --help: switch
     --json: switch
+    --yes: switch
     KEY: argument
     VALUE: argument
   settings show:
@@ -1877,6 +1905,7 @@ options:
     --dir: takes a value
     --domain: takes a value
     --email: takes a value
+    --encoding: takes a value
     --help: switch
     --host: takes a value
     --mail: takes a value
@@ -1937,6 +1966,7 @@ problem codes:
   sender_ignores_settings: code
   site_certificate: code
   site_down: code
+  states_differ: code
   superseded: code
   unmeasured: code
   upgrade_pending: code
@@ -2108,6 +2138,7 @@ python:
     RaftClient: exported
     RaftCollector: exported
     RaftNode: exported
+    ResultLostError: exported
     Settings: exported
     StateMachine:
       apply:
@@ -2136,6 +2167,7 @@ python:
     commit_index: field
     database_lag: field
     database_state: field
+    disputed: field
     excused_intervals: field
     expired_keys: field
     figures: field
@@ -2152,8 +2184,10 @@ python:
     log_time_ms: field
     match: field
     members: field
+    missing_founders: field
     newest_rules: field
     node_id: field
+    outdated: field
     pending_requests: field
     priority: field
     refusal: field
@@ -2165,6 +2199,7 @@ python:
     snapshot_index: field
     snapshotting: field
     started_monotonic_s: field
+    state: field
     term: field
     timing: field
     unmeasured: field
@@ -2537,7 +2572,7 @@ replies:
       saw: text
     spam: number
     state: text
-    turn: number
+    turn: null
     unmeasured_percent: text
     unmeasured_s: number
     up_s: number
@@ -2857,6 +2892,7 @@ replies:
     applied_index: text
     backup_at: text
     certificate_expires: text
+    checks_networks: text
     clock_ahead_s_N: text
     cluster_id: text
     cluster_name: text
@@ -2875,8 +2911,10 @@ replies:
     learners: text
     log_time_held: text
     log_time_ms: text
+    missing_founders: text
     newest_rules: text
     node_id: text
+    outdated: text
     pending_requests: text
     priority: text
     problems: text
@@ -3037,7 +3075,6 @@ routes:
   GET /: served
   GET /announcements: served
   GET /announcements/*/edit: served
-  GET /announcements/maintenance: served
   GET /api/v1/*: served
   GET /api/v1/audit: served
   GET /api/v1/audit/*: served
@@ -3076,6 +3113,7 @@ routes:
   GET /o/*: served
   GET /o/*/*: served
   GET /owners/*/account: served
+  GET /owners/*/dispute/*: served
   GET /owners/*/edit: served
   GET /owners/*/leave: served
   GET /owners/*/payments: served
@@ -3098,6 +3136,7 @@ routes:
   GET /payouts/undo: served
   GET /people: served
   GET /people/*/revoke: served
+  GET /people/*/role: served
   GET /people/proposals: served
   GET /plan: served
   GET /public: served
@@ -3123,7 +3162,6 @@ routes:
   POST /announcements: served
   POST /announcements/*/edit: served
   POST /announcements/*/remove: served
-  POST /announcements/maintenance: served
   POST /announcements/maintenance/cancel: served
   POST /corrections/new: served
   POST /corrections/withdraw: served
@@ -3140,6 +3178,7 @@ routes:
   POST /login/*/*: served
   POST /logout: served
   POST /owners/*/account: served
+  POST /owners/*/dispute/*: served
   POST /owners/*/edit: served
   POST /owners/*/leave: served
   POST /payouts/adjust: served
@@ -3157,6 +3196,7 @@ routes:
   POST /people/*/link: served
   POST /people/*/restore: served
   POST /people/*/revoke: served
+  POST /people/*/role: served
   POST /people/invite-owners: served
   POST /people/proposals: served
   POST /plan: served
@@ -3174,7 +3214,7 @@ routes:
 settings:
   backup:
     dir: null
-    keep: 0
+    keep: 14
   checks:
     at_once: 1000
     ca: null
@@ -3216,7 +3256,7 @@ settings:
     level: INFO
   notify:
     alerts: []
-    bans: false
+    bans: null
     down_after: 2
     embedded: false
     heartbeat_url: null
@@ -3231,7 +3271,6 @@ settings:
     decimals: null
     min_measured_percent: 50
     minimum: '0'
-    own_ids: null
     payer_bic: null
     payer_building: null
     payer_country: null
@@ -3311,7 +3350,6 @@ shared settings:
   payouts.decimals: shared
   payouts.min_measured_percent: shared
   payouts.minimum: shared
-  payouts.own_ids: shared
   payouts.payer_bic: shared
   payouts.payer_building: shared
   payouts.payer_country: shared

@@ -17,7 +17,9 @@ def test_only_released_commands_claim_a_released_version() -> None:
 
 
 @pytest.mark.parametrize("kind", [READ, WRITE])
-@pytest.mark.parametrize("rules", [{}, {"rules": Rules.HEALTH_CHECKS}], ids=["default", "named"])
+@pytest.mark.parametrize(
+    "rules", [{}, {"rules": Rules.HEALTH_CHECKS}, {"rules": Rules.ACTS}], ids=["default", "named", "latest"]
+)
 def test_a_new_command_with_a_released_version_is_reported(kind: Kind, rules: dict[str, Rules]) -> None:
     with mock.patch.dict(COMMANDS), mock.patch.dict(PLAIN):
         command("BRANDNEW key", kind, on=KeyValue, arity=2, group="string", help="", **rules)(lambda *_: OK)
@@ -26,9 +28,9 @@ def test_a_new_command_with_a_released_version_is_reported(kind: Kind, rules: di
 
 
 def test_a_new_command_may_claim_an_unreleased_version() -> None:
-    assert [*problems(["SET"], {"SET": OLDEST_RUNNING, "NEW": OLDEST_RUNNING + 1})] == []
+    assert [*problems({"SET": 1}, {"SET": OLDEST_RUNNING, "NEW": OLDEST_RUNNING + 1})] == []
 
 
 @pytest.mark.parametrize("claims", [{}, {"SET": OLDEST_RUNNING + 1}])
 def test_a_released_command_stays(claims: dict[str, int]) -> None:
-    assert len([*problems(["SET"], claims)]) == 1
+    assert len([*problems({"SET": 1}, claims)]) == 1

@@ -69,3 +69,15 @@ def test_own_payment_ids_and_a_partly_paid_correction_are_kept(upgraded: Install
     assert run("fleet withdraw t-1 --follower a --onward --reason mistake") == {"exit": 0}
     january = run("payout Jan --period 2027-01 --json | owners:owner,amount")
     assert january["owners"] == ["owner='Ann' amount='450.00'", "owner='Bob' amount='450.00'"]
+
+
+@pytest.mark.parametrize("release", ["0.13.0"])
+def test_a_payment_stays_in_the_year_in_which_it_was_sent(upgraded: Installation) -> None:
+    run = upgraded.run_command
+    assert run("payout Dec --sepa again.xml")["exit"] == 0
+    assert (upgraded.home / "again.xml").read_bytes() == (upgraded.home / "dec.xml").read_bytes()
+
+    assert run("payout Dec --paid --on 2027-01-04") == {"exit": 0}
+    for year, ann, bob in ((2026, "0.00", "250.00"), (2027, "300.00", "600.00")):
+        paid = run(f"money balances --year {year} --json | owners:owner,paid")["owners"]
+        assert paid == [f"owner='Ann' paid='{ann}'", f"owner='Bob' paid='{bob}'"]

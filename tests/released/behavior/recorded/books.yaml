@@ -179,11 +179,11 @@ pay January:
 export without approval:
   exit: 1
 
-# $ payout Jan --approve
+# $ payout Jan --approve --yes
 approve one's own payout:
   exit: 1
 
-# $ payout Jan --approve --config cashier.yaml
+# $ payout Jan --approve --config cashier.yaml --yes
 approve:
   exit: 0
 

@@ -4,9 +4,9 @@ repeat the file:
   again.xml:
   - '2027-01-02'
   - DE89370400440532013000
-  - Dec-AD7C9E0D39E6F769 300.00 Ann DE02120300000000202051 Payout Dec for 2026-12
-  - Dec-AD7C3A109AA8F9BD 600.00 Bob NL91ABNA0417164300 Payout Dec for 2026-12
-  - sha256 10f08c527ebbde53
+  - Dec-3FF06E987A489E4A 300.00 Ann DE02120300000000202051 Payout Dec for 2026-12
+  - Dec-3FF0437C1789DCC5 600.00 Bob NL91ABNA0417164300 Payout Dec for 2026-12
+  - sha256 9c40bb43ba52f10f
 
 # $ payout Dec --paid --on 2027-03-01
 reject a day in the future:

@@ -59,12 +59,12 @@ preview the running period:
   exit: 0
   state: dry run
   owners:
-  - owner='Bob' amount='157.89' carried='0.00'
-  - owner='Pia' amount='157.89' carried='0.00'
-  - owner='Sam' amount='0.00' carried='11.40'
-  - owner='Wes' amount='114.03' carried='0.00'
-  - owner='ann-muller' amount='456.14' carried='0.00'
-  - owner='service:homeless' amount='0.00' carried='102.63'
+  - owner='Bob' amount='164.55' carried='0.00'
+  - owner='Pia' amount='164.55' carried='0.00'
+  - owner='Sam' amount='0.00' carried='11.73'
+  - owner='Wes' amount='117.36' carried='0.00'
+  - owner='ann-muller' amount='469.47' carried='0.00'
+  - owner='service:homeless' amount='0.00' carried='105.62'
 
 # $ payout Dec --period 2026-12
 pay too early:
@@ -274,31 +274,20 @@ adjust points:
 
 # $ payout Points --min 500 --no-members --csv
 pay points:
-  exit: 0
-  csv:
-  - follower,points
-  - a,1320
-  - b,600
-  - p,900
+  exit: 1
 
 # $ payout Points --min 1 --json
 repeat with another minimum:
-  exit: 0
-  state: complete
-  claims:
-  - follower='a' points=1320
-  - follower='b' points=600
-  - follower='p' points=900
+  exit: 1
 
 # $ payout Points --paid
 mark the points:
-  exit: 0
+  exit: 1
 
 # $ payouts --json
 list the payouts:
   exit: 0
   payouts:
-  - payout='Points' state='paid' points=2820
   - payout='Jan' state='paid' period='2027-01' total='1304.10' points=64200
   - payout='Dec' state='paid' period='2026-12' total='895.86' points=57200
   - payout='Wrong' state='undone' period='2026-12' total='9062.86' points=57200

@@ -84,11 +84,11 @@ pay what came in:
 repeat that job:
   exit: 0
 
-# $ SUPER_NODE_PAYOUTS__POOL=400 payout Income --undo
+# $ SUPER_NODE_PAYOUTS__POOL=400 payout Income --undo --yes
 undo it:
   exit: 0
 
-# $ SUPER_NODE_PAYOUTS__RATE=20 SUPER_NODE_PAYOUTS__POOL=null payout Rate --period 2026-12 --json
+# $ SUPER_NODE_PAYOUTS__RATE=20 SUPER_NODE_PAYOUTS__POOL=null payout Rate --period 2026-12 --json --yes
 pay a rate:
   exit: 0
   total: '1748.38'
@@ -99,11 +99,11 @@ export the rate later:
   rate.csv:
   - pia@example.org,400.00,EUR,Rate-0E170D65754FF99B,Payout Rate for 2026-12,PAYPAL
 
-# $ payout Rate --undo
+# $ payout Rate --undo --yes
 undo the rate:
   exit: 0
 
-# $ payout Dec --period 2026-12 --sepa dec.xml --safe dec.csv
+# $ payout Dec --period 2026-12 --sepa dec.xml --safe dec.csv --yes
 pay December:
   exit: 0
   dec.csv:

@@ -25,7 +25,4 @@ restore:
 
 # $ get /api/v1/public
 read it from the private node:
-  exit: 0
-  services:
-  - name='a'
-  - name='p'
+  exit: 404

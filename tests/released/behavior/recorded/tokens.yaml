@@ -45,8 +45,4 @@ euros as coins:
 
 # $ payout W01 --period 2027-W01 --config euros.yaml --safe w01.csv --paypal w01-paypal.csv
 euros as coins beside PayPal:
-  exit: 0
-  w01-paypal.csv:
-  - pia@example.org,20.00,EUR,W01-9B366010DE6C00BA,Payout W01 for 2027-W01,PAYPAL
-  w01.csv:
-  - token_type,token_address,receiver,amount,id
+  exit: 1

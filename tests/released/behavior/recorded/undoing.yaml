@@ -4,9 +4,9 @@ repeat the file:
   again.xml:
   - '2027-01-02'
   - DE89370400440532013000
-  - Dec-390409A3BBA18AE2 600.00 Ann DE02120300000000202051 Payout Dec for 2026-12
-  - Dec-39049C86FDC2A6C1 300.00 Bob NL91ABNA0417164300 Payout Dec for 2026-12
-  - sha256 8a39917af55da7bf
+  - Dec-E5623F6DF1689543 600.00 Ann DE02120300000000202051 Payout Dec for 2026-12
+  - Dec-E562D5B2AD4D2806 300.00 Bob NL91ABNA0417164300 Payout Dec for 2026-12
+  - sha256 cc3ff65443842613
 
 # $ payout Dec --paid
 mark December:
@@ -31,7 +31,7 @@ preview the withdrawal:
   exit: 0
   effects:
   - period='2027-01' basis='closed' before='900.00' after='900.00'
-  - period='2027-02' basis='so_far' before='900.00' after='900.00'
+  - period='2027-02' basis='at_best' before='900.00' after='900.00'
   - period='2027-03' basis='next' before='900.00' after='900.00'
 
 # $ fleet withdraw t-1 --follower a --onward --reason mistake
@@ -49,9 +49,9 @@ pay January:
   jan.xml:
   - '2027-02-02'
   - DE89370400440532013000
-  - Jan-C83F82B7513340BB 450.00 Ann DE02120300000000202051 Payout Jan for 2027-01
-  - Jan-C83F8DAB170508DF 450.00 Bob NL91ABNA0417164300 Payout Jan for 2027-01
-  - sha256 49db206a15b65b3f
+  - Jan-305EC83B9B8CF7F8 450.00 Ann DE02120300000000202051 Payout Jan for 2027-01
+  - Jan-305E96B6D94DFC09 450.00 Bob NL91ABNA0417164300 Payout Jan for 2027-01
+  - sha256 a688fe8f00252cd4
 
 # $ money adjust ann 10 --reason cable
 give a bonus without an id:

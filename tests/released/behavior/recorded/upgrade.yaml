@@ -28,7 +28,7 @@ export the fleet:
 
 # $ fleet apply twins.csv --dry-run
 use a name twice:
-  exit: 0
+  exit: 2
 
 # $ verify dec/payout.json
 verify the old record:
@@ -59,7 +59,7 @@ list the payments:
 
 # $ payout Dec --period 2026-12 --sepa dec.xml
 repeat the old export:
-  exit: 0
+  exit: 1
 
 # $ payout Jan --period 2027-01 --sepa jan.xml --json
 pay January:

@@ -28,11 +28,11 @@ reader previews:
 reader pays:
   exit: 1
 
-# $ payout Wrong --period 2026-11 --config cashier.yaml
+# $ payout Wrong --period 2026-11 --config cashier.yaml --pool 1000
 cashier pays by mistake:
   exit: 0
 
-# $ payout Wrong --undo --config reporter.yaml
+# $ payout Wrong --undo --config reporter.yaml --yes
 reporter undoes:
   exit: 0
 
@@ -47,13 +47,7 @@ cashier pays:
 
 # $ payout Dec --sepa reader.xml --config reader.yaml
 reader exports first:
-  exit: 0
-  reader.xml:
-  - '2027-01-02'
-  - DE89370400440532013000
-  - Dec-C776E99FA47EE698 222.22 Bob NL91ABNA0417164300 Payout Dec for 2026-12
-  - Dec-F8C40E97587DC61F 444.44 Ann Muller DE02120300000000202051 Payout Dec for 2026-12
-  - sha256 90a1b1f4f285369d
+  exit: 1
 
 # $ payout Dec --paid --config reader.yaml
 reader marks:

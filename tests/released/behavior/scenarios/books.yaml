@@ -29,9 +29,9 @@ files:
     name,url,owner,connect,insecure,account holder,owner town,owner country
     a,https://127.0.0.1/a,Ann Müller,127.0.0.2,yes,Müller GmbH,Bonn,DE
   checks.csv: |
-    name,url
-    b,http://127.0.0.1/b
-    b,tcp://127.0.0.2:22
+    id,name,url
+    b,b,http://127.0.0.1/b
+    b,b,tcp://127.0.0.2:22
   reply.xml: |
     <Document xmlns="urn:iso:std:iso:20022:tech:xsd:pain.002.001.10"><CstmrPmtStsRpt>
     <OrgnlGrpInfAndSts><OrgnlMsgId>m</OrgnlMsgId></OrgnlGrpInfAndSts><OrgnlPmtInfAndSts><TxInfAndSts>
@@ -73,14 +73,11 @@ steps:
   preview with the nodes' own variable: SUPER_NODE_PAYOUTS__POOL=1000 payout Jan --period 2027-01 --config container.yaml --dry-run --json | plan.pool
   pay January: payout Jan --period 2027-01 --json | needs_approval remainder owners:owner,amount,carried
   export without approval: payout Jan --sepa jan.xml
-  approve one's own payout: payout Jan --approve
-  approve: payout Jan --approve --config cashier.yaml
+  approve one's own payout: payout Jan --approve --yes
+  approve: payout Jan --approve --config cashier.yaml --yes
   export January: payout Jan --sepa jan.xml --safe jan.csv
   mark January: payout Jan --paid
   list the payments: money payments --json | payments:payout,owner,amount,state
   list an owner's entries: money entries bob --json | entries:kind,amount
   close the year: money balances --year 2026 --csv --xlsx 2026.xlsx | csv:7
   add a second check: fleet apply checks.csv --json | changes:action,id
-added_options:
-  approve one's own payout: --yes
-  approve: --yes

@@ -36,11 +36,11 @@ steps:
   preview with another file: payout Dec --period 2026-12 --config other.yaml --dry-run --json | budget
   pay what came in: SUPER_NODE_PAYOUTS__POOL=400 payout Income --period 2026-12 --sepa income.xml
   repeat that job: SUPER_NODE_PAYOUTS__POOL=400 payout Income --period 2026-12 --sepa income.xml
-  undo it: SUPER_NODE_PAYOUTS__POOL=400 payout Income --undo
-  pay a rate: SUPER_NODE_PAYOUTS__RATE=20 SUPER_NODE_PAYOUTS__POOL=null payout Rate --period 2026-12 --json | total
+  undo it: SUPER_NODE_PAYOUTS__POOL=400 payout Income --undo --yes
+  pay a rate: SUPER_NODE_PAYOUTS__RATE=20 SUPER_NODE_PAYOUTS__POOL=null payout Rate --period 2026-12 --json --yes | total
   export the rate later: payout Rate --paypal rate.csv
-  undo the rate: payout Rate --undo
-  pay December: payout Dec --period 2026-12 --sepa dec.xml --safe dec.csv
+  undo the rate: payout Rate --undo --yes
+  pay December: payout Dec --period 2026-12 --sepa dec.xml --safe dec.csv --yes
   preview a paid period with another file: payout Dec --period 2026-12 --config other.yaml --dry-run --json | budget
   list with another pool: payout Dec --period 2026-12 --pool 400 --json | state budget
   export with another pool: payout Dec --period 2026-12 --pool 400 --paypal 400.csv
@@ -56,8 +56,3 @@ steps:
   raise the pool for February: "edit config.yaml 'pool: 1000' 'pool: 1200'"
   restart with the new pool: restart
   pay January: payout Jan --period 2027-01 --json | budget
-added_options:
-  undo it: --yes
-  pay a rate: --yes
-  undo the rate: --yes
-  pay December: --yes

@@ -4,7 +4,7 @@ files:
   config.yaml: |
     payouts: {period: week, timezone: America/New_York, currency: ETH, decimals: 18, token: native}
   gnosis.yaml: |
-    payouts: {period: week, currency: USD, rate: 25, token: native}
+    payouts: {period: week, currency: USD, rate: 25, token: "native:xDAI"}
   euros.yaml: |
     payouts: {period: week, currency: EUR, pool: 100, token: native}
   fleet.yaml: |

@@ -10,7 +10,7 @@ files:
       payer_iban: DE89370400440532013000
       token: "0x1aBaEA1f7C830bD89Acc67eC4af516284b1bC33c"
   fleet.csv: |
-    name,url,owner,account,fresh,connect,insecure,pin,age,peers,payee name,owner city,owner country
+    name,url,owner,account,fresh,connect,insecure,pin,check age,peers,payee name,owner city,owner country
     a,https://127.0.0.1/a,Ann,DE02120300000000202051,,127.0.0.2:22,yes,,,,Accounts dept.,Bonn,DE
     b,https://127.0.0.1/b,Bob,NL91ABNA0417164300,$.height 5,,no,abababababababababababababababababababababababababababababababab,,uplink,,,
     p,https://127.0.0.1/p,Pia,pia@example.org,$.height 5,,,,about 90d,uplink,,,

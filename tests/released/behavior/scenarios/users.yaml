@@ -46,8 +46,8 @@ steps:
   narrow user reports: rewards --period 2026-12 --config narrow.yaml
   reader previews: payout Dec --period 2026-12 --dry-run --config reader.yaml --json | total
   reader pays: payout Dec --period 2026-12 --config reader.yaml
-  cashier pays by mistake: payout Wrong --period 2026-11 --config cashier.yaml
-  reporter undoes: payout Wrong --undo --config reporter.yaml
+  cashier pays by mistake: payout Wrong --period 2026-11 --config cashier.yaml --pool 1000
+  reporter undoes: payout Wrong --undo --config reporter.yaml --yes
   cashier undoes: payout Wrong --undo --config cashier.yaml
   cashier pays: payout Dec --period 2026-12 --config cashier.yaml --json | total
   reader exports first: payout Dec --sepa reader.xml --config reader.yaml
@@ -58,6 +58,3 @@ steps:
   January ends: until 2027-02-02
   narrow user pays: SUPER_NODE_PAYOUTS__RATE=2 payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
   narrow user marks: payout Jan --paid --config narrow.yaml
-added_options:
-  cashier pays by mistake: --pool 1000
-  reporter undoes: --yes

@@ -15,6 +15,7 @@ from ..core.invariants import ProtocolViolation
 from ..peers.frames import DECODE_ERRORS, FrameError, MessageError
 from ..request import Request
 from ..system import ports
+from ..system.compiling import mypyc_attr
 from ..system.quiet_log import QuietLog
 from ..system.sockets import Buffer, Poller, Stream
 from ..worker.clock import Clock
@@ -55,6 +56,7 @@ class _Connection(Link):
         return self.channel.buffered_bytes + self.client.pending_bytes
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, but not the simulation
 class ClientPort:
     """The connections of all clients. Only the worker may use it, but any thread may call adopt()."""
 

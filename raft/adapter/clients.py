@@ -26,6 +26,7 @@ from ..replies import Error
 from ..request import Request, Target
 from ..storage.errors import StorageError
 from ..storage.snapshots import PIECE_BYTES, RawReader
+from ..system.compiling import mypyc_attr
 from ..worker.forwarded import MAX_REPLY_BYTES, OnceRequest, request_in
 from . import plain
 from .client_messages import (
@@ -73,6 +74,7 @@ _TOO_LARGE: Final = encode_exception(
 )
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)  # mypyc compiles this module, but not the simulation
 class Link:
     """The connection to one client, as the service uses it."""
 

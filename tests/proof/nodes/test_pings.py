@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from pathlib import Path
 
+from tests.support.loop import loop_of
 from tests.support.nodes import Nodes
 from tests.support.waiting import eventually
 
@@ -22,7 +23,7 @@ def test_a_silent_leader_is_suspected_through_its_pings(tmp_path: Path) -> None:
         leader = made.leader()
         others = [n for n in made.by_id.values() if n is not leader]
         eventually(lambda: all(n.is_raft_leader(leader.node_id) for n in others), "all knowing it", 20)
-        leader.post(lambda _now: release.wait(60))  # type: ignore[arg-type]
+        loop_of(leader).post(lambda _now: release.wait(60))
         eventually(lambda: any(n.status().role == "leader" for n in others), "a new leader", 8.5)
         release.set()
         eventually(lambda: leader.status().role == "follower", "the old one stepping down", 10)

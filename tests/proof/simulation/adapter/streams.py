@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from super_node.raft.adapter.client_messages import Reply, ServerMessage, Write, decode_client_message
+from super_node.raft.adapter.client_port import ClientPort
 from super_node.raft.adapter.clients import Client, ClientService, Link
 from super_node.raft.request import Request
 
@@ -127,8 +128,8 @@ class Stream(Link):
             pipe.end(cuts=self.rng.random() < 0.5)
 
 
-class SimulatedPort:
-    """Takes the place of the ClientPort of one process."""
+class SimulatedPort(ClientPort):
+    """Takes the place of the ClientPort of one process, without its sockets."""
 
     def __init__(self, node: AdapterNode, service: ClientService) -> None:
         self.node = node

@@ -37,6 +37,8 @@ def test_the_job_queue_survives_its_leader_from_a_git_url(tmp_path: Path) -> Non
 def test_the_job_queue_survives_its_leader_with_the_product(tmp_path: Path) -> None:
     """The product's other libraries are left out, because a user's machine must not need them."""
     new = Environment(tmp_path)
-    new.install("--no-deps", built("*.whl"), "msgspec", "pyyaml", "google-crc32c", "iso4217")
+    new.install(
+        "--no-deps", built("*.whl"), "msgspec", "pyyaml", "google-crc32c", "cryptography", "cffi", "iso4217"
+    )
     assert new.is_compiled("super_node.raft.node")
     run_the_job_queue(new, "super_node")

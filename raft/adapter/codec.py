@@ -196,7 +196,7 @@ def _has_tag(values: list[Any]) -> bool:
     visited_ids: set[int] = set()
     while unvisited:
         value = unvisited.pop()
-        if is_scalar(value) or id(value) in visited_ids:
+        if not isinstance(value, (list, dict)) or id(value) in visited_ids:
             continue
         visited_ids.add(id(value))
         if type(value) is dict and TAG in value:

@@ -11,12 +11,12 @@ from uuid import UUID
 
 import msgspec
 
-from super_node.raft.adapter import plain
+from super_node.raft.adapter import frozen, plain, plain_state
 from super_node.raft.adapter.machine import APPLY, AdaptedMachine
 from super_node.raft.adapter.replies import FAILED, decode_failure
 from super_node.raft.adapter.typed import Types, UnreadableError
 from super_node.raft.batch import encode_commands
-from super_node.raft.storage.errors import NoSnapshotError, SnapshotFormatError
+from super_node.raft.storage.errors import NoSnapshotError, SnapshotFormatError, StorageError
 from tests.proof.fuzz.target import FuzzFailure, Target, check
 from tests.raft.adapter.support import Notes, notes_with
 from tests.raft.adapter.test_typed import BERLIN, LIMIT, Box, Color, Json, Mode, Options, Order, Point, Take
@@ -55,7 +55,11 @@ def state(data: bytes) -> None:
     """A snapshot's content is refused, or restored."""
     machine = AdaptedMachine(Notes())
     machine.load([data])
-    machine.restore_loaded()
+    try:
+        machine.restore_loaded()
+    except StorageError:  # msgspec also decodes timestamps, which are not plain data
+        check(plain_state.find_shared(frozen.load([data])[1]) is None, "plain data is not restored")
+        return
     with suppress(NoSnapshotError):  # the state is None
         machine.freeze().digest()
 

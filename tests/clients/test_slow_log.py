@@ -35,6 +35,7 @@ def test_slowlog_and_latency_answer_in_redis_form(
     ):
         real_redis(*words)
     client.set("a", "b")
+    eventually(client.slowlog_len, "the entry, which is recorded after the reply", DEADLINE_S)
     ours = RealRedis(harness.server.port)
     assert shape(ours("SLOWLOG", "GET", "1")) == shape(real_redis("SLOWLOG", "GET", "1"))
     for same in ("LATENCY HISTORY none", "LATENCY RESET none", "SLOWLOG GET x", "SLOWLOG GET -2"):

@@ -133,7 +133,9 @@ class SuccessorWatch:
         self._successor: Successor | None = None  # found by this node, but not yet recorded in the ledger
         self._history: StoredHistory | None = None  # the history that this node read while it had no leader
         # Whether the cluster had written to MongoDB before this start, and has not been compared with it yet.
-        self._must_compare = self._facts().has_database
+        # Without the cache, only the replay of the log shows that.
+        is_unknown = self._cached is None and node.status().last_log_index > node.machine.applied_index
+        self._must_compare = is_unknown or self._facts().has_database
         self._stored: StoredLedger | None = None  # the result of the latest read
         self._has_searched = threading.Event()
         self._next_search_at = 0.0  # at web.url

@@ -43,6 +43,7 @@ class OldNode:
         self.later_history: StoredHistory | None = None
         self.later_backup: Successor | None = None
         self.now = 0.0
+        self.last_log_index = 0
         self.start()
 
     def start(self) -> None:
@@ -69,6 +70,7 @@ class OldNode:
             leader_id=1,
             node_id=1,
             term=1,
+            last_log_index=self.last_log_index,
             has_quorum=self.has_quorum,
             is_paused=False,
             label=str,
@@ -258,6 +260,20 @@ def test_a_node_pays_only_after_mongodb_has_answered(old: OldNode, monkeypatch: 
         "super_node.server.successor_watch.stored_ledger", lambda *_: StoredLedger(is_read=False)
     )
     assert not refusal(old)
+
+
+def test_a_node_without_a_cache_or_snapshot_waits_once_its_log_shows_mongodb(
+    old: OldNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    unread = StoredLedger(is_read=False)
+    monkeypatch.setattr("super_node.server.successor_watch.stored_ledger", lambda *_: unread)
+    old.is_answered_by_another = False
+    old.last_log_index = old.machine.applied_index + 1
+    old.start()
+    assert not refusal(old)
+
+    old.cluster.ok("~PROJECTED", 2)
+    assert "database.enabled false" in refusal(old)
 
 
 def test_a_cluster_that_never_wrote_to_mongodb_does_not_wait_for_it(old: OldNode) -> None:

@@ -1,7 +1,7 @@
 """The demo's database: the MongoDB that answers at database.uri, or a server that the demo starts.
 
 That is `mongod` where it is installed, else the stand-in, `secantusd-py` of SecantusDB, which `make run`
-installs. The stand-in is GPL software: started as a program and never imported. The tests use both as
+then installs. The stand-in is GPL software: started as a program and never imported. The tests use both as
 well. Where there is neither, the demo runs without a database.
 """
 

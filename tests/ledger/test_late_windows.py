@@ -95,6 +95,7 @@ def change_something(book: Driver, random: Random, interval_ms: int) -> None:
     book.do(*random.choice(commands))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(60))
 def test_no_outage_overlaps_a_window(seed: int) -> None:
     random = Random(seed)

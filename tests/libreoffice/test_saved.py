@@ -45,6 +45,7 @@ def check_upload(local: LocalNetwork, name: str, content: bytes) -> None:
     assert (roster.select(), roster.current_owners()) == ([], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FILES)
 def test_a_saved_sheet_is_applied_and_undone(local: LocalNetwork, name: str) -> None:
     check_upload(local, name, (SAVED / name).read_bytes())

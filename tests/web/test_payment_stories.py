@@ -253,6 +253,7 @@ class Office:
         self.check_debts(owner)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(examples(24)))
 def test_the_pages_tell_one_story(local: LocalNetwork, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     monkeypatch.setattr(owner_page, "PATIENCE_S", 60)

@@ -103,6 +103,7 @@ def test_a_removed_owner_is_listed_again_with_a_service(office: Office) -> None:
     assert "Cy" in office.owners()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("head", "row"),
     [

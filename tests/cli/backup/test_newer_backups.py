@@ -36,6 +36,7 @@ def paid_after_backup(tmp_path: Path, uri: str) -> Lost:
     return lost
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", ["nas/node-1", "nas/node-2", "backup.dir"])
 def test_the_newer_backup_is_named(tmp_path: Path, place: str) -> None:
     lost = paid_after_backup(tmp_path, absent_mongodb())
@@ -49,6 +50,7 @@ def test_the_newer_backup_is_named(tmp_path: Path, place: str) -> None:
     assert lost.restore().index == lost.data.machine.applied_index
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cluster_id", [CLUSTER_ID, "cd" * 16], ids=["same cluster", "other cluster"])
 def test_a_newer_data_directory_is_named(tmp_path: Path, cluster_id: str) -> None:
     lost = paid_after_backup(tmp_path, absent_mongodb())
@@ -95,6 +97,7 @@ def test_a_newer_backup_does_not_count_if_mongodb_has_its_changes(
     assert [payout.payout for payout in lost.restore().later.payouts] == ["paid"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_paid", [True, False])
 def test_the_backup_of_a_restored_cluster_counts_once_it_has_changes(tmp_path: Path, has_paid: bool) -> None:
     lost = Lost(tmp_path, absent_mongodb())

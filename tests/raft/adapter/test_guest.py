@@ -137,6 +137,7 @@ def lead_with_node_1(nodes: Nodes, machine: Notes, hook: object) -> RaftNode:
     return node
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_full", [False, True])
 def test_a_leader_that_waits_for_its_disk_gives_up(nodes: Nodes, faults: Faults, is_full: bool) -> None:
     hook: list[bool] = []

@@ -200,6 +200,7 @@ def test_code_without_types_refuses_a_typed_snapshot(nodes: Nodes) -> None:
     assert read(nodes.start(3, TypedNotes())) == ["note"]
 
 
+@pytest.mark.slow
 def test_a_new_cluster_runs_every_upgrade_before_its_first_command(nodes: Nodes) -> None:
     for node_id in (1, 2, 3):
         nodes.start(node_id, Third())
@@ -207,6 +208,7 @@ def test_a_new_cluster_runs_every_upgrade_before_its_first_command(nodes: Nodes)
     assert read(nodes[2]) == ["version 2", "version 3", "first"]
 
 
+@pytest.mark.slow
 def test_the_first_commands_after_a_start_keep_their_order(nodes: Nodes) -> None:
     for run in range(2):  # the schema is not in force yet, and then it is not applied yet
         for node_id in (1, 2, 3):

@@ -72,6 +72,7 @@ def test_pending_commands_keep_their_order(nodes: Nodes) -> None:
     assert [future.result() for future in futures] == list(range(1, 3001))
 
 
+@pytest.mark.slow
 def test_a_client_that_knows_one_follower_finds_the_leader(nodes: Nodes) -> None:
     nodes.start_all()
     client = nodes.client(cluster={"nodes": [nodes.follower().member]})

@@ -70,6 +70,7 @@ def test_a_watch_ends_only_when_its_own_value_differs(nodes: Nodes, caller: Call
     waiting(nodes, 0)
 
 
+@pytest.mark.slow
 def test_at_its_timeout_a_watch_has_the_unchanged_value(nodes: Nodes, caller: Caller) -> None:
     eventually(lambda: caller.watch("a", seen=0, timeout=0.05).exception() is None)
     assert caller.watch("a", seen=0, timeout=0.5).result() == 0

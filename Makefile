@@ -63,7 +63,7 @@ lock:  ## update the locks to the newest allowed versions
 	"$$directory/bin/uv" pip compile --quiet --upgrade --universal --python-version 3.10 --no-annotate \
 	  --custom-compile-command "make lock" --output-file super_node/demo/requirements.lock super_node/demo/requirements.txt
 
-run: $(DEMO_STAMP) $(if $(shell command -v mongod),,$(STAND_IN_STAMP))  ## run the demo: a database, three nodes and a small fleet; Ctrl-C stops it
+run: $(DEMO_STAMP) $(if $(shell mongod --version 2>/dev/null),,$(STAND_IN_STAMP))  ## run the demo: a database, three nodes and a small fleet; Ctrl-C stops it
 	$(BIN)/python super_node.py demo
 
 # $(call pytest,WORKERS,MARKERS,PATHS) runs the tests that measure real time one by one, and then the others in parallel.

@@ -53,6 +53,7 @@ from super_node.remote.cluster import connect
 from super_node.remote.link import OPEN, Link, LinkLost, client_address
 from super_node.remote.reports import ask_cluster
 from super_node.runtime.program import INSTALLED, PROGRAM, START
+from super_node.runtime.threads import DaemonThreads
 from super_node.settings import DEMO_CLUSTER, Settings, load_settings, settings_from, shipped_file
 
 STOP_S = 25.0  # for all nodes; then they are killed
@@ -203,13 +204,16 @@ class Demo:
             if is_kept
             else f"starting with sample data in {self._data_dir}/"
         )
-        self.say(self._database.start())
         settings, followers = self._write_settings()
-        if not is_kept:
+        past = None
+        if not is_kept:  # simulated while the database starts
+            past = DaemonThreads().submit(simulate, settings, self._relays, time.time_ns() // 1_000_000)
+        self.say(self._database.start())
+        if past is not None:
             self._fleet_file.write_bytes(
                 fleet_file([*PROBED, *self._relays], services_address(self._members))
             )
-            seed_nodes(settings, simulate(settings, self._relays, time.time_ns() // 1_000_000).machine)
+            seed_nodes(settings, past.result().machine)
         self._services = Services(settings, self.say)
         for member in self._members:
             self._nodes.append(self._start_node(member))

@@ -1,8 +1,8 @@
 """The demo's database: the MongoDB that answers at database.uri, or a server that the demo starts.
 
 That is `mongod` where it is installed, else the stand-in, `secantusd-py` of SecantusDB, which `make run`
-installs if no mongod runs. The stand-in is GPL software: started as a program and never imported. The tests use
-both as well. Where there is neither, the demo runs without a database.
+installs if no mongod runs. The stand-in is GPL software: started as a program and never imported. The tests
+use both as well. Where there is neither, the demo runs without a database.
 """
 
 from __future__ import annotations

@@ -104,7 +104,7 @@ def test_another_build_is_compared_outside_the_page() -> None:
 def test_the_previous_release_is_that_of_the_run_which_measured_the_loads() -> None:
     results = recorded()
     results["machine"]["against"] = "release A"
-    results["repeated"].pop("speed", None)
+    results["repeated"] = {}
     assert "release A" in sections(results)
 
     results["repeated"]["speed"] = results["machine"] | {"against": "release B"}

@@ -1,5 +1,5 @@
 machine: {started: '2027-01-09 11:50 UTC', commit: 2efb0d5c, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled',
-  redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 66.2}
+  redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 93.2}
 amounts: {rounds: 15, runs: 3, cost_services: 300, cost_interval_s: 60, seconds: 0.7, keys: 1000000, kills: 25, followers: 10000, interval_s: 10.0, million: 999997, million_interval_s: 6.0, checks_interval_s: 15.0,
   services: 20000, intervals: 4, distance_s: 60.0, distance_failures: 10, distance_mb: 50.0, machine_rounds: 4, state_rows: 3000000}
 cases:
@@ -481,3 +481,145 @@ cases:
   failover:
     gaps_ms: [44.65, 34.15, 50.27, 66.5, 43.37, 41.61, 78.48, 54.66, 47.07, 56.28, 54.67, 67.94, 65.15, 38.07, 57.04, 42.86, 80.59, 43.24, 36.6, 73.46, 76.9, 25.36, 45.42, 72.76, 63.57]
   clients: {failed: 'AssertionError: the leader has changed by itself'}
+  distance:
+    super node:
+      moved_s: 49.66
+      write_ms: [94.97, 186.9, 256.8]
+      read_ms: [93.58, 185.1, 255.3]
+      slow_lines: 1
+      idle_mb_a_day: 746.0
+      far_reads: [0, 193]
+      others: [0, 2749]
+      elections: 0
+      killed_s: [1.735, 1.455, 1.765, 1.609, 1.827, 1.358, 1.684, 1.569, 1.754, 1.372]
+      dark_s: [2.927, 2.17, 2.711, 1.72, 2.797, 2.041, 2.846, 2.208, 2.406, 1.915]
+      worst_won: 7
+      tools_s:
+        status: [1.184, 1.954]
+        rewards: [0.8502, 1.649]
+        /api/v1/records: [0.01682, 0.1832]
+      backup_s: 4.183
+      snapshot_s: 4.729
+      tcp_s: 4.044
+    etcd:
+      moved_s: null
+      write_ms: [95.81, 187.6, 256.8]
+      read_ms: [94.51, 185.7, 256.6]
+      slow_lines: 34
+      idle_mb_a_day: 829.7
+      far_reads: [0, 157]
+      others: [0, 2095]
+      elections: 0
+      killed_s: [3.202, 1.775, 4.093, 2.267, 2.392, 4.984, 2.571, 2.599, 4.299, 1.809]
+      dark_s: [2.737, 2.218, 3.498, 2.35, 6.802, 2.15, 3.079, 2.158, 5.885, 2.357]
+      worst_won: 10
+  followers:
+    followers: 10000
+    phases:
+      joining:
+        seconds: 4.06
+        step_ms: 140.6
+        step_cpu_ms: 34.1
+        long_steps: 35
+        cpu: 0.5022
+        report_ms: []
+      turns:
+        seconds: 43.3
+        step_ms: 89.3
+        step_cpu_ms: 28.6
+        long_steps: 8
+        cpu: 0.3951
+        report_ms: [5.559, 46.57]
+    mongodb: {seconds: 3.333, closes: 0}
+    database: mongod
+    lost_in_mongodb: 0
+    acknowledged: 119424
+    lost: 0
+    errors: {NOTURN: 138}
+  scoring:
+    super node:
+      apply: [33.03, 39.08, 19.22, 21.34, 24.36, 31.66, 25.66, 30.63, 27.41, 31.83, 31.3, 31.59, 37.23, 44.26, 29.29]
+      write: [94.53, 98.25, 62.56, 60.74, 72.04, 85.62, 80.61, 88.2, 68.17, 98.12, 112.3, 87.8, 96.51, 104.4, 74.4]
+      reported: [18.69, 18.37, 11.49, 13.03, 11.89, 16.85, 11.46, 19.8, 14.35, 17.78, 20.99, 19.27, 19.57, 22.88, 16.76]
+      join: [25.3, 25.16, 14.89, 16.43, 16.7, 22.7, 16.14, 26.85, 18.27, 24.64, 25.19, 25.24, 25.59, 32.82, 21.22]
+      mongod: [364.9, 362.6, 233.1, 237.1, 269.9, 343.1, 297.8, 382.2, 312.5, 395.1, 388.1, 367.2, 348.3, 437.3, 293.2]
+      leader: [127.6, 137.3, 81.78, 82.08, 96.4, 117.3, 106.3, 118.8, 95.58, 129.9, 143.6, 119.4, 133.7, 148.6, 103.7]
+    the other build:
+      apply: [37.22, 31.87, 22.82, 19.5, 28.83, 26.37, 19.36, 25.1, 36.83, 26.31, 43.79, 34.33, 34.17, 44.53, 34.45]
+      write: [92.99, 91.41, 64.75, 52.62, 67.44, 77.56, 51.4, 66.45, 85.04, 86.98, 117.9, 96.59, 107.2, 113.8, 92.64]
+      reported: [19.3, 18.49, 10.37, 12.43, 14.2, 14.23, 11.19, 16.58, 21.1, 15.41, 22.25, 15.95, 22.62, 21.33, 21.96]
+      join: [27.97, 24.47, 13.24, 17.75, 21.57, 20.72, 16.67, 24.33, 28.64, 20.66, 30.58, 21.28, 30.74, 30.12, 29.46]
+      mongod: [391.5, 356.6, 239.6, 216.1, 269.9, 315.3, 241.6, 264.2, 367.4, 356.3, 471.6, 386.5, 424.1, 440.6, 386.0]
+      leader: [130.2, 123.3, 87.57, 72.12, 96.27, 103.9, 70.76, 91.55, 121.9, 113.3, 161.7, 130.9, 141.3, 158.3, 127.1]
+  idle:
+    super node:
+      idle_ms: [46.57, 51.6, 51.56, 47.04, 47.98, 50.58, 48.72, 49.97, 49.95, 49.71, 47.53, 50.86, 79.45, 52.21, 52.57]
+      status_ms: [561.6, 561.9, 558.4, 586.8, 568.1, 452.1, 433.0, 459.8, 455.3, 430.5, 555.6, 565.6, 558.7, 612.8, 393.7]
+    the other build:
+      idle_ms: [39.37, 45.67, 46.97, 42.23, 45.33, 43.65, 40.22, 45.9, 42.33, 46.62, 46.37, 42.01, 70.4, 48.26, 41.95]
+      status_ms: [529.5, 437.1, 560.0, 552.7, 450.1, 320.7, 316.9, 481.6, 426.0, 429.8, 570.8, 537.6, 385.8, 451.5, 384.5]
+  probes:
+    schemes:
+      http:
+        checks: 833
+        interval_s: 5.0
+        cpu_us:
+          super node: [997.9, 1131, 1186, 1145, 997.1, 1084, 1235, 935.9, 942.5, 954.7, 1022, 1036]
+          blackbox_exporter: [2936, 3240, 3185, 3232, 2800, 3125, 2867, 2704, 2684, 2763, 2918, 3070]
+        turns: {answered: 10008, excused: 0, missed: 0}
+      https:
+        checks: 2500
+        interval_s: 15.0
+        cpu_us:
+          super node: [4995, 5613, 5318, 5382]
+          blackbox_exporter: [9078, 8789, 8631, 8251]
+        turns: {answered: 6308, excused: 3696, missed: 0}
+      tcp:
+        checks: 833
+        interval_s: 5.0
+        cpu_us:
+          super node: [531.3, 571.3, 515.8, 452.8, 435.1, 403.7, 398.0, 401.1, 401.2, 376.1, 373.7, 482.0]
+          blackbox_exporter: [2127, 2061, 2108, 1954, 1798, 1618, 1619, 1664, 1647, 1601, 1654, 1794]
+        turns: {answered: 10008, excused: 0, missed: 0}
+      tls:
+        checks: 2500
+        interval_s: 15.0
+        cpu_us:
+          super node: [3838, 5313, 6265, 5941]
+          blackbox_exporter: [6379, 9184, 9187, 7872]
+        turns: {answered: 6388, excused: 3616, missed: 0}
+      starttls:
+        checks: 208
+        interval_s: 5.0
+        cpu_us:
+          super node: [7046, 6848, 6363, 6454, 6869, 6502, 5486, 6191, 6162, 6722, 7129, 6418]
+          blackbox_exporter: [9830, 10280, 8927, 9919, 9558, 9282, 8326, 8918, 8435, 9853, 9918, 9077]
+        turns: {answered: 2508, excused: 0, missed: 0}
+      grpc:
+        checks: 208
+        interval_s: 5.0
+        cpu_us:
+          super node: [1936, 1574, 1634, 1604, 1663, 1839, 2004, 1676, 1852, 1927, 1837, 1967]
+          blackbox_exporter: [3960, 3829, 3667, 3757, 3903, 4606, 4524, 4324, 4286, 4584, 4658, 4559]
+        turns: {answered: 2508, excused: 0, missed: 0}
+      grpcs:
+        checks: 208
+        interval_s: 5.0
+        cpu_us:
+          super node: [4509, 4554, 4283, 4363, 3273, 2983, 3726, 4126, 3169, 3782, 3253, 4393]
+          blackbox_exporter: [5981, 5629, 6005, 5713, 5232, 4541, 5167, 5385, 5280, 5170, 4748, 5856]
+        turns: {answered: 2508, excused: 0, missed: 0}
+      dns:
+        checks: 833
+        interval_s: 5.0
+        cpu_us:
+          super node: [997.8, 821.3, 782.2, 885.0, 831.2, 795.4, 769.6, 803.0, 919.1, 924.3, 893.1, 824.0]
+          blackbox_exporter: [2125, 1848, 1803, 1933, 1878, 1866, 1827, 1936, 2002, 2066, 2116, 1859]
+        turns: {answered: 10008, excused: 0, missed: 0}
+      icmp:
+        checks: 833
+        interval_s: 5.0
+        cpu_us:
+          super node: [369.0, 289.3, 331.4, 375.8, 389.7, 402.7, 429.5, 428.6, 449.3, 504.9, 440.1, 498.3]
+          blackbox_exporter: [1722, 1619, 1725, 1724, 1780, 1967, 2069, 2101, 2157, 2301, 2220, 2392]
+        turns: {answered: 10008, excused: 0, missed: 0}

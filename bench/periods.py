@@ -20,11 +20,11 @@ from bench.run import Run
 from bench.servers import HOST, Nodes, cluster, until
 from super_node.ledger.measurement.intervals import MAX_TURNS
 from super_node.remote.link import Link, fields
+from tests.proof.year.world import iban
 from tests.support.zones import ZONE, zone_with_midnight
 
 SERVICES_AN_OWNER = 2.5
 _POOL = 500_000
-_IBAN = "DE89370400440532013000"
 _SETUP_S = 15  # to start the nodes and enroll the fleet
 
 
@@ -43,7 +43,7 @@ def _measure(run: Run, count: int) -> dict[str, Any]:
         "rewards": {"interval_ms": round(1000 * interval_s), "turn_every": turn_every},
         "checks": {"networks": [HOST]},
         "payouts": {"period": "day", "timezone": ZONE, "currency": "EUR", "pool": _POOL}
-        | {"min_measured_percent": 1, "payer_name": "Payer", "payer_iban": _IBAN},
+        | {"min_measured_percent": 1, "payer_name": "Payer", "payer_iban": iban(0)},
     }
     with (
         mock.patch.dict(os.environ, zone_with_midnight(directory, midnight)),
@@ -88,7 +88,7 @@ def _measure(run: Run, count: int) -> dict[str, Any]:
 def enroll(link: Link, count: int, url: str) -> None:
     """Enroll services that have owners, and a check of this URL."""
     owners = math.ceil(count / SERVICES_AN_OWNER)
-    commands = [["OWNER", "SET", f"owner-{n}", "ACCOUNT", _IBAN, "SHARED"] for n in range(owners)]
+    commands = [["OWNER", "SET", f"owner-{n}", "ACCOUNT", iban(n + 1)] for n in range(owners)]
     commands += [
         ["FOLLOWER", "SET", f"web-{n}", "ENROLL", "OWNER", f"owner-{n % owners}", "CHECK", url]
         for n in range(count)

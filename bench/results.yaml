@@ -1,5 +1,5 @@
 machine: {started: '2027-01-09 11:50 UTC', commit: 2efb0d5c, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled',
-  redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 93.2}
+  redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 124.2}
 amounts: {rounds: 15, runs: 3, cost_services: 300, cost_interval_s: 60, seconds: 0.7, keys: 1000000, kills: 25, followers: 10000, interval_s: 10.0, million: 999997, million_interval_s: 6.0, checks_interval_s: 15.0,
   services: 20000, intervals: 4, distance_s: 60.0, distance_failures: 10, distance_mb: 50.0, machine_rounds: 4, state_rows: 3000000}
 cases:
@@ -623,3 +623,18 @@ cases:
           super node: [369.0, 289.3, 331.4, 375.8, 389.7, 402.7, 429.5, 428.6, 449.3, 504.9, 440.1, 498.3]
           blackbox_exporter: [1722, 1619, 1725, 1724, 1780, 1967, 2069, 2101, 2157, 2301, 2220, 2392]
         turns: {answered: 10008, excused: 0, missed: 0}
+  checks:
+    rate: [3292, 3770, 7470, 8572, 5654, 6576]
+    without: [6532, 6597, 8781, 8974, 8621, 8839]
+    checks: 2500
+    tests: [45370, 45000]
+    turns: {answered: 15018, excused: 0, missed: 0}
+  periods: {failed: 'ReplyError: ERR invalid option: use NAME, EMAIL, ACCOUNT, HOLDER, STREET, BUILDING, POSTCODE, TOWN, COUNTRY, and quote a value that has spaces'}
+  backups: {backups: 12, megabytes: 38.22, delay_s: 35.37, step_ms: 55.5, elections: 0}
+  memory: {peak_mb: 398, programs_mb: 72, oom_kills: 0}
+  dashboards:
+    services: 20000
+    first_view_s: [2.816, 1.06, 1.578, 1.694, 1.386]
+    rate: [5186, 4317, 4586, 5221, 5813, 6985, 4742, 4723, 3593, 4487, 4686, 4913, 4927, 4163, 3780]
+    without: [5867, 5612, 5380, 4860, 5541, 5450, 5006, 4531, 4126, 5613, 5832, 5067, 4980, 5324, 5445]
+    answers: [466, 466]

@@ -6,8 +6,6 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple, assert_never
 
-from flask import current_app
-
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
 from super_node.ledger.money.pay_history import Outcome
 from super_node.ledger.money.payment_states import PaymentState
@@ -45,6 +43,8 @@ RANKS = {state: _display_of(state).rank for state in PaymentState}
 
 def story(outcomes: Sequence[Outcome], *, of_return: bool = False) -> str:
     """Return what became of an amount, with the days of the pages."""
+    from flask import current_app  # here, because a node loads Flask only for its first page
+
     return told(outcomes, current_app.jinja_env.filters["day"], of_return=of_return)
 
 

@@ -1,5 +1,5 @@
 machine: {started: '2027-01-09 11:50 UTC', commit: 2efb0d5c, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled',
-  redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 124.2}
+  redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 130.9}
 amounts: {rounds: 15, runs: 3, cost_services: 300, cost_interval_s: 60, seconds: 0.7, keys: 1000000, kills: 25, followers: 10000, interval_s: 10.0, million: 999997, million_interval_s: 6.0, checks_interval_s: 15.0,
   services: 20000, intervals: 4, distance_s: 60.0, distance_failures: 10, distance_mb: 50.0, machine_rounds: 4, state_rows: 3000000}
 cases:
@@ -638,3 +638,6 @@ cases:
     rate: [5186, 4317, 4586, 5221, 5813, 6985, 4742, 4723, 3593, 4487, 4686, 4913, 4927, 4163, 3780]
     without: [5867, 5612, 5380, 4860, 5541, 5450, 5006, 4531, 4126, 5613, 5832, 5067, 4980, 5324, 5445]
     answers: [466, 466]
+  days:
+    without: {memory_mb: 118.050816, snapshot_mb: 25.726466, midnight_us: 58.16194730000035}
+    with: {memory_mb: 143.290368, snapshot_mb: 46.675035, midnight_us: 146.16503514999124}

@@ -480,7 +480,45 @@ cases:
     elections: 0
   failover:
     gaps_ms: [44.65, 34.15, 50.27, 66.5, 43.37, 41.61, 78.48, 54.66, 47.07, 56.28, 54.67, 67.94, 65.15, 38.07, 57.04, 42.86, 80.59, 43.24, 36.6, 73.46, 76.9, 25.36, 45.42, 72.76, 63.57]
-  clients: {failed: 'AssertionError: the leader has changed by itself'}
+  clients:
+    versions: redis-py 8.2.1, ioredis 6.2.0, node-redis 6.4.0
+    seconds:
+      redis-py `RedisCluster`|its defaults:
+        killed: [0.07807, 0.06483, 0.08594, 0.09466, 0.08763, 0.0785, 0.07711, 0.03277]
+        silent: [5.057, 5.041, 5.048, 5.065, 5.07, 5.048, 5.022, 5.054]
+      redis-py `RedisCluster`, asyncio|its defaults:
+        killed: [0.08242, 0.06485, 0.09173, 0.1023, 0.08676, 0.08675, 0.04911, 0.0552]
+        silent: [5.032, 5.059, 5.048, 5.046, 5.066, 5.052, 5.06, 5.066]
+      ioredis `Cluster`|its defaults:
+        killed: [0.1408, 0.1447, 0.1308, 0.1453, 0.1218, 0.1247, 0.1356, 0.1119]
+        silent: [null, null, null, null, null, null, null, null]
+      node-redis `createCluster`|its defaults:
+        killed: [5.808, 5.759, 5.576, 6.006, 5.694, 5.677, 5.77, 5.766]
+        silent: [null, null, null, null, null, null, null, null]
+      redis-py `RedisCluster`|as advised:
+        killed: [0.07884, 0.06201, 0.09139, 0.102, 0.07878, 0.08648, 0.07141, 0.05918]
+        silent: [1.035, 1.03, 1.027, 1.021, 1.028, 1.044, 1.015, 1.039]
+      redis-py `RedisCluster`, asyncio|as advised:
+        killed: [0.08258, 0.06461, 0.08845, 0.1035, 0.09068, 0.08646, 0.07622, 0.05916]
+        silent: [1.042, 1.032, 1.031, 1.051, 1.042, 1.045, 1.047, 1.055]
+      ioredis `Cluster`|as advised:
+        killed: [0.1501, 0.133, 0.1296, 0.116, 0.1358, 0.1204, 0.1323, 0.1191]
+        silent: [1.124, 1.135, 1.134, 1.127, 1.139, 1.137, 1.115, 1.135]
+      node-redis `createCluster`|as advised:
+        killed: [0.1987, 0.2309, 0.2303, 0.1906, 0.1485, 0.2619, 0.2549, 0.2803]
+        silent: [null, null, null, null, null, null, null, null]
+      redis-py `Redis`|HAProxy:
+        killed: [0.05805, 0.04269, 0.07606, 0.08264, 0.05952, 0.05879, 0.05285, 0.04427]
+        silent: [0.3657, 0.3314, 0.3766, 0.3796, 0.3484, 0.3397, 0.449, 0.4271]
+      redis-py `from_url`|HAProxy:
+        killed: [0.0427, 0.04229, 0.05066, 0.05942, 0.03806, 0.03658, 0.03078, 0.04076]
+        silent: [0.3657, 0.332, 0.3766, 0.3797, 0.3483, 0.3391, 0.4278, 0.4268]
+      ioredis `Redis`|HAProxy:
+        killed: [0.2219, 0.1768, 0.1345, 0.1475, 0.1381, 0.1258, 0.07877, 0.187]
+        silent: [0.3652, 0.3314, 0.3804, 0.3792, 0.3512, 0.3396, 0.4275, 0.4267]
+      node-redis `createClient`|HAProxy:
+        killed: [0.03188, 0.02715, 0.2614, 0.06165, 0.05368, 0.05527, 0.03076, 0.02574]
+        silent: [0.3652, 0.3313, 0.3801, 0.3794, 0.3484, 0.3424, 0.4302, 0.4272]
   distance:
     super node:
       moved_s: 49.66
@@ -629,7 +667,24 @@ cases:
     checks: 2500
     tests: [45370, 45000]
     turns: {answered: 15018, excused: 0, missed: 0}
-  periods: {failed: 'ReplyError: ERR invalid option: use NAME, EMAIL, ACCOUNT, HOLDER, STREET, BUILDING, POSTCODE, TOWN, COUNTRY, and quote a value that has spaces'}
+  periods:
+    sizes:
+    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.38, pay_s: 2.377, statements_s: 1.762, before_clock_ms: 29.8, before_cpu_ms: 12.0, closing_clock_ms: 27.5, closing_cpu_ms: 10.9, paying_clock_ms: 38.2,
+      paying_cpu_ms: 15.8}
+    - services: 20000
+      paid: 20000
+      owners: 8000
+      close_s: 0.695
+      pay_s: 4.521
+      statements_s: 6.776
+      before_clock_ms: 77.9
+      before_cpu_ms: 25.0
+      closing_clock_ms: 38.4
+      closing_cpu_ms: 23.4
+      paying_clock_ms: 81.0
+      paying_cpu_ms: 35.6
+      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 0.967, pay_s: 6.315, statements_s: 7.195, before_clock_ms: 83.0, before_cpu_ms: 25.7, closing_clock_ms: 54.8, closing_cpu_ms: 22.2,
+        paying_clock_ms: 76.6, paying_cpu_ms: 42.7}
   backups: {backups: 12, megabytes: 38.22, delay_s: 35.37, step_ms: 55.5, elections: 0}
   memory: {peak_mb: 398, programs_mb: 72, oom_kills: 0}
   dashboards:
@@ -641,3 +696,106 @@ cases:
   days:
     without: {memory_mb: 118.050816, snapshot_mb: 25.726466, midnight_us: 58.16194730000035}
     with: {memory_mb: 143.290368, snapshot_mb: 46.675035, midnight_us: 146.16503514999124}
+  million:
+    followers: 999997
+    phases:
+      joining:
+        seconds: 42.14
+        step_ms: 66.9
+        step_cpu_ms: 40.0
+        long_steps: 10
+        cpu: 0.5422
+        report_ms: [82.25, 158.2]
+      turns:
+        seconds: 21.73
+        step_ms: 31.9
+        step_cpu_ms: 10.2
+        long_steps: 0
+        cpu: 0.2961
+        report_ms: [3.518, 23.08]
+      the leader takes a snapshot:
+        seconds: 26.67
+        step_ms: 66.9
+        step_cpu_ms: 40.2
+        long_steps: 2
+        cpu: 0.3364
+        report_ms: [4.113, 29.79]
+      the leader is killed and comes back:
+        seconds: 25.71
+        step_ms: 47.0
+        step_cpu_ms: 38.8
+        long_steps: 0
+        cpu: 0.3014
+        report_ms: [4.055, 84.53]
+      all nodes hash their data:
+        seconds: 28.42
+        step_ms: 97.2
+        step_cpu_ms: 41.4
+        long_steps: 19
+        cpu: 0.2908
+        report_ms: [3.793, 21.62]
+    memory_mib: [58.0, 723.6]
+    snapshot: {seconds: 12.39, closes: 2}
+    restart: {seconds: 8.785, closes: 1}
+    hash: {seconds: 9.865, closes: 2}
+    elections: 2
+    acknowledged: 528856
+    lost: 0
+    errors: {NOTURN: 7225, LOST: 485}
+    step_ms: 97.2
+    step_cpu_ms: 46.2
+    the other build:
+      followers: 999997
+      phases:
+        joining:
+          seconds: 43.09
+          step_ms: 49.1
+          step_cpu_ms: 33.6
+          long_steps: 0
+          cpu: 0.553
+          report_ms: [86.02, 179.0]
+        turns:
+          seconds: 24.1
+          step_ms: 37.9
+          step_cpu_ms: 30.4
+          long_steps: 0
+          cpu: 0.3055
+          report_ms: [3.637, 31.57]
+        the leader takes a snapshot:
+          seconds: 26.24
+          step_ms: 40.8
+          step_cpu_ms: 37.4
+          long_steps: 0
+          cpu: 0.3223
+          report_ms: [3.607, 23.09]
+        the leader is killed and comes back:
+          seconds: 26.16
+          step_ms: 24.8
+          step_cpu_ms: 22.7
+          long_steps: 0
+          cpu: 0.2943
+          report_ms: [4.199, 88.43]
+        all nodes hash their data:
+          seconds: 27.11
+          step_ms: 85.4
+          step_cpu_ms: 37.9
+          long_steps: 12
+          cpu: 0.2655
+          report_ms: [3.399, 25.92]
+      memory_mib: [57.2, 727.6]
+      snapshot: {seconds: 8.481, closes: 2}
+      restart: {seconds: 7.657, closes: 1}
+      hash: {seconds: 10.75, closes: 2}
+      elections: 2
+      acknowledged: 532447
+      lost: 0
+      errors: {NOTURN: 8806, LOST: 517}
+      step_ms: 85.6
+      step_cpu_ms: 39.0
+repeated:
+  clients: {started: '2027-01-05 10:51 UTC', commit: 3563c37f, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.12.0, compiled', minutes: 116.0}
+  periods: {started: '2027-01-05 10:51 UTC', commit: 3563c37f, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.12.0, compiled', minutes: 116.0}
+  million: {started: '2027-01-05 10:51 UTC', commit: 3563c37f, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.12.0, compiled', minutes: 116.0}

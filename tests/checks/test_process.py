@@ -164,11 +164,11 @@ def test_a_ca_that_cannot_be_read_is_refused_at_the_start(tmp_path: Path) -> Non
     ("modules", "libraries"),
     [
         (
-            "super_node.cli.node, super_node.server.assembly",
+            "super_node.cli.node, super_node.node, super_node.server.assembly",
             {"pycurl", "cryptography.x509", "flask", "werkzeug", "prometheus_client"},
         ),
         (
-            "super_node.cli.node, super_node.server.assembly, super_node.web.app",
+            "super_node.cli.node, super_node.node, super_node.server.assembly, super_node.web.app",
             {"pymongo", "cryptography", "asyncio"},
         ),
         ("super_node.checks.child", {"dns", "wsproto", "cryptography", "yaml"}),

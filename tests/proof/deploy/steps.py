@@ -14,6 +14,7 @@ from typing import Any
 from playwright.sync_api import Page, expect
 
 from tests.proof.deploy.internet import GATEWAY, MAIL_HOST, MAIL_PASSWORD, Host, Internet
+from tests.proof.year.world import iban
 from tests.support.cluster import ROOT
 from tests.support.services import service
 from tests.support.waiting import eventually
@@ -89,7 +90,7 @@ def pay_a_period(internet: Internet, hosts: Sequence[Host], services: int, perio
     host = hosts[0]
     url = internet.stack.enter_context(service(tls=internet.tls, host=GATEWAY)).url("https", GATEWAY)
     rows = (
-        f"gateway-{n},{url}/{n},Owner {n // 3},owner{n // 3}@example.org,{_iban(n // 3)}\n"
+        f"gateway-{n},{url}/{n},Owner {n // 3},owner{n // 3}@example.org,{iban(n // 3 + 1)}\n"
         for n in range(services)
     )
     host.write("/root/fleet.csv", "name,url,owner,email,account\n" + "".join(rows))
@@ -101,7 +102,7 @@ def pay_a_period(internet: Internet, hosts: Sequence[Host], services: int, perio
     zone_with_midnight(internet.directory, midnight_s)
     for each in hosts:
         install_zone(internet, each)
-    for setting in (f"timezone {ZONE}", "period day", "payer_name Fleet", f"payer_iban {_iban(9999)}"):
+    for setting in (f"timezone {ZONE}", "period day", "payer_name Fleet", f"payer_iban {iban(10000)}"):
         host.type(f"super-node settings set payouts.{setting}")
     time.sleep(max(0, midnight_s - time.time()))
     files = f"--pool {POOL} --sepa first.xml --statements first --xlsx first.xlsx"
@@ -112,8 +113,3 @@ def pay_a_period(internet: Internet, hosts: Sequence[Host], services: int, perio
     amounts = re.findall(r'<InstdAmt Ccy="EUR">(.*?)<', host.type("cat first.xml"))
     assert len(amounts) == services // 3
     assert POOL - 1 <= sum(map(float, amounts)) < POOL + 0.001
-
-
-def _iban(number: int) -> str:
-    account = f"37040044{number + 1:010}"
-    return f"DE{98 - int(f'{account}131400') % 97:02}{account}"

@@ -450,23 +450,23 @@ cases:
         others_us: [10.17, 11.19, 7.198, 10.25, 11.4, 8.38, 12.74, 12.4]
   keys:
     memory_mib:
-      super node: [79.3, 389.1]
-      redis-server: [11.9, 178.2]
+      super node: [71.2, 382.5]
+      redis-server: [12.0, 178.3]
     loads:
       SET, 50 clients, 1,000,000 keys:
         super node:
-          rate: [9014, 9000, 9224, 4853, 3571, 4355, 5187, 5014]
-          p50_ms: [4.735, 4.695, 4.367, 8.799, 12.63, 10.1, 8.511, 8.839]
-          p99_ms: [9.503, 13.46, 10.85, 24.66, 24.72, 28.18, 17.87, 30.91]
-          max_ms: [13.24, 16.72, 40.9, 65.79, 29.01, 32.96, 20.62, 34.91]
-          cpu_us: [75.89, 71.68, 68.82, 122.8, 156.8, 133.0, 110.3, 112.9]
-          others_us: [25.78, 24.8, 21.47, 66.24, 90.78, 67.33, 56.24, 53.21]
+          rate: [9887, 8118, 8237, 11783, 9146, 8101, 8760, 6788]
+          p50_ms: [4.263, 5.175, 5.247, 3.535, 4.679, 5.135, 4.887, 6.375]
+          p99_ms: [8.127, 10.12, 11.45, 6.911, 10.26, 10.7, 10.26, 12.35]
+          max_ms: [9.215, 10.97, 12.63, 8.903, 12.26, 12.81, 12.57, 14.63]
+          cpu_us: [68.21, 83.45, 83.15, 51.91, 77.41, 87.23, 79.28, 100.9]
+          others_us: [22.97, 28.75, 27.89, 17.39, 22.8, 28.71, 25.13, 35.83]
         redis-server:
-          rate: [18760, 19894, 18826, 17838, 12207, 14418, 18635, 18303]
-          p50_ms: [2.231, 1.991, 2.031, 1.991, 3.319, 2.439, 1.895, 1.959]
-          p99_ms: [5.135, 5.743, 5.151, 5.183, 10.46, 9.215, 7.279, 8.319]
-          max_ms: [7.799, 8.255, 6.799, 6.911, 12.44, 12.07, 10.22, 10.77]
-          cpu_us: [38.36, 35.23, 35.18, 35.83, 42.67, 39.75, 25.61, 25.71]
+          rate: [21136, 21264, 23465, 26447, 19494, 16505, 17907, 17382]
+          p50_ms: [1.815, 1.735, 1.615, 1.375, 2.079, 2.607, 2.351, 2.471]
+          p99_ms: [5.127, 5.263, 6.599, 3.791, 5.639, 5.311, 4.807, 5.247]
+          max_ms: [9.479, 12.55, 13.83, 8.455, 12.44, 7.463, 7.119, 7.247]
+          cpu_us: [31.89, 30.5, 28.8, 25.1, 36.09, 45.39, 41.64, 43.78]
   steady:
     slices:
       rate: [9330, 9268, 10908, 10016, 10300, 10107, 9696, 9892, 10331, 11737, 11313, 10746, 6723, 9228, 9758]
@@ -484,41 +484,41 @@ cases:
     versions: redis-py 8.2.1, ioredis 6.2.0, node-redis 6.4.0
     seconds:
       redis-py `RedisCluster`|its defaults:
-        killed: [0.07807, 0.06483, 0.08594, 0.09466, 0.08763, 0.0785, 0.07711, 0.03277]
-        silent: [5.057, 5.041, 5.048, 5.065, 5.07, 5.048, 5.022, 5.054]
+        killed: [0.1086, 0.1723, 0.1697, 0.1482, 0.1056, 0.2016, 0.08176, 0.1152]
+        silent: [5.067, 5.052, 5.066, 5.048, 5.034, 5.064, 5.084, 5.079]
       redis-py `RedisCluster`, asyncio|its defaults:
-        killed: [0.08242, 0.06485, 0.09173, 0.1023, 0.08676, 0.08675, 0.04911, 0.0552]
-        silent: [5.032, 5.059, 5.048, 5.046, 5.066, 5.052, 5.06, 5.066]
+        killed: [0.1367, 0.1759, 0.228, 0.2029, 0.1867, 0.2609, 0.109, 0.1399]
+        silent: [5.12, 5.064, 5.096, 5.089, 5.077, 5.091, 5.102, 5.107]
       ioredis `Cluster`|its defaults:
-        killed: [0.1408, 0.1447, 0.1308, 0.1453, 0.1218, 0.1247, 0.1356, 0.1119]
+        killed: [0.2021, 0.2159, 0.2062, 0.2295, 0.2176, 0.2356, 0.1446, 0.1803]
         silent: [null, null, null, null, null, null, null, null]
       node-redis `createCluster`|its defaults:
-        killed: [5.808, 5.759, 5.576, 6.006, 5.694, 5.677, 5.77, 5.766]
+        killed: [5.681, 5.862, 5.684, 5.953, 5.933, 5.892, 5.678, 5.672]
         silent: [null, null, null, null, null, null, null, null]
       redis-py `RedisCluster`|as advised:
-        killed: [0.07884, 0.06201, 0.09139, 0.102, 0.07878, 0.08648, 0.07141, 0.05918]
-        silent: [1.035, 1.03, 1.027, 1.021, 1.028, 1.044, 1.015, 1.039]
+        killed: [0.1212, 0.1607, 0.1728, 0.1867, 0.124, 0.1979, 0.09681, 0.1119]
+        silent: [1.073, 1.058, 1.078, 1.078, 1.062, 1.085, 1.055, 1.084]
       redis-py `RedisCluster`, asyncio|as advised:
-        killed: [0.08258, 0.06461, 0.08845, 0.1035, 0.09068, 0.08646, 0.07622, 0.05916]
-        silent: [1.042, 1.032, 1.031, 1.051, 1.042, 1.045, 1.047, 1.055]
+        killed: [0.1866, 0.1755, 0.2281, 0.2026, 0.1583, 0.2274, 0.1089, 0.1215]
+        silent: [1.097, 1.084, 1.086, 1.081, 1.106, 1.076, 1.091, 1.1]
       ioredis `Cluster`|as advised:
-        killed: [0.1501, 0.133, 0.1296, 0.116, 0.1358, 0.1204, 0.1323, 0.1191]
-        silent: [1.124, 1.135, 1.134, 1.127, 1.139, 1.137, 1.115, 1.135]
+        killed: [0.2189, 0.208, 0.2021, 0.2101, 0.2159, 0.2656, 0.145, 0.185]
+        silent: [1.156, 1.165, 1.189, 1.181, 1.147, 1.148, 1.169, 1.173]
       node-redis `createCluster`|as advised:
-        killed: [0.1987, 0.2309, 0.2303, 0.1906, 0.1485, 0.2619, 0.2549, 0.2803]
+        killed: [0.2584, 0.309, 0.2849, 0.2544, 0.2453, 0.3045, 0.2781, 0.307]
         silent: [null, null, null, null, null, null, null, null]
       redis-py `Redis`|HAProxy:
-        killed: [0.05805, 0.04269, 0.07606, 0.08264, 0.05952, 0.05879, 0.05285, 0.04427]
-        silent: [0.3657, 0.3314, 0.3766, 0.3796, 0.3484, 0.3397, 0.449, 0.4271]
+        killed: [0.07964, 0.09439, 0.1247, 0.1244, 0.08148, 0.1544, 0.06818, 0.07171]
+        silent: [0.3993, 0.4429, 0.4862, 0.4271, 0.4606, 0.3901, 0.3128, 0.3594]
       redis-py `from_url`|HAProxy:
-        killed: [0.0427, 0.04229, 0.05066, 0.05942, 0.03806, 0.03658, 0.03078, 0.04076]
-        silent: [0.3657, 0.332, 0.3766, 0.3797, 0.3483, 0.3391, 0.4278, 0.4268]
+        killed: [0.07813, 0.05308, 0.05584, 0.07611, 0.04916, 0.0915, 0.04182, 0.07289]
+        silent: [0.4236, 0.4472, 0.4882, 0.4551, 0.4563, 0.3852, 0.3139, 0.3824]
       ioredis `Redis`|HAProxy:
-        killed: [0.2219, 0.1768, 0.1345, 0.1475, 0.1381, 0.1258, 0.07877, 0.187]
-        silent: [0.3652, 0.3314, 0.3804, 0.3792, 0.3512, 0.3396, 0.4275, 0.4267]
+        killed: [0.1868, 0.2313, 0.1804, 0.2837, 0.1441, 0.2068, 0.2211, 0.1978]
+        silent: [0.4071, 0.4228, 0.4625, 0.4298, 0.4356, 0.365, 0.3192, 0.3599]
       node-redis `createClient`|HAProxy:
-        killed: [0.03188, 0.02715, 0.2614, 0.06165, 0.05368, 0.05527, 0.03076, 0.02574]
-        silent: [0.3652, 0.3313, 0.3801, 0.3794, 0.3484, 0.3424, 0.4302, 0.4272]
+        killed: [0.07909, 0.05183, 0.05552, 0.07384, 0.04899, 0.08101, 0.02718, 0.06588]
+        silent: [0.4083, 0.4217, 0.4623, 0.4297, 0.4356, 0.3643, 0.3118, 0.3613]
   distance:
     super node:
       moved_s: 49.66
@@ -669,22 +669,22 @@ cases:
     turns: {answered: 15018, excused: 0, missed: 0}
   periods:
     sizes:
-    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.38, pay_s: 2.377, statements_s: 1.762, before_clock_ms: 29.8, before_cpu_ms: 12.0, closing_clock_ms: 27.5, closing_cpu_ms: 10.9, paying_clock_ms: 38.2,
-      paying_cpu_ms: 15.8}
+    - {services: 5000, paid: 4999, owners: 2000, close_s: 1.814, pay_s: 3.805, statements_s: 6.924, before_clock_ms: 176.8, before_cpu_ms: 72.8, closing_clock_ms: 135.5, closing_cpu_ms: 53.1, paying_clock_ms: 99.3,
+      paying_cpu_ms: 48.4}
     - services: 20000
-      paid: 20000
+      paid: 17470
       owners: 8000
-      close_s: 0.695
-      pay_s: 4.521
-      statements_s: 6.776
-      before_clock_ms: 77.9
-      before_cpu_ms: 25.0
-      closing_clock_ms: 38.4
-      closing_cpu_ms: 23.4
-      paying_clock_ms: 81.0
-      paying_cpu_ms: 35.6
-      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 0.967, pay_s: 6.315, statements_s: 7.195, before_clock_ms: 83.0, before_cpu_ms: 25.7, closing_clock_ms: 54.8, closing_cpu_ms: 22.2,
-        paying_clock_ms: 76.6, paying_cpu_ms: 42.7}
+      close_s: 3.966
+      pay_s: 12.76
+      statements_s: 27.55
+      before_clock_ms: 216.0
+      before_cpu_ms: 94.4
+      closing_clock_ms: 202.5
+      closing_cpu_ms: 80.8
+      paying_clock_ms: 373.9
+      paying_cpu_ms: 152.1
+      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 3.588, pay_s: 11.76, statements_s: 25.41, before_clock_ms: 145.0, before_cpu_ms: 80.5, closing_clock_ms: 177.2, closing_cpu_ms: 60.8,
+        paying_clock_ms: 335.7, paying_cpu_ms: 71.2}
   backups: {backups: 12, megabytes: 38.22, delay_s: 35.37, step_ms: 55.5, elections: 0}
   memory: {peak_mb: 398, programs_mb: 72, oom_kills: 0}
   dashboards:
@@ -793,9 +793,11 @@ cases:
       step_ms: 85.6
       step_cpu_ms: 39.0
 repeated:
-  clients: {started: '2027-01-05 10:51 UTC', commit: 3563c37f, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
-      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.12.0, compiled', minutes: 116.0}
-  periods: {started: '2027-01-05 10:51 UTC', commit: 3563c37f, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
-      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.12.0, compiled', minutes: 116.0}
+  clients: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0,
+      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}
+  periods: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0,
+      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}
   million: {started: '2027-01-05 10:51 UTC', commit: 3563c37f, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
       v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.12.0, compiled', minutes: 116.0}
+  keys: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled',
+    redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}

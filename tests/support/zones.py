@@ -18,9 +18,13 @@ _DAY_S = 86_400
 
 def zone_with_midnight(folder: Path, at_s: int) -> dict[str, str]:
     """Write ZONE, in which a day begins at this Unix time. Return the environment that finds it."""
-    offset_s = (_DAY_S // 2 - at_s) % _DAY_S - _DAY_S // 2
-    write_zone(folder / "zones" / ZONE, offset_s)
+    write_zone(folder / "zones" / ZONE, offset_with_midnight(at_s))
     return {"PYTHONTZPATH": str(folder / "zones")}
+
+
+def offset_with_midnight(at_s: int) -> int:
+    """Return how far a zone is ahead of UTC if a day begins there at this Unix time."""
+    return (_DAY_S // 2 - at_s) % _DAY_S - _DAY_S // 2
 
 
 def write_zone(path: Path, offset_s: int) -> None:

@@ -18,11 +18,13 @@ from tests.support.cluster import ROOT
 from tests.support.ports import absent_mongodb, free_client_port, free_port
 from tests.support.services import service
 from tests.support.waiting import eventually
-from tests.support.zones import ZONE, zone_with_midnight
+from tests.support.zones import ZONE, offset_with_midnight, write_zone
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(600)]
 
-PERIOD_S = 45  # from the nodes' start to midnight
+FIRST_ZONE = "Test/Late"  # its day outlasts the test
+FIRST_DAY_S = 3600
+LAST_S = 20  # from the change to ZONE, after the first reward, until midnight
 ANN, BOB, EVE = "DE02120300000000202051", "DE02500105170137075030", "DE02100500000054540402"
 SHEET = f"""name,url,owner,account,weight
 heavy,{{up}},Ann,{ANN},2
@@ -34,7 +36,7 @@ SETTINGS = {
     "rewards": {"interval_ms": 2000},
     "payouts": {
         "period": "day",
-        "timezone": ZONE,
+        "timezone": FIRST_ZONE,
         "currency": "EUR",
         "pool": 150,
         "steps": {"50%": 1},
@@ -87,8 +89,11 @@ def test_from_a_sheet_to_a_payment_file(tmp_path: Path, install: Callable[[Envir
     new.says(*program, "init", "--hosts", hosts, "--database", absent_mongodb())
     for config in new.folder.rglob("config.yaml"):
         config.write_text(yaml.safe_dump(yaml.safe_load(config.read_text()) | SETTINGS))
-    midnight_s = int(time.time()) + PERIOD_S
-    new.variables |= zone_with_midnight(tmp_path, midnight_s)
+    zones = tmp_path / "zones"
+    new.variables["PYTHONTZPATH"] = str(zones)
+    first_midnight_s = int(time.time()) + FIRST_DAY_S
+    first_offset_s = offset_with_midnight(first_midnight_s)
+    write_zone(zones / FIRST_ZONE, first_offset_s)
 
     with service() as working, ExitStack() as running:
         nodes = {
@@ -100,6 +105,9 @@ def test_from_a_sheet_to_a_payment_file(tmp_path: Path, install: Callable[[Envir
         new.says(*program, "fleet", "apply", "fleet.csv")
         eventually(lambda: ask("cli", "REWARD", "BALANCE", "light"), "a reward")
 
+        midnight_s = int(time.time()) + LAST_S
+        write_zone(zones / ZONE, first_offset_s + first_midnight_s - midnight_s)  # it has the same date
+        new.says(*program, "settings", "set", "payouts.timezone", ZONE, "--yes")
         nodes[eventually(lambda: ask("status"), "a leader")["leader"]].kill()
         time.sleep(max(0, midnight_s - time.time()))
         (period,) = eventually(closed_periods, "a closed period")

@@ -40,6 +40,8 @@ _c.PyCFunction_NewEx.restype = ctypes.py_object
 _LAZY: Any = SimpleNamespace(from_param=next)
 _c.PyThreadState_SetAsyncExc.argtypes = [_LAZY, _LAZY]
 _c.fork.argtypes = [_LAZY]  # fork() ignores it
+_PR_SET_PDEATHSIG = 1
+_PR_GET_DUMPABLE = 3  # changes nothing
 
 
 class _MethodDefinition(ctypes.Structure):
@@ -94,20 +96,26 @@ class _RunsInChild:
 def fork_isolated(work: Callable[[], None]) -> int:
     """Fork a child that calls work() and exits. Return its pid, or raise OSError.
 
-    The child blocks all signals and collects no garbage, which would run the program's code."""
+    The child blocks all signals and collects no garbage, which would run the program's code. It is killed
+    when the calling thread ends, even if an audit hook has hung it before work() begins."""
+    prctl = _c["prctl"]
+    prctl.argtypes = [_LAZY, ctypes.c_ulong]
     only_reference = [_RunsInChild(work)]
     spare_states: list[int] = []
     new_state = partial(_c.PyThreadState_New, ctypes.c_void_p(_c.PyInterpreterState_Get()))
 
     # Between two bytecodes, another thread could start and become the newest. In the child, the interpreter
     # could offer its lock to a thread that is gone, and hang. So lazy iterators take these steps in one go:
-    # create the state, store the object, fork, and if the result is 0, disable the collector and repair.
+    # create the state, store the object, and fork. If the result is 0, they tie the child to its parent,
+    # disable the collector, and repair.
     create: Iterator[object] = filter(None, map(spare_states.append, map(call, [new_state])))
     own_thread = chain(create, [ctypes.c_ulong(threading.get_ident())])
     finalizer = map(ctypes.py_object, map(call, [only_reference.pop]))
     store = starmap(_c.PyThreadState_SetAsyncExc, [(own_thread, finalizer)])  # in the thread's newest state
-    pids, same_pids = tee(map(_c.fork, [store]))
-    steps = chain.from_iterable(compress([map(call, [gc.disable, _after_fork])], map(not_, same_pids)))
+    pids, pids_to_tie, pids_to_repair = tee(map(_c.fork, [store]), 3)
+    option = map({0: _PR_SET_PDEATHSIG}.get, pids_to_tie, [_PR_GET_DUMPABLE], strict=False)
+    repair = compress([map(call, [gc.disable, _after_fork])], map(not_, pids_to_repair))
+    steps = chain(starmap(prctl, [(option, signal.SIGKILL.value)]), chain.from_iterable(repair))
 
     own_state = _c.PyThreadState_Get()
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())

@@ -238,10 +238,13 @@ def test_it_works_beside_threads_that_hold_locks(tmp_path: Path) -> None:
     assert [outcome.result for outcome in outcomes] == [ChildResult.DONE] * 10
 
 
-def test_the_child_dies_with_its_parent() -> None:
+@pytest.mark.parametrize("hook_s", [0, 60], ids=["at work", "stuck in an audit hook"])
+def test_the_child_dies_with_its_parent(hook_s: int) -> None:
     script = (
-        "import sys, time, os\n"
+        "import sys, time, os, threading\n"
         "from super_node.raft.worker.child import fork_result\n"
+        "parent, never = os.getpid(), threading.Event()\n"
+        f"sys.addaudithook(lambda *_: os.getpid() == parent or never.wait({hook_s}))\n"
         "child = fork_result(lambda: time.sleep(60))\n"
         "print(child.pid, flush=True)\n"
         "time.sleep(0.3)\n"

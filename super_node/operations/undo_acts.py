@@ -30,6 +30,7 @@ from super_node.operations.fleet.check_change import check_arguments
 from super_node.operations.fleet.lease import FleetLease
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
+from super_node.operations.outdated_files import outdated_files
 from super_node.operations.service_history import term_change
 from super_node.operations.undo_changes import UndoPlan
 from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError
@@ -92,6 +93,7 @@ class ActUndo:
 
         self.removed_owners = self._owners_to_remove()
         self.settings: list[RestoredSetting] = []
+        self._accounts: dict[str, str] = {}  # those that are restored, by owner
         self._plan_settings()
         self.tokens: list[str] = []
         self._plan_reports()
@@ -174,6 +176,8 @@ class ActUndo:
             else:
                 is_transferred = self._is_transferred(entry.follower or "")
                 self.settings.append(RestoredSetting(self._name(entry), *_restoration(entry), is_transferred))
+                if entry.action == AuditAction.OWNER_ACCOUNT:
+                    self._accounts[entry.owner or ""] = entry.old or ""
 
     def _is_transferred(self, service: str) -> bool:
         """Return whether the undo gives an enrolled service to another owner."""
@@ -244,6 +248,7 @@ class ActUndo:
         cluster = self._cluster
         commands = self._pay_commands("preview", "preview")
         outlook = preview_commands(cluster, self._roster, commands, None, progress)
+        outlook.warnings.extend(outdated_files(cluster, self._accounts))
         outlook.warnings.extend(self.remainders_in_words)
         if self.correction:
             outlook.warnings.extend(withdrawals.paid_parts(cluster, self.correction, onward=True))

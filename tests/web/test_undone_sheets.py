@@ -374,18 +374,24 @@ def test_an_undone_sale_shows_neither_owner_the_other_owners_values(local: Local
         assert [(word, text) for word in hidden for text in texts if word in text.lower()] == []
 
 
-def test_a_payout_warns_of_a_file_whose_account_is_replaced(office: Office) -> None:
+def test_everybody_is_warned_of_a_file_whose_account_is_replaced(office: Office) -> None:
+    def previews() -> list[str]:
+        sheet = office.operator.send("/sheet", "Show", file=("a.csv", "\n".join([HEAD, *RIGHT]).encode()))
+        return [sheet.text, office.undo_page().text]
+
     office.cluster.set_plan()
     for key, value in (("payer_name", "Fleet"), ("payer_iban", "NL91ABNA0417164300")):
         assert office.local.run("settings", "set", f"payouts.{key}", value).code == 0
-    office.upload(RIGHT[0], f"b,Bob,{OTHER},1")
     period = office.cluster.close_period()
+    office.upload(RIGHT[0], f"b,Bob,{OTHER},1")
     office.cluster.pay(period)
+    assert not any("do not upload" in text for text in previews())
     export = ["payout", period, "--json"]
     assert office.local.run(*export, "--sepa", office.local.config.with_name("file.xml")).code == 0
     assert "replaced_account" not in str(office.local.run(*export).json["concerns"])
 
-    office.upload(*RIGHT)
+    for text in (*previews(), office.operator.send("/owners/Bob/edit", "Save", account=BOB).text):
+        assert "has the former account of Bob. If the bank has not executed it, do not upload" in text
     (concern,) = (
         row for row in office.local.run(*export).json["concerns"] if row["code"] == "replaced_account"
     )

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger_client import follower as follower_commands
@@ -19,6 +20,7 @@ from super_node.operations.fleet.plan import SAME_TERMS, ChangeAction, FleetChan
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetProblem
+from super_node.operations.outdated_files import outdated_files
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.raft.formatting import counted
 from super_node.runtime.asking import Asker
@@ -41,6 +43,7 @@ def add_previews(
         return
     groups = {change.id: change.terms.group for change in plan.changes if change.terms != SAME_TERMS}
     _warn(plan, lost_maintenance(cluster, roster, groups))
+    warn_of_outdated_files(cluster, plan)
 
     corrected = {}
     if correction:
@@ -66,6 +69,16 @@ def add_previews(
         previews = forecast(cluster, roster, commands, progress)
     plan.previews = previews or []
     plan.is_priced = previews is not None
+
+
+def warn_of_outdated_files(cluster: Asker, plan: FleetPlan) -> None:
+    """Add the warnings about payment files with an account that the plan replaces. Raises ClusterError."""
+    accounts = {
+        change.id: str(change.fields[OwnerField.ACCOUNT][1] or "")
+        for change in plan.changes
+        if change.action == ChangeAction.CHANGE and OwnerField.ACCOUNT in change.fields
+    }
+    _warn(plan, outdated_files(cluster, accounts))
 
 
 def _warn(plan: FleetPlan, warnings: Iterable[str]) -> None:

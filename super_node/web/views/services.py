@@ -28,7 +28,7 @@ from super_node.operations.fleet.export import owner_cells
 from super_node.operations.fleet.forecast import forecast
 from super_node.operations.fleet.handover import RENAMED_LABEL, SHARED_LABEL
 from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
-from super_node.operations.fleet.pay_changes import add_previews
+from super_node.operations.fleet.pay_changes import add_previews, warn_of_outdated_files
 from super_node.operations.fleet.plan import FleetPlan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
@@ -315,5 +315,6 @@ def edit_owner(owner: str) -> Response:
                 is_renamed=form.renamed.data,
                 is_shared=form.shared.data,
             )
+            warn_of_outdated_files(visit.cluster, plan)
             return _save(plan, form["owner"], url_for("services.edit_owner", owner=owner))
     return show("owner_form.html", form=form, owner=current)

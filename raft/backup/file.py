@@ -37,7 +37,7 @@ from ..modes import LIBRARY, configured_name, is_library_cluster, title_of
 from ..storage.disk import Disk, ReadOnlyDisk, read_part
 from ..storage.errors import CorruptSnapshotError, StorageError
 from ..storage.snapshot_format import MAGIC, MAX_CHUNK, SnapshotEncoder, SnapshotHeader
-from ..storage.snapshots import SnapshotFile
+from ..storage.snapshots import SYNC_BYTES, SnapshotFile
 from .errors import BackupError
 
 VERSION = 1
@@ -224,7 +224,12 @@ def write_backup(path: Path, contents: Contents, progress: Progress, *, replace:
         descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         try:
             with os.fdopen(descriptor, "wb") as file:
-                file.writelines(encode_backup(contents))
+                synced = 0
+                for piece in encode_backup(contents):
+                    file.write(piece)
+                    if file.tell() - synced >= SYNC_BYTES:  # a node's log may be on the same disk
+                        os.fdatasync(descriptor)
+                        synced = file.tell()
                 file.flush()
                 os.fsync(descriptor)
                 os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)  # verify the disk, not the cache

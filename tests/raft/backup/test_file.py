@@ -7,7 +7,7 @@ import os
 import tracemalloc
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import repeat
+from itertools import pairwise, repeat
 from pathlib import Path
 
 import pytest
@@ -17,6 +17,7 @@ from super_node.raft.backup.file import BackupFile, Contents, encode_backup, qui
 from super_node.raft.backup.sources import contents_of_stream
 from super_node.raft.core.messages import Entry
 from super_node.raft.storage.snapshot_format import MAX_CHUNK, SnapshotEncoder, SnapshotHeader
+from super_node.raft.storage.snapshots import SYNC_BYTES
 from tests.raft.backup.support import ENTRIES, contents_with
 
 
@@ -135,3 +136,13 @@ def test_memory_does_not_grow_with_the_backup(path: Path) -> None:
     finally:
         tracemalloc.stop()
     assert peak_bytes < path.stat().st_size / 5
+
+
+def test_a_log_on_the_same_disk_never_waits_for_the_whole_backup(
+    path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    synced_sizes = [0]
+    for name in ("fsync", "fdatasync"):
+        monkeypatch.setattr(os, name, lambda fd: synced_sizes.append(os.fstat(fd).st_size))
+    write_backup(path, contents_with(chunks=[bytes(MAX_CHUNK)] * 20), quiet, replace=False)
+    assert max(after - before for before, after in pairwise(synced_sizes)) < 2 * SYNC_BYTES

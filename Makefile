@@ -9,6 +9,9 @@ DEMO_STAMP := $(VENV)/.demo-requirements-installed
 STAND_IN_STAMP := $(VENV)/.stand-in-tried
 BUILD_STAMP := $(VENV)/.build-installed
 
+# Container images often set this. Every node of the demo would then compile the program and its libraries.
+unexport PYTHONDONTWRITEBYTECODE
+
 .DEFAULT_GOAL := help
 .PHONY: help setup installed release lock run test test-processes test-stand-in test-released smoke test-python released proof proof-readme proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps year fuzz mutants model
 

@@ -28,6 +28,7 @@ def run(program: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", CHECKOUT_IMPORTS)
 def test_an_import_needs_no_hook_and_loads_nothing_twice(program: str) -> None:
     no_hook = "assert all('super_node' not in finder.__module__ for finder in sys.meta_path)"

@@ -159,6 +159,7 @@ def test_the_columns_of_the_report_are_described_in_their_order() -> None:
     assert tuple(re.findall(r"`(\w+)`", columns)) == FollowerReport._fields
 
 
+@pytest.mark.slow
 def test_the_error_codes_are_those_in_the_source() -> None:
     makers = ("Error", "RefusedError", "super().__new__", "Unavailable", "Busy", "Indeterminate")
     found = set()

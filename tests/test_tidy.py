@@ -201,6 +201,7 @@ def all_imports() -> list[tuple[str, str]]:
     return [(name_of(path), module) for path in SOURCES for module, _ in imports(parse(path))]
 
 
+@pytest.mark.slow
 def test_imports_run_one_way() -> None:
     layer = {name: height for height, names in enumerate(LAYERS) for name in names}
     upward = []
@@ -375,6 +376,7 @@ def test_the_program_imports_its_modules_by_their_one_name() -> None:
             assert not {each.split(".")[0] for each in imported} & {*FOLDERS, "commands"}, name_of(path)
 
 
+@pytest.mark.slow
 def test_messages_name_the_program_as_it_was_typed() -> None:
     for path in SOURCES:
         if "super_node.py" not in path.read_text(encoding="utf-8"):

@@ -87,6 +87,7 @@ SCRIPTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCRIPTS)
 def test_only_a_valid_reply_counts_and_a_lost_packet_does_not(name: str) -> None:
     script, expected = SCRIPTS[name]
@@ -123,6 +124,7 @@ ping("127.0.0.1", 0.3), ping("both.test")
 """
 
 
+@pytest.mark.slow
 @pytest.mark.needs_tool("ip")
 def test_a_node_abstains_until_its_group_may_ping() -> None:
     words = ["unshare", "--map-root-user", "--net", sys.executable, "-c", PINGS]

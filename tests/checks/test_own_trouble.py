@@ -51,6 +51,7 @@ def resolver(owners: int, others: int) -> Callable[[str], list[str]]:
     return resolve
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("owners", "others", "saw"),
     [
@@ -89,6 +90,7 @@ def test_any_answer_of_a_reference_confirms_a_failure_and_is_shared() -> None:
     assert len(it.requests) == 1
 
 
+@pytest.mark.slow
 def test_a_timeout_is_confirmed_by_a_reference_that_was_probed_before_the_deadline() -> None:
     reached, dialed = [], []
 

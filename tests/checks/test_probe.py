@@ -128,6 +128,7 @@ RESPONSES: dict[str, tuple[Answer, dict[str, Any], tuple[FindingCode, int]]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", RESPONSES)
 def test_a_response(case: str) -> None:
     answer, options, expected = RESPONSES[case]
@@ -136,6 +137,7 @@ def test_a_response(case: str) -> None:
         assert len(it.requests) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scheme", "answer", "faults"),
     [

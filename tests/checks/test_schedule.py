@@ -491,6 +491,7 @@ def test_the_shortfall_of_an_overloaded_node_rotates(
     assert_rotation(checks, measured_turns(world, checks, share, turn_every), within_turns)
 
 
+@pytest.mark.slow
 def test_overloaded_nodes_probe_the_same_services_so_that_those_have_a_majority(world: World) -> None:
     checks = half_on_one_host()
     slow, middle, fast = (measured_turns(world, checks, share) for share in (0.3, 0.5, 0.7))

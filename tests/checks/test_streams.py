@@ -57,6 +57,7 @@ OPEN: dict[str, tuple[Answer, dict[str, Any], tuple[FindingCode, int]]] = {
 }
 
 
+@pytest.mark.slow
 def test_at_the_timeout_a_response_is_judged_on_what_has_arrived() -> None:
     async def probe(checks: list[Check]) -> list[Result]:
         prober = Prober(setup())

@@ -53,6 +53,7 @@ def server_for(scheme: str, files: Files):
     }.get(scheme) or servers.nginx(files.cert.parent, site)
 
 
+@pytest.mark.slow
 @pytest.mark.needs_tool("nginx")
 @pytest.mark.parametrize("scheme", WITH_TLS)
 def test_every_type_judges_the_certificate_alike(scheme: str, tmp_path: Path) -> None:
@@ -144,6 +145,7 @@ def test_damaged_cas_are_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         assert saw(it.url("https", "shop.test")) == ["status"]
 
 
+@pytest.mark.slow
 def test_a_handshake_that_fails_or_hangs() -> None:
     with service() as plain, service(silence) as silent, servers.aiosmtpd(None) as port:
         assert seen(parsed(plain.url("tls"))) == (FindingCode.GARBLED, Fault.TLS)
@@ -188,6 +190,7 @@ def test_the_greeting_selects_the_dialogue(name: str, tls: Files) -> None:
         assert last_words.result() == (b"B LOGOUT\r\n" if name == "IMAP" else b"QUIT\r\n")
 
 
+@pytest.mark.slow
 def test_tls_sends_and_finds_text_only_behind_a_trusted_certificate(tls: Files) -> None:
     with service(b"." * 100_000 + b"+PONG", tls) as it, service(silence, tls) as silent:
         check = f"{it.url('tls')} SEND PING"

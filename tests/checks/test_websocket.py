@@ -112,6 +112,7 @@ def test_a_json_rpc_error_fails_unless_the_check_causes_or_expects_it() -> None:
         assert saw(*checks) == ["garbled", "passed", "passed"]
 
 
+@pytest.mark.slow
 def test_at_the_timeout_the_result_is_the_unmet_condition_or_else_the_silence() -> None:
     with servers.websockets(lambda it: [it.send(each) for each in it if each != "quiet"]) as port:
         url = f"ws://localhost:{port}"

@@ -169,6 +169,7 @@ def run(seed: int, most: int = 12) -> int:
     return len(sent)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("block", range(examples(20)))
 def test_both_ways_answer_alike(block: int, caplog: pytest.LogCaptureFixture) -> None:
     for seed in range(block * 60, block * 60 + 60):

@@ -230,6 +230,7 @@ def test_impossible_append_entries_on_the_api_do_not_end_the_node(nodes: Nodes) 
     assert not node.wait(0) and node.exit_code == 0
 
 
+@pytest.mark.slow
 def test_a_campaign_from_silence_to_leadership(tmp_path: Path) -> None:
     """The leader stops: reset_election, start_election, send_request_vote_request, become_leader all do their
     part in the node that wins; a vote that the loser gives is the winner's."""
@@ -329,6 +330,7 @@ def test_an_exception_in_any_thread_ends_the_node(
     assert again_node.exit_code == 0
 
 
+@pytest.mark.slow
 def test_stop_ends_every_thread_and_twice_is_harmless(tmp_path: Path) -> None:
     before = set(threading.enumerate())
     made = Nodes(tmp_path)

@@ -280,6 +280,7 @@ def test_another_clusters_ledger_is_no_report(story: Story, server: Any, client:
         mine.close()
 
 
+@pytest.mark.slow
 def test_an_absent_mongodb_is_named_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
     away = Records(DatabaseSettings(uri=f"mongodb://me:secret@127.0.0.1:{free_port()}"))
     began = time.monotonic()

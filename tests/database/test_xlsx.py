@@ -44,6 +44,7 @@ def test_a_date_is_a_date() -> None:
     assert cell.is_date and cell.value.date() == date(2026, 3, 4)
 
 
+@pytest.mark.slow
 def test_a_long_table_takes_little_memory_and_has_an_end(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(xlsx, "MAX_ROWS", 10_000)
     tracemalloc.start()

@@ -208,6 +208,7 @@ def closed_after_ms(bench: ProductBench) -> float:
     return bench.clock.now - began
 
 
+@pytest.mark.slow
 def test_an_interval_lasts_as_long_as_it_should_whatever_the_clocks_do() -> None:
     bench = leading()
     for jump_ms in (28_800_000, 0, -28_800_000, 0, -3000, -6000, 0, 100_000):

@@ -199,6 +199,7 @@ def test_a_command_whose_answer_was_lost_is_sent_again(
     assert cluster.reports == [("a", 1), ("a", 2)]
 
 
+@pytest.mark.slow
 def test_joins_again_when_the_ban_is_over(cluster: FakeCluster, start: Start) -> None:
     start(ReportingFollower("a"))
     bans = ["BANNED 1 seconds left of the ban of a, then JOIN again"] * 2
@@ -212,6 +213,7 @@ def test_joins_again_when_the_ban_is_over(cluster: FakeCluster, start: Start) ->
     assert sent(cluster, "JOIN") == 3, "at first, too early, and again"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("banned", [False, True])
 def test_asks_for_its_turn_at_once_when_its_machine_has_slept(
     cluster: FakeCluster, start: Start, banned: bool

@@ -105,6 +105,7 @@ def test_pieces_give_what_one_entry_gives(played: list[tuple[int, set[str], list
     assert cut.book.events() == whole.book.events()
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @settings(max_examples=examples(100), deadline=None)
 @given(rounds, between, answering, between)

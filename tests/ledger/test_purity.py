@@ -57,6 +57,7 @@ print(book.digest(), next_batch(book.ledger, 50))
 """
 
 
+@pytest.mark.slow
 @for_each(sorted((ROOT / "super_node/ledger").rglob("*.py")), name=lambda path: path.name)
 def test_the_ledger_imports_nothing_that_could_differ_between_nodes(path: Path) -> None:
     for node in ast.walk(ast.parse(path.read_text())):

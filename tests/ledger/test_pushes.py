@@ -105,6 +105,7 @@ def test_the_owner_is_advised_to_check_the_job() -> None:
         assert "cron" in body and "JOIN" not in body
 
 
+@pytest.mark.slow
 def test_the_first_push_is_awaited_for_a_day() -> None:
     fleet = Fleet()
     fleet.run(1440)
@@ -125,6 +126,7 @@ def test_a_service_that_was_banned_before_it_had_a_token_returns() -> None:
     assert fleet.of("state down_s up_s earned") == ("active", 1200, 120, 10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["leader", "quorum", "stop", "maintenance"])
 @pytest.mark.parametrize("returns", [True, False])
 def test_a_lost_push_is_excused_until_the_next_is_overdue(fault: str, returns: bool) -> None:

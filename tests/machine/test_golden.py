@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from itertools import islice
 
+import pytest
+
 from tests.machine import golden
 from tests.support.examples import all_in_ci
 
 
+@pytest.mark.slow
 def test_golden_log_comes_out_as_recorded() -> None:
     recorded = golden.RECORD.read_text().split()
     pairs = zip(recorded, golden.entries(), strict=True)

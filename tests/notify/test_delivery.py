@@ -126,6 +126,7 @@ def test_a_message_in_flight_does_not_keep_the_program_from_exiting() -> None:
     assert subprocess.run([sys.executable, "-c", program], timeout=60, check=False).returncode == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("address", ["http://{hook}/a", "json://{hook}/a", "ann@example.org"])
 def test_a_slow_server_has_time_to_acknowledge(monkeypatch: pytest.MonkeyPatch, address: str) -> None:
     """Time runs 20 times as fast for sockets, and the servers take 20 seconds of it."""

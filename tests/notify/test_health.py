@@ -92,6 +92,7 @@ def test_a_sender_is_missed_from_its_first_run_until_it_is_retired(post: Post) -
     assert post.codes() == []
 
 
+@pytest.mark.slow
 def test_a_healthy_day_sends_nothing(post: Post) -> None:
     post.run()
     post.wait(DAY_S, 30)
@@ -139,6 +140,7 @@ def test_a_standby_replaces_a_sender_that_cannot_send(post: Post, server: str | 
     assert post.works() and second.has_work and not first.has_work
 
 
+@pytest.mark.slow
 def test_the_lease_stays_when_no_notifier_can_send(post: Post) -> None:
     post.down = {SERVER}
     for _ in range(3):

@@ -102,6 +102,7 @@ def test_later_bans_of_one_outage_are_not_sent_even_after_a_restart(bans: bool |
     assert (text.count("b is banned"), text.count("The ban of b has ended")) == (sent, sent)
 
 
+@pytest.mark.slow
 def test_a_shared_outage_is_one_message_for_each_stage_although_the_turns_are_spread() -> None:
     world, names = World(), [f"s{n}" for n in range(60)]
     world.book.take_office(
@@ -226,6 +227,7 @@ def test_retirements_make_one_mail_even_if_the_sheet_is_applied_slowly(world: Wo
     assert world.take() == {"ann@example.org": ["2 services were retired"]}
 
 
+@pytest.mark.slow
 def test_a_lasting_outage_has_reminders_by_email_only(world: World) -> None:
     world.book.take_office(ban_threshold=1000)
     give_to_ann(world)

@@ -29,6 +29,7 @@ def server() -> Iterator[Inbox]:
         yield running
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "reply",
     [
@@ -51,6 +52,7 @@ def test_a_refusal_of_everybody_fails(server: Inbox, reply: str, recipients: lis
     assert reply[:3] in check_new_server(server.url("right"), None, recipients).failure
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "reply",
     [

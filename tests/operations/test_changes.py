@@ -37,6 +37,7 @@ def rows(payout: Any) -> list[tuple[str | None, list[str], int]]:
     return [(row["service"], row["owners"], round(Decimal(row["amount"]))) for row in payout["changes"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_audit_trail", [True, False])
 @pytest.mark.parametrize(
     ("command", "row"),

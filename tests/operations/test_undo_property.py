@@ -163,6 +163,7 @@ def make_mistakes(right: History, wrong: History) -> list[Undo]:
     return undos
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 @mock.patch(
     "super_node.ledger.money.cuts.DETAILED_PERIODS", 100

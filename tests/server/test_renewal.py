@@ -94,6 +94,7 @@ def test_a_node_renews_before_it_loads(files: Installation, age_days: int) -> No
     assert files.changed() == RENEWED
 
 
+@pytest.mark.slow
 def test_a_node_loads_no_cryptography_until_a_renewal_is_due(files: Installation) -> None:
     files.issue(0)
     code = """

@@ -41,6 +41,7 @@ def earned(cluster: LocalCluster, name: str, *, expected: bool) -> dict[str, flo
     return {payment.owner: float(payment.earned) for payment in result.payments}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("plan", [{}, {"steps": STEPS}, {"rate": "50"}, {"basis": "points"}])
 @pytest.mark.parametrize(
     "change",

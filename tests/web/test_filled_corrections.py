@@ -77,6 +77,7 @@ def test_undoing_a_retirement_leaves_a_later_one(club: Club, otto: Visitor) -> N
     assert "o-1" not in amounts(club, club.day())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("link", ["Undo roof: weight 1000", "Undo the sheet"])
 def test_a_change_between_two_turns_is_undone_exactly(local: LocalNetwork, link: str) -> None:
     cluster = local.cluster

@@ -71,6 +71,7 @@ def test_only_what_was_shown_is_applied(olga: Operator) -> None:
     assert olga.send(page, "Apply").code == 200 and olga.service("late").retired
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "shown"),
     [

@@ -157,6 +157,7 @@ def test_programs_keep_the_basic_challenge(net: Network) -> None:
         assert page.code == 401 and page.headers["WWW-Authenticate"].startswith("Basic")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("button", ["Log in", "Mail me"])
 def test_attempts_are_limited_for_each_client(
     net: Network, button: str, monkeypatch: pytest.MonkeyPatch

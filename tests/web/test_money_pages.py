@@ -168,6 +168,7 @@ def test_a_booking_without_a_status_is_named(tess: Visitor) -> None:
     assert "Zoë" in preview.text and "no standard status" in preview.text
 
 
+@pytest.mark.slow
 def test_a_month_with_a_bonus_and_a_returned_transfer(club: Club, tess: Visitor) -> None:
     form = click(tess, "/payouts", "Review", "Add a bonus")
     bonus = {"owner": ANN, "amount": "12,50", "reason": "spare disk"}
@@ -283,6 +284,7 @@ def test_a_second_download_is_a_confirmed_copy_or_a_reissue(club: Club, tess: Vi
     assert reissued.body == first.body.replace(b"Net e.V.", b"Other").replace(old_id, new_id)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("days", [-3, 12])
 def test_a_reissue_keeps_the_execution_date_unless_it_has_passed(
     club: Club, tess: Visitor, days: int

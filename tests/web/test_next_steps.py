@@ -53,6 +53,7 @@ def test_a_bonus_counts_once_and_is_not_undone_unawares(club: Club, tess: Visito
     assert club.owed() == {"o-2": "-25.00"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("account", ["other:cash", "TR330006100519786457841326"])
 def test_a_task_names_who_remains_after_the_file(club: Club, tess: Visitor, account: str) -> None:
     club.ok("OWNER", "SET", "o-2", "ACCOUNT", account)
@@ -69,6 +70,7 @@ def test_a_task_names_who_remains_after_the_file(club: Club, tess: Visitor, acco
     assert club.states() == ["paid", "paid"]
 
 
+@pytest.mark.slow
 def test_a_reopened_payment_waits_for_approval_and_leaves_no_warning(
     club: Club, tess: Visitor, otto: Visitor
 ) -> None:

@@ -72,6 +72,7 @@ def warning_rows(page: Document) -> int:
     return page.body.partition(b'id="warnings"')[2].partition(b"</section>")[0].count(b"<tr>")
 
 
+@pytest.mark.slow
 def test_undo_all_is_one_warning_and_its_task_has_the_amount_of_the_page(
     club: Club, tess: Visitor, otto: Visitor
 ) -> None:

@@ -200,6 +200,7 @@ def test_mongodb_adds_the_days_from_before_the_upgrade(visited: Visited) -> None
     assert visited.json()["services"][3]["days"][-2:] == [100, 0]
 
 
+@pytest.mark.slow
 def test_a_slow_mongodb_does_not_withhold_the_health(visited: Visited) -> None:
     visited.history.gate = gate = Future()
     assert visited.json()["counts"]["down"] == 1

@@ -196,6 +196,7 @@ def test_mongodb_says_why_of_the_turns_for_which_the_ledger_does_not(
     assert told[11]["excuse"] == found[11]["excuse"] == "maintenance: new disks"
 
 
+@pytest.mark.slow
 def test_without_mongodb_a_page_says_so(name: str) -> None:
     uri = f"mongodb://127.0.0.1:{free_port()}/?serverSelectionTimeoutMS=100"
     found = json.loads(ask(uri, name, "records/a").body)

@@ -328,6 +328,7 @@ def trusting(authority: Authority) -> ssl.SSLContext:
     return ssl.create_default_context(cafile=str(authority.directory / "ca.pem"))
 
 
+@pytest.mark.slow
 def test_many_requests_in_few_records(serve: Serve, authority: Authority, trusting: ssl.SSLContext) -> None:
     """epoll does not tell of what TLS has read ahead: nothing may be left there."""
     server = serve(certificates=authority.node(1))

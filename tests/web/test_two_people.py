@@ -95,6 +95,7 @@ def test_no_sequence_of_forms_gives_one_user_a_new_file(net: Network, role: str,
         assert user.sent["settings.edit"]
 
 
+@pytest.mark.slow
 def test_the_maker_approves_an_account_that_the_approver_has_entered(net: Network) -> None:
     otto, tina = net.visitor("operator"), net.visitor("treasurer")
     payout = approved_payout(net, tina, otto)
@@ -112,6 +113,7 @@ def test_the_maker_approves_an_account_that_the_approver_has_entered(net: Networ
     assert "Get the SEPA" in approved and "Approve by operator and treasurer" in approved
 
 
+@pytest.mark.slow
 def test_a_new_account_and_a_reopened_payment_need_both_of_their_authors(net: Network) -> None:
     otto, tina = net.visitor("operator"), net.visitor("treasurer")
     payout = approved_payout(net, tina, otto)
@@ -178,6 +180,7 @@ def test_every_interface_names_who_must_approve_a_payout_without_a_maker(net: Ne
     assert net.run("payout", name, "--json").json["approval"] is None
 
 
+@pytest.mark.slow
 def test_another_token_is_proposed_by_a_download_and_approved_on_the_page(net: Network) -> None:
     otto, tina = net.visitor("operator"), net.visitor("treasurer")
     payout = approved_payout(net, tina, otto)

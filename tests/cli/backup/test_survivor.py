@@ -51,6 +51,7 @@ def damage(directory: Path, value: bytes) -> Path:
     return file
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_torn", [False, True])
 @pytest.mark.parametrize("has_snapshot", [False, True])
 def test_the_log_is_applied_and_the_source_is_unchanged(

@@ -46,6 +46,7 @@ def exported(admin: Admin) -> str:
     return export(read_roster(admin.cluster), ".csv").decode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edit", EDITS)
 def test_an_older_file_is_refused_until_the_operator_decides(admin: Admin, edit: str) -> None:
     before = exported(admin)

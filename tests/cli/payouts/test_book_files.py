@@ -38,6 +38,7 @@ def years(office: Office) -> tuple[str, str]:
     return str(year), str(year + 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("token", ["USD1", "1INCH", "USDC.e", "W-ETH"])
 def test_hledger_gives_our_balances_with_the_rules_in_the_guide(
     office: Office, years: tuple[str, str], token: str

@@ -53,6 +53,7 @@ def test_a_wiped_mongodb_gets_the_results_a_few_pages_at_a_time(office: Office) 
     assert max(map(len, pages)) == 2
 
 
+@pytest.mark.slow
 def test_the_memory_does_not_grow_with_the_lines_of_payouts(
     office: Office, monkeypatch: pytest.MonkeyPatch
 ) -> None:

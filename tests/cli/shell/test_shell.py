@@ -96,6 +96,7 @@ def test_the_pause_of_an_upgrade_is_named_although_old_nodes_reply_too(bench: Be
     assert (code, "paused for an upgrade" in errors) == (1, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", [1, 2])
 @pytest.mark.parametrize("how", ["arguments", "script", "prompt"])
 @pytest.mark.parametrize("said", ["ACL LOAD", "raft snapshot", "RAFT DIGEST", "INFO", "ACL SETUSER a on"])

@@ -296,6 +296,7 @@ def test_a_faulty_snapshot_fails_the_first_start(nodes: Nodes) -> None:
     assert write(nodes.start_alone(), "a") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("snapshot", [lambda: 1 / 0, set, sys.exit, lambda: None])
 def test_a_node_outlives_a_snapshot_that_fails_later(
     nodes: Nodes, caplog: pytest.LogCaptureFixture, snapshot: Any

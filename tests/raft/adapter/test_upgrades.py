@@ -289,6 +289,7 @@ def test_a_field_may_gain_a_type_but_not_lose_one(nodes: Nodes) -> None:
     assert write(nodes.start(1, wider.Guests()), wider.Add("b", Decimal(5))) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("snapshot_every_entries", [1, 1000])
 def test_an_added_field_keeps_its_default(nodes: Nodes, snapshot_every_entries: int) -> None:
     nodes.sections["storage"] = {"snapshot_every_entries": snapshot_every_entries}

@@ -37,10 +37,12 @@ $(STAMP): requirements.lock | $(BIN)/pip
 	@$(BIN)/python -m pytest --collect-only $(SUITE) >/dev/null || true
 	@touch $@ $(DEMO_STAMP)
 
-# Python byte-compiles the few modules that the demo imports, which is quicker than pip compiling all of them.
+# Python byte-compiles the few library modules that the demo imports, which is quicker than pip compiling all of them.
+# The program is compiled while pip works.
 $(DEMO_STAMP): requirements.lock | $(BIN)/pip
 	@echo "Installing the demo's packages into $(VENV). This takes up to a minute, once."
-	$(BIN)/pip install --disable-pip-version-check --no-compile -c requirements.lock -r requirements.txt
+	$(BIN)/python -m compileall -q super_node raft database & \
+	$(BIN)/pip install --disable-pip-version-check --no-compile -c requirements.lock -r requirements.txt && wait
 	@touch $@
 
 # MongoDB's stand-in requires Python 3.10 to 3.13. Without it and mongod, the demo has no history, and some tests skip.

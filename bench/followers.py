@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -200,13 +201,16 @@ def _million(run: Run) -> dict[str, Any]:
             watch.just_before_a_close()
             nodes.lead(leader)
             with watch.timed("hash"):
-                until(
-                    lambda: all(nodes.number(n, "last_digest_index") for n in nodes.ids), "a hash", PATIENCE_S
-                )
+                until(partial(_have_hashed, nodes, leader), "a hash", PATIENCE_S)
         watch.found["elections"] = nodes.number(nodes.leader(), "term") - term
         watch.audit(watch.finish())
     serving = [phase for name, phase in watch.found["phases"].items() if name != JOINING]
     return watch.found | {key: max(phase[key] for phase in serving) for key in ("step_ms", "step_cpu_ms")}
+
+
+def _have_hashed(nodes: Nodes, leader: int) -> bool:
+    nodes.lead(leader)  # after an election, no other node would ask for the hashes
+    return all(nodes.number(n, "last_digest_index") for n in nodes.ids)
 
 
 def _addresses(nodes: Nodes) -> list[tuple[str, int]]:

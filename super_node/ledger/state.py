@@ -79,6 +79,7 @@ class Context(msgspec.Struct, frozen=True, gc=False):
     actor: Actor = UNNAMED
     act: int = 0  # see enrollment/acts.py
     act_kind: ActKind = ActKind.NONE
+    precedes_name: bool = False  # the act may rename the service later, so a new owner is not told its name
 
     def by(self, user: str) -> Context:
         """Return the same entry as the work of another user."""

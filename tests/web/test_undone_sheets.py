@@ -346,26 +346,37 @@ def test_the_form_asks_for_a_whole_weight(office: Office) -> None:
     assert page.invalid == ["weight"] and "whole number" in page.text and "upload option" not in page.text
 
 
-def test_an_undone_sale_shows_neither_owner_the_other_owners_values(local: LocalNetwork) -> None:
+@pytest.mark.slow
+@pytest.mark.parametrize("repair", ["undo", "correcting sheet"])
+def test_a_wrong_sale_shows_neither_owner_the_other_owners_values(local: LocalNetwork, repair: str) -> None:
     office = Office(local)
     head = "id,name,url,owner,email,account"
     others = (
         f"b,Mill,https://b.example,bob,bob@example.org,{BOB}",
         f"c,Shed,https://c.example,ann,ann@example.org,{ANN}",
     )
-    office.upload("a,Attic,https://attic.example,ann,,", *others, head=head)
+    right = ("a,Attic,https://attic.example,ann,,", *others)
+    office.upload(*right, head=head)
     office.cluster.set_plan()
     office.cluster.run_interval()
     local.start_notifier()
     office.upload("a,Barn,https://barn.example,bob,,", *others, head=head)
-    office.cluster.run_interval()
-    office.undo()
+    for _ in range(4):  # the next owner is notified of this outage
+        office.cluster.run_interval(down=["a"])
+    mails = local.mails()
+    assert any("Barn is still down" in mail.title for mail in mails)
+    if repair == "undo":
+        office.undo()
+    else:
+        (running,) = LedgerClient(office.cluster).period.all_periods()
+        office.upload(*right, head=head, correct=running.name, reason="wrong")
     service = read_roster(office.cluster).followers["a"]
     assert (service.owner, service.name) == ("ann", "Attic") and b"attic.example" in office.fleet()
 
+    mails += local.mails()
     period = office.cluster.close_period()
     office.cluster.pay(period)
-    mails = local.mails()
+    mails += local.mails()
     for owner, hidden in (("ann", ["barn", '"bob"']), ("bob", ["attic", '"ann"'])):
         visitor = local.visitor(owner=owner)
         texts = [visitor.get(path).body.decode() for path in ("/api/v1/audit", f"/o/{owner}/{period}")]

@@ -107,7 +107,10 @@ def _run(ledger: Ledger, context: Context, kind: ActKind, run: bytes, inner_comm
 
     if context.rules >= Rules.ACTS:
         ledger.fleet_act = ledger.fleet_act or ledger.audit_trail.newest + 1
-        context = msgspec.structs.replace(context, act=ledger.fleet_act, act_kind=kind)
+        precedes_name = kind == ActKind.UNDO or inner.name == b"FLEET CORRECT"
+        context = msgspec.structs.replace(
+            context, act=ledger.fleet_act, act_kind=kind, precedes_name=precedes_name
+        )
 
     # The plan has compared all accounts, and may swap two of them.
     if inner.name == b"OWNER SET" and context.rules >= Rules.OWN_ACCOUNTS and len(inner_command) % 2 == 1:

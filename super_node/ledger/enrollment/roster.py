@@ -129,7 +129,8 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
     if is_transfer:
         notify_owner(ledger, context, NoticeKind.RECEIVED, follower_id)
     if ledger.terms.of(follower_id).owner not in ("", before.owner):
-        ledger.notices.repeat(context, follower_id, ledger.terms)
+        hides_name = is_transfer and context.precedes_name
+        ledger.notices.repeat(context, follower_id, ledger.terms, hides_name=hides_name)
         booking.owner_named(ledger, context, follower_id)
 
     if context.act_kind == ActKind.UNDO and (is_return or is_transfer):

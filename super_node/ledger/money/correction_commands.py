@@ -19,7 +19,7 @@ from super_node.commands import OK, WRITE, RefusedError, Reply
 from super_node.ledger import arguments, timekeeping, times
 from super_node.ledger.arguments import Reason
 from super_node.ledger.enrollment import owner_commands, roster
-from super_node.ledger.enrollment.audit_actions import ActKind, AuditAction
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import Terms
@@ -454,8 +454,8 @@ def notify_owners(
         name = terms.name
         if by_email[email] != terms.owner and context.rules >= Rules.FORMER_DISPUTES:
             name = ""  # a former owner does not learn the new name
-        if context.act_kind == ActKind.UNDO and correction.values and correction.values.owner:
-            name = ""  # the undo has not restored the name yet
+        if context.precedes_name and correction.values and correction.values.owner:
+            name = ""
         notice = CorrectedNotice(follower.id, name, max(correction.begins_at, periods[0].begins_at))
         details = _details_for(by_email[email], correction, withdrawal)
         ledger.notices.announce(context, notice, to=email, details=details)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from super_node.ledger.enrollment.audit_actions import ActKind
 from super_node.ledger.notification.notice_kinds import EnrollmentNotice, NoticeKind, StaffNews, StaffNotice
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -26,7 +25,6 @@ def notify_owner(ledger: Ledger, context: Context, kind: NoticeKind, follower_id
     terms = ledger.terms.of(follower_id)
     owner = ledger.owners.get(terms.owner)
     if owner and owner.email and context.rules >= Rules.OWNER_NEWS:
-        # An undo restores the name only after the transfer, so it is still the other owner's.
-        name = "" if kind == NoticeKind.RECEIVED and context.act_kind == ActKind.UNDO else terms.name
+        name = "" if kind == NoticeKind.RECEIVED and context.precedes_name else terms.name
         notice = EnrollmentNotice(kind, follower_id, name, owner_name=owner.name or owner.id)
         ledger.notices.announce(context, notice, to=owner.email)

@@ -350,13 +350,14 @@ class Notices:
             examples = tuple(affected.examples)
             self.announce(when, UnmeasuredNotice(cause, affected.services, affected.probed, examples))
 
-    def repeat(self, when: When, name: str, terms: AllTerms) -> None:
+    def repeat(self, when: When, name: str, terms: AllTerms, *, hides_name: bool = False) -> None:
         """Announce an outage again, for a new recipient. The next turn repeats a certificate's notice."""
         if watch := self.watched.get(name):
             watch.certificate_notices = 0
             if watch.announced:
                 kind = NoticeKind(watch.announced)
-                self.announce(when, OutageNotice(kind, name, terms.of(name).name, watch.since, watch.reason))
+                label = "" if hides_name else terms.of(name).name
+                self.announce(when, OutageNotice(kind, name, label, watch.since, watch.reason))
 
     def repeat_all(self, when: When, terms: AllTerms) -> None:
         """Announce again all that still lasts, because nobody has received the earlier notices."""

@@ -26,6 +26,8 @@ from operator import call, not_
 from types import SimpleNamespace
 from typing import Any
 
+from .sockets import PR_SET_PDEATHSIG
+
 # The functions of a PyDLL keep the interpreter's lock.
 _c = ctypes.PyDLL(None, use_errno=True)
 _c.PyInterpreterState_Get.restype = ctypes.c_void_p
@@ -40,7 +42,7 @@ _c.PyCFunction_NewEx.restype = ctypes.py_object
 _LAZY: Any = SimpleNamespace(from_param=next)
 _c.PyThreadState_SetAsyncExc.argtypes = [_LAZY, _LAZY]
 _c.fork.argtypes = [_LAZY]  # fork() ignores it
-_PR_SET_PDEATHSIG = 1
+_c.prctl.argtypes = [_LAZY, ctypes.c_ulong]
 _PR_GET_DUMPABLE = 3  # changes nothing
 
 
@@ -98,8 +100,6 @@ def fork_isolated(work: Callable[[], None]) -> int:
 
     The child blocks all signals and collects no garbage, which would run the program's code. It is killed
     when the calling thread ends, even if an audit hook has hung it before work() begins."""
-    prctl = _c["prctl"]
-    prctl.argtypes = [_LAZY, ctypes.c_ulong]
     only_reference = [_RunsInChild(work)]
     spare_states: list[int] = []
     new_state = partial(_c.PyThreadState_New, ctypes.c_void_p(_c.PyInterpreterState_Get()))
@@ -113,9 +113,9 @@ def fork_isolated(work: Callable[[], None]) -> int:
     finalizer = map(ctypes.py_object, map(call, [only_reference.pop]))
     store = starmap(_c.PyThreadState_SetAsyncExc, [(own_thread, finalizer)])  # in the thread's newest state
     pids, pids_to_tie, pids_to_repair = tee(map(_c.fork, [store]), 3)
-    option = map({0: _PR_SET_PDEATHSIG}.get, pids_to_tie, [_PR_GET_DUMPABLE], strict=False)
+    option = map({0: PR_SET_PDEATHSIG}.get, pids_to_tie, [_PR_GET_DUMPABLE], strict=False)
     repair = compress([map(call, [gc.disable, _after_fork])], map(not_, pids_to_repair))
-    steps = chain(starmap(prctl, [(option, signal.SIGKILL.value)]), chain.from_iterable(repair))
+    steps = chain(starmap(_c.prctl, [(option, signal.SIGKILL.value)]), chain.from_iterable(repair))
 
     own_state = _c.PyThreadState_Get()
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())

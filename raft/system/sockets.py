@@ -195,7 +195,7 @@ def listen(host: str, port: int, whom: str, backlog: int) -> socket.socket:
 
 # Loaded now: a forked child of a process with several threads may hang when it loads or imports anything.
 _prctl = getattr(ctypes.CDLL(None, use_errno=True), "prctl", None)
-_PR_SET_PDEATHSIG = 1
+PR_SET_PDEATHSIG = 1
 
 
 def end_with_parent(parent_pid: int, signal_number: int) -> None:
@@ -204,7 +204,7 @@ def end_with_parent(parent_pid: int, signal_number: int) -> None:
     nothing happens."""
     if _prctl is None:
         return
-    if _prctl(_PR_SET_PDEATHSIG, signal_number, 0, 0, 0) != 0:
+    if _prctl(PR_SET_PDEATHSIG, signal_number, 0, 0, 0) != 0:
         raise OSError(ctypes.get_errno(), "prctl(PR_SET_PDEATHSIG) failed")
     if os.getppid() != parent_pid:  # it ended before the line above
         os.kill(os.getpid(), signal_number)

@@ -12,16 +12,17 @@ from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.wording import abridged, owner_label, payout_label, worded
 
 
-def outdated_files(cluster: Asker, accounts: Mapping[str, str]) -> Iterator[str]:
+def outdated_file_warnings(cluster: Asker, accounts: Mapping[str, str]) -> Iterator[str]:
     """Yield a warning for each payout whose unconfirmed file pays another account than an owner's new one.
 
     accounts: the new account by owner. Raises ClusterError."""
     if not accounts:
         return
 
+    only_owner = next(iter(accounts)) if len(accounts) == 1 else None
     owners: dict[str, list[str]] = defaultdict(list)  # by payout
     with suppress(NoPermissionError):
-        for payment in LedgerClient(cluster).money.all_payments(only_open=True):
+        for payment in LedgerClient(cluster).money.all_payments(owner=only_owner, only_open=True):
             is_replaced = accounts.get(payment.owner, payment.account) != payment.account
             if is_replaced and payment.state == PaymentState.EXPORTED:
                 owners[payment.payout].append(payment.owner)

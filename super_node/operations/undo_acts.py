@@ -30,7 +30,7 @@ from super_node.operations.fleet.check_change import check_arguments
 from super_node.operations.fleet.lease import FleetLease
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.outdated_files import outdated_files
+from super_node.operations.outdated_files import outdated_file_warnings
 from super_node.operations.service_history import term_change
 from super_node.operations.undo_changes import UndoPlan
 from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError
@@ -248,7 +248,7 @@ class ActUndo:
         cluster = self._cluster
         commands = self._pay_commands("preview", "preview")
         outlook = preview_commands(cluster, self._roster, commands, None, progress)
-        outlook.warnings.extend(outdated_files(cluster, self._accounts))
+        outlook.warnings.extend(outdated_file_warnings(cluster, self._accounts))
         outlook.warnings.extend(self.remainders_in_words)
         if self.correction:
             outlook.warnings.extend(withdrawals.paid_parts(cluster, self.correction, onward=True))

@@ -20,7 +20,7 @@ from super_node.operations.fleet.plan import SAME_TERMS, ChangeAction, FleetChan
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetProblem
-from super_node.operations.outdated_files import outdated_files
+from super_node.operations.outdated_files import outdated_file_warnings
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.raft.formatting import counted
 from super_node.runtime.asking import Asker
@@ -78,7 +78,7 @@ def warn_of_outdated_files(cluster: Asker, plan: FleetPlan) -> None:
         for change in plan.changes
         if change.action == ChangeAction.CHANGE and OwnerField.ACCOUNT in change.fields
     }
-    _warn(plan, outdated_files(cluster, accounts))
+    _warn(plan, outdated_file_warnings(cluster, accounts))
 
 
 def _warn(plan: FleetPlan, warnings: Iterable[str]) -> None:

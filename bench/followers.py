@@ -9,7 +9,8 @@ from __future__ import annotations
 import math
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
@@ -26,6 +27,7 @@ from bench.run import Run
 from bench.servers import HOST, Nodes, Server, cluster, until
 from super_node.demo.mongodb import STAND_IN, EmbeddedServer
 from super_node.remote.link import Link, fields
+from super_node.runtime.asking import TRY_AGAIN
 from super_node.settings import RewardSettings
 from tests.support.ports import free_port
 from tests.support.usage import usage_of
@@ -107,12 +109,23 @@ class Watch:
         with Link((HOST, nodes.server().port), 30) as link:
             for first in range(0, len(names), 2000):
                 some = names[first : first + 2000]
-                answers = link.ask_all([["FOLLOWER", "INFO", name] for name in some])
-                earned |= {
-                    name: int(fields(each)["earned"]) for name, each in zip(some, answers, strict=True)
-                }
+                earned |= until(partial(read_earned, link, some, fleet.errors), "the earnings", pause_s=1)
         self.found |= {"acknowledged": sum(fleet.acknowledged), "lost": unpaid(acknowledged, earned)}
         self.found["errors"] = dict(fleet.errors)
+
+
+def read_earned(link: Link, names: Sequence[str], errors: Counter[str]) -> dict[str, int]:
+    """Return what each follower has earned. After a transient error, count it, and return nothing."""
+    earned = {}
+    for name, answer in zip(names, link.ask_all([["FOLLOWER", "INFO", n] for n in names]), strict=True):
+        if not isinstance(answer, Exception):
+            earned[name] = int(fields(answer)["earned"])
+        elif str(answer).startswith(TRY_AGAIN):
+            errors[f"{str(answer).partition(' ')[0]} while comparing the sums"] += 1
+            return {}
+        else:
+            raise RuntimeError(f"FOLLOWER INFO {name}: {answer}")
+    return earned
 
 
 def unpaid(acknowledged: Mapping[str, int], earned: Mapping[str, int]) -> int:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 import yaml
@@ -12,7 +14,7 @@ import yaml
 from bench import __main__ as driver
 from bench import comparison
 from bench.figures import percentile
-from bench.followers import unpaid
+from bench.followers import read_earned, unpaid
 from bench.loads import OTHER, OURS, REDIS
 from bench.page import page, sections
 from bench.repeats import repeated
@@ -151,3 +153,18 @@ def test_a_lost_turn_is_noticed() -> None:
 
 def test_percentile() -> None:
     assert [percentile([3, 1, 2, 4], p) for p in (0, 25, 50, 75, 99, 100)] == [1, 1, 2, 3, 4, 4]
+
+
+def test_the_audit_repeats_a_read_that_an_election_has_interrupted() -> None:
+    link, errors, info = mock.Mock(), Counter[str](), ["earned", "20"]
+    link.ask_all.side_effect = [[info, Exception("CLUSTERDOWN no leader")], [info, info]]
+    assert read_earned(link, ["a", "b"], errors) == {}
+    assert read_earned(link, ["a", "b"], errors) == {"a": 20, "b": 20}
+    assert errors == {"CLUSTERDOWN while comparing the sums": 1}
+
+
+def test_the_audit_names_a_follower_that_is_missing() -> None:
+    link = mock.Mock()
+    link.ask_all.return_value = [Exception("ERR no such follower")]
+    with pytest.raises(RuntimeError, match="FOLLOWER INFO a: ERR no such follower"):
+        read_earned(link, ["a"], Counter())

@@ -700,104 +700,104 @@ cases:
     followers: 999997
     phases:
       joining:
-        seconds: 42.14
-        step_ms: 66.9
-        step_cpu_ms: 40.0
-        long_steps: 10
-        cpu: 0.5422
-        report_ms: [82.25, 158.2]
+        seconds: 86.26
+        step_ms: 188.4
+        step_cpu_ms: 81.6
+        long_steps: 109
+        cpu: 0.5774
+        report_ms: [182.8, 449.9]
       turns:
-        seconds: 21.73
-        step_ms: 31.9
-        step_cpu_ms: 10.2
-        long_steps: 0
-        cpu: 0.2961
-        report_ms: [3.518, 23.08]
+        seconds: 25.77
+        step_ms: 81.6
+        step_cpu_ms: 49.5
+        long_steps: 13
+        cpu: 0.3877
+        report_ms: [8.774, 63.89]
       the leader takes a snapshot:
-        seconds: 26.67
-        step_ms: 66.9
-        step_cpu_ms: 40.2
-        long_steps: 2
-        cpu: 0.3364
-        report_ms: [4.113, 29.79]
+        seconds: 30.59
+        step_ms: 243.0
+        step_cpu_ms: 42.0
+        long_steps: 35
+        cpu: 0.388
+        report_ms: [7.265, 258.8]
       the leader is killed and comes back:
-        seconds: 25.71
-        step_ms: 47.0
-        step_cpu_ms: 38.8
-        long_steps: 0
-        cpu: 0.3014
-        report_ms: [4.055, 84.53]
+        seconds: 28.02
+        step_ms: 144.2
+        step_cpu_ms: 46.7
+        long_steps: 25
+        cpu: 0.3673
+        report_ms: [8.093, 195.2]
       all nodes hash their data:
-        seconds: 28.42
-        step_ms: 97.2
-        step_cpu_ms: 41.4
-        long_steps: 19
-        cpu: 0.2908
-        report_ms: [3.793, 21.62]
-    memory_mib: [58.0, 723.6]
-    snapshot: {seconds: 12.39, closes: 2}
-    restart: {seconds: 8.785, closes: 1}
-    hash: {seconds: 9.865, closes: 2}
+        seconds: 52.41
+        step_ms: 145.7
+        step_cpu_ms: 65.5
+        long_steps: 275
+        cpu: 0.3624
+        report_ms: [22.12, 1272]
+    memory_mib: [71.5, 721.4]
+    snapshot: {seconds: 17.43, closes: 3}
+    restart: {seconds: 18.56, closes: 2}
+    hash: {seconds: 46.17, closes: 5}
     elections: 2
-    acknowledged: 528856
+    acknowledged: 636311
     lost: 0
-    errors: {NOTURN: 7225, LOST: 485}
-    step_ms: 97.2
-    step_cpu_ms: 46.2
+    errors: {NOTURN: 415448, LOST: 433, INDETERMINATE: 1150}
+    step_ms: 243.0
+    step_cpu_ms: 65.5
     the other build:
       followers: 999997
       phases:
         joining:
-          seconds: 43.09
-          step_ms: 49.1
-          step_cpu_ms: 33.6
-          long_steps: 0
-          cpu: 0.553
-          report_ms: [86.02, 179.0]
+          seconds: 83.61
+          step_ms: 182.5
+          step_cpu_ms: 45.5
+          long_steps: 81
+          cpu: 0.5762
+          report_ms: [165.0, 565.3]
         turns:
-          seconds: 24.1
-          step_ms: 37.9
-          step_cpu_ms: 30.4
-          long_steps: 0
-          cpu: 0.3055
-          report_ms: [3.637, 31.57]
+          seconds: 31.4
+          step_ms: 291.5
+          step_cpu_ms: 40.6
+          long_steps: 33
+          cpu: 0.3929
+          report_ms: [8.372, 161.6]
         the leader takes a snapshot:
-          seconds: 26.24
-          step_ms: 40.8
-          step_cpu_ms: 37.4
-          long_steps: 0
-          cpu: 0.3223
-          report_ms: [3.607, 23.09]
+          seconds: 30.25
+          step_ms: 95.0
+          step_cpu_ms: 46.5
+          long_steps: 40
+          cpu: 0.403
+          report_ms: [8.175, 76.8]
         the leader is killed and comes back:
-          seconds: 26.16
-          step_ms: 24.8
-          step_cpu_ms: 22.7
-          long_steps: 0
-          cpu: 0.2943
-          report_ms: [4.199, 88.43]
+          seconds: 32.49
+          step_ms: 169.9
+          step_cpu_ms: 68.6
+          long_steps: 82
+          cpu: 0.3935
+          report_ms: [9.959, 191.0]
         all nodes hash their data:
-          seconds: 27.11
-          step_ms: 85.4
-          step_cpu_ms: 37.9
-          long_steps: 12
-          cpu: 0.2655
-          report_ms: [3.399, 25.92]
-      memory_mib: [57.2, 727.6]
-      snapshot: {seconds: 8.481, closes: 2}
-      restart: {seconds: 7.657, closes: 1}
-      hash: {seconds: 10.75, closes: 2}
+          seconds: 36.98
+          step_ms: 132.1
+          step_cpu_ms: 63.0
+          long_steps: 173
+          cpu: 0.3571
+          report_ms: [13.25, 794.5]
+      memory_mib: [68.6, 719.7]
+      snapshot: {seconds: 18.96, closes: 3}
+      restart: {seconds: 23.64, closes: 3}
+      hash: {seconds: 31.67, closes: 3}
       elections: 2
-      acknowledged: 532447
+      acknowledged: 621340
       lost: 0
-      errors: {NOTURN: 8806, LOST: 517}
-      step_ms: 85.6
-      step_cpu_ms: 39.0
+      errors: {NOTURN: 395726, LOST: 170}
+      step_ms: 291.5
+      step_cpu_ms: 68.6
 repeated:
   clients: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0,
       compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}
   periods: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0,
       compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}
-  million: {started: '2027-01-05 10:51 UTC', commit: 3563c37f, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.13.0, compiled', redis: Redis server
-      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.47, against: 'super-node 0.12.0, compiled', minutes: 116.0}
+  million: {started: '2027-01-09 18:55 UTC', commit: '39752921', cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0,
+      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.31, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 29.6}
   keys: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled',
     redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}

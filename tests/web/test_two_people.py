@@ -83,6 +83,7 @@ PAIRS = [("operator", "treasurer"), ("operator", "operator"), ("treasurer", "tre
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(420)  # all rounds take about 40 s of CPU, and four workers share the cores
 @pytest.mark.parametrize(("role", "maker"), PAIRS)
 def test_no_sequence_of_forms_gives_one_user_a_new_file(net: Network, role: str, maker: str) -> None:
     user = try_alone(net, role, maker, seed=1, rounds=1 + examples(8))

@@ -8,6 +8,7 @@ from itertools import pairwise
 from math import inf
 
 from super_node.ledger.invariants import check_ledger
+from super_node.ledger.turns import interval_commands
 from super_node.raft.core.state import CoreOptions, Role
 from tests.proof.simulation import sites
 from tests.proof.simulation.cashier import Cashier
@@ -76,7 +77,7 @@ class Aftermath(Turns):
         if self.scenario.service.policy.interval_ms <= 500:
             self._until(lambda: len(self.machines.books.opened) >= opened + 2, limit, "interval closed")
             checks = self.scenario.services and self.machines.books.terms.in_force
-            if checks and has_time_to_test(self.scenario):
+            if checks and has_time_to_test(self.scenario, interval_commands.PIECE):
                 self._expect_pay(opened, limit)
                 if not cut_off:
                     self._expect_pay_behind_a_broken_link(limit)

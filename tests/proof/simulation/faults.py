@@ -151,11 +151,15 @@ def with_services(scenario: Scenario) -> Scenario:
     return replace(scenario, services=3 if scenario.followers > 1 else 2)
 
 
-def has_time_to_test(scenario: Scenario) -> bool:
-    """Whether an interval without faults lasts until each node has tested and told the leader."""
+def has_time_to_test(scenario: Scenario, turns_a_piece: int) -> bool:
+    """Whether an interval without faults lasts until each node has tested and told the leader.
+
+    The tests begin once the last piece of the interval is committed."""
     faults = scenario.faults
+    turns = len(scenario.configuration.voters) + scenario.followers + scenario.services
+    dealing_ms = (turns - 1) // turns_a_piece * (2 * faults.delay_ms[1] + faults.fsync_ms[1])
     needed_ms = 6 * faults.delay_ms[1] + 2 * faults.fsync_ms[1] + scenario.options.heartbeat_interval_ms
-    return scenario.service.policy.interval_ms >= 1.5 * needed_ms
+    return scenario.service.policy.interval_ms >= dealing_ms + 1.5 * needed_ms
 
 
 def configuration_of(voters: tuple[int, ...], learners: tuple[int, ...]) -> Configuration:

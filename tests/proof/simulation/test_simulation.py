@@ -17,6 +17,7 @@ RARE = {
     "the last remaining member's file is a majority at once": 1125,
     "small jumps add up, so that the clocks of the only two running nodes disagree": 2996,
     "a restored cluster records the calendar that is in force": 3342,
+    "the pieces of an interval leave a bare majority no time to test": 763,
 }
 
 

@@ -112,3 +112,10 @@ def write(node: RaftNode | RaftClient, command: Any) -> Any:
 
 def read(node: RaftNode | RaftClient) -> Any:
     return node.query(None, timeout=PATIENT_S).result()
+
+
+def wait_for_snapshot(node: RaftNode) -> None:
+    """Wait until the node's snapshot includes every acknowledged write."""
+    read(node)  # a write's reply can arrive before a follower has the entry, and before status() shows it
+    index = loop_of(node).machine.applied_index
+    eventually(lambda: node.status().snapshot_index >= index, f"a snapshot of entry {index}")

@@ -12,7 +12,7 @@ import pytest
 
 from super_node.raft import CommandError, NotAppliedError, RaftClient, RaftNode, ResultLostError, StateMachine
 from super_node.raft.worker.clock import SystemClock
-from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
+from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, wait_for_snapshot, write
 from tests.support.waiting import eventually
 
 
@@ -166,7 +166,7 @@ def test_a_restart_keeps_types_shared_objects_and_log_time(nodes: Nodes, snapsho
     node = nodes.start_alone(Bank())
     receipt = write(node, Deposit(Decimal("1.10")))
     if snapshot_every_entries == 1:
-        eventually(lambda: 0 < node.status().snapshot_index == node.status().last_log_index)
+        wait_for_snapshot(node)
     nodes.stop(1)
 
     node = nodes.start(1, Bank())

@@ -11,9 +11,9 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from super_node.raft import NotAppliedError, RaftClient, RaftNode, StateMachine, StorageError
+from super_node.raft import NotAppliedError, RaftClient, StateMachine, StorageError
 from super_node.raft.node import report_of
-from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, write
+from tests.raft.adapter.support import PATIENT_S, Nodes, Notes, read, wait_for_snapshot, write
 from tests.support.waiting import eventually
 
 QUICK = {"digest_interval_s": 1, "ping_interval_ms": 100}
@@ -75,10 +75,6 @@ class Third(Second, version=3):
 def restart(nodes: Nodes, node_id: int, new_machine: Callable[[], StateMachine]) -> None:
     nodes.stop(node_id)
     nodes.start(node_id, new_machine())
-
-
-def wait_for_snapshot(node: RaftNode) -> None:
-    eventually(lambda: 0 < node.status().snapshot_index == node.status().last_log_index)
 
 
 def wait_for_agreement(nodes: Nodes, node_ids: tuple[int, ...]) -> None:

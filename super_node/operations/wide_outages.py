@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from heapq import heappop, heappush
 from operator import attrgetter
@@ -24,6 +24,7 @@ from super_node.ledger.notification.overview_replies import DownService, FleetHe
 from super_node.pay.currency_units import display, to_money
 from super_node.raft.formatting import listed
 from super_node.runtime.asking import Asker, NoPermissionError
+from super_node.runtime.threads import free_in_steps
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import moment_label
 
@@ -123,7 +124,7 @@ class PastOutage(Struct, frozen=True):
     group: str
     since: int
     until: int
-    down_ms: Mapping[str, Mapping[str, int]]
+    down_ms: dict[str, Counter[str]]
 
     @property
     def subject(self) -> str:
@@ -227,7 +228,14 @@ def past_outages(
     groups: Mapping[str, str],
 ) -> list[PastOutage]:
     """Return the shared outages among the parts that PERIOD SHARES lists. groups: of all services."""
-    downtimes = _downtimes([part for part in parts if part.follower in groups], interruptions)
+    downtimes = _downtimes((part for part in parts if part.follower in groups), interruptions)
+    shared = [_past_outage(together, groups) for together in _shared(downtimes, groups)]
+    free_in_steps(downtimes)
+    return shared
+
+
+def _shared(downtimes: Sequence[_Downtime], groups: Mapping[str, str]) -> list[list[_Downtime]]:
+    """Return the downtimes of each shared outage, first those of the fleet and then those of groups."""
     of_fleet = list(_at_once(downtimes, lambda count: _is_much_of_fleet(count, len(groups))))
     covered = {downtime for together in of_fleet for downtime in together}
 
@@ -243,25 +251,30 @@ def past_outages(
             others = [downtime for downtime in together if downtime not in covered]
             if len({downtime.service for downtime in others}) >= _SMALLEST_GROUP:
                 of_groups.append(others)
-    return [_past_outage(together, groups) for together in [*of_fleet, *_merged(of_groups)]]
+    return [*of_fleet, *_merged(of_groups)]
 
 
 def _downtimes(
-    parts: Sequence[ShareOutage], interruptions: Mapping[str, Sequence[tuple[int, int]]]
+    parts: Iterable[ShareOutage], interruptions: Mapping[str, Sequence[tuple[int, int]]]
 ) -> list[_Downtime]:
     """Join the parts of each outage, and return the outages in the order of their starts."""
-    gaps = {(service, *gap) for service, of_service in interruptions.items() for gap in of_service}
+    by_service = defaultdict(list)  # one sort of all parts would hold the GIL for too long
+    for part in parts:
+        by_service[part.follower].append(part)
+
     downtimes = []
-    latest: dict[str, _Downtime] = {}
-    for part in sorted(parts, key=attrgetter("begins_at")):
-        last = latest.get(part.follower)
-        if last and (last.until == part.begins_at or (part.follower, last.until, part.begins_at) in gaps):
-            last.until = part.until
-            last.parts.append(part)
-        else:
-            latest[part.follower] = _Downtime(part.follower, part.begins_at, part.until, [part])
-            downtimes.append(latest[part.follower])
-    return downtimes
+    for service, of_service in by_service.items():
+        gaps = set(interruptions.get(service, ()))
+        last: _Downtime | None = None
+        for part in sorted(of_service, key=attrgetter("begins_at")):
+            if last and (last.until == part.begins_at or (last.until, part.begins_at) in gaps):
+                last.until = part.until
+                last.parts.append(part)
+            else:
+                last = _Downtime(service, part.begins_at, part.until, [part])
+                downtimes.append(last)
+    free_in_steps(by_service)
+    return sorted(downtimes, key=attrgetter("since"))
 
 
 def _at_once(

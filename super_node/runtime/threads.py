@@ -52,8 +52,11 @@ def run_program(main: Callable[[], int]) -> int:
     return exit_code
 
 
-def free_in_steps(*lists: list[Any]) -> None:
-    """Empty large lists. Dropping such a list would hold the GIL until all of its items are freed."""
-    for items in lists:
+def free_in_steps(*containers: list[Any] | dict[Any, Any]) -> None:
+    """Empty large containers. Dropping one would hold the GIL until all of its items are freed.
+
+    Drop any other reference to those items first."""
+    for items in containers:
+        remove_last = items.popitem if isinstance(items, dict) else items.pop
         while items:
-            items.pop()
+            remove_last()

@@ -93,6 +93,7 @@ def review(
             concerns += [_as_concern(change, payout.plan.currency) for change in unlisted]
     if scope.is_open and obstacle and not any(concern.code == ConcernCode.UNKNOWN for concern in concerns):
         concerns.append(Concern(ConcernCode.UNKNOWN, f"some changes are not compared: {obstacle}"))
+    del baseline  # its trail refers to the entries that close() frees
     scope.close()
     return Review(concerns, actions, changes, cancelled, previous, not obstacle, rows)
 

@@ -23,6 +23,7 @@ from super_node.operations.payouts.changes.services import Fleet
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.pay.currency_units import display, signed_money
 from super_node.raft.formatting import counted, listed
+from super_node.runtime.threads import free_in_steps
 
 _OF_EXCUSES = (ConcernCode.EXCUSE, ConcernCode.BACK_PAY)
 _NOUNS = {
@@ -63,6 +64,7 @@ def rows_by_act(baseline: Baseline, changes: Sequence[Change]) -> list[Row]:
     for act, parts in parts_by_act.items():
         parts.sort(key=lambda part: part.size, reverse=True)
         rows.append(acts.row(act, parts) if len(parts) > 1 else Row(parts[0]))
+    acts.close()
     return rows
 
 
@@ -84,6 +86,10 @@ class _Acts:
         if service not in self._comparisons:
             self._comparisons[service] = self._fleet.comparison(service)
         return self._comparisons[service]
+
+    def close(self) -> None:
+        """Free the comparisons in steps, so that a node's other threads can run."""
+        free_in_steps(self._comparisons)
 
     def cause_of(self, change: Change) -> _Act | None:
         """Return the act that alone has caused a change. An excuse that was undone is no cause."""

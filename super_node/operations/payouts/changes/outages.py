@@ -15,6 +15,7 @@ from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.wide_outages import PastOutage, past_outages, without_downtime
 from super_node.pay.currency_units import signed_money
 from super_node.raft.formatting import short_duration
+from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label
 
 
@@ -47,6 +48,7 @@ def of_outages(baseline: Baseline) -> Iterator[Row]:
             )
             parts.sort(key=lambda part: part.size, reverse=True)
             yield Row(whole, parts, excuse_path=outage.path)
+        free_in_steps(all_excused, outage.down_ms)
 
 
 def _read(baseline: Baseline) -> Sequence[PastOutage]:
@@ -62,7 +64,9 @@ def _read(baseline: Baseline) -> Sequence[PastOutage]:
         for share in page.shares_with_corrections():
             if share.enrolled_ms:
                 groups[share.follower] = share.group
-    return past_outages(outages, interruptions, groups)
+    shared = past_outages(outages, interruptions, groups)
+    free_in_steps(outages, interruptions)
+    return shared
 
 
 def _in_words(outage: PastOutage) -> str:

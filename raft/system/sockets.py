@@ -194,16 +194,13 @@ def listen(host: str, port: int, whom: str, backlog: int) -> socket.socket:
 
 
 # Loaded now: a forked child of a process with several threads may hang when it loads or imports anything.
-_prctl = getattr(ctypes.CDLL(None, use_errno=True), "prctl", None)
+_prctl = ctypes.CDLL(None, use_errno=True).prctl
 PR_SET_PDEATHSIG = 1
 
 
 def end_with_parent(parent_pid: int, signal_number: int) -> None:
     """From now on this process gets the signal when its parent ends, however that ends; at once if it has
-    ended already. What counts is the end of the thread that started this process. Linux only: elsewhere
-    nothing happens."""
-    if _prctl is None:
-        return
+    ended already. What counts is the end of the thread that started this process."""
     if _prctl(PR_SET_PDEATHSIG, signal_number, 0, 0, 0) != 0:
         raise OSError(ctypes.get_errno(), "prctl(PR_SET_PDEATHSIG) failed")
     if os.getppid() != parent_pid:  # it ended before the line above

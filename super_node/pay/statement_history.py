@@ -23,6 +23,7 @@ from super_node.pay.compute import PayoutResult
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms
 from super_node.runtime.formatting import exact_duration
+from super_node.runtime.threads import free_in_steps
 
 Span = tuple[int, int]
 
@@ -85,6 +86,10 @@ class StatementHistory:
                 and (entry.old or (entry.follower, "") in self._lines)
             ):
                 self._transfers[entry.follower].append(entry)
+
+    def close(self) -> None:
+        """Free the corrections in steps, so that a node's other threads can run."""
+        free_in_steps(self._corrections)
 
     def names_then(self) -> dict[str, str]:
         """Return the display names at the time of the payout, of the followers that were renamed since."""

@@ -146,6 +146,11 @@ class Facts:
             former_names=self._former_names.get(owner, {}),
         )
 
+    def close(self) -> None:
+        """Free the facts in steps, so that a node's other threads can run."""
+        self._past.close()
+        free_in_steps(self._outages, self._interruptions, self._changes)
+
 
 def as_booked(cluster: Asker, statement: Statement, payout: str, booked: ListedPayment | None) -> Statement:
     """Add what has happened since the payout: a new account, a return, or the payment of held pay.

@@ -104,6 +104,7 @@ def _render(
         is_partial = bool(facts.changes_from) or any(map(statement.unlisted_ms, statement.lines))
         yield StatementFile(name, facts.renderer.render(statement).encode(), is_partial)
         progress("writing statements", done, len(names))
+    facts.close()
 
 
 def file_names(payees: Iterable[str]) -> dict[str, str]:

@@ -17,6 +17,7 @@ from super_node.operations.acts import Act
 from super_node.operations.corrections import CorrectionRequest, Outlook
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
 from super_node.operations.undo_acts import ActUndo, RestoredSetting
+from super_node.runtime.threads import free_in_steps
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import abridged, moment_label, owner_label, service_label
 from super_node.web.audit_undo import undoable_acts
@@ -239,6 +240,7 @@ def withdraw() -> Response:
         )
         if is_valid:
             withdrawals.withdraw(cluster, listed, form.data["reason"], onward=True, progress=visit.progress)
+            free_in_steps(roster.followers, listed.records)
             return done(" ".join([message, *map(sentence, outlook.warnings)]), url_for("corrections.index"))
     return show(
         "corrections/withdraw.html",

@@ -5,21 +5,21 @@ amounts: {rounds: 15, runs: 3, cost_services: 300, cost_interval_s: 60, seconds:
 cases:
   cost:
     300 HTTPS services:
-      node: {cpu_s: 1.448, memory_mib: 108.8, stored_mb: 7.891, with_pages_mib: 118.9}
-      Prometheus and blackbox_exporter: {cpu_s: 1.756, memory_mib: 104.9, stored_mb: 95.23}
-      mongod: {cpu_s: 0.8851, memory_mib: 247.1, stored_mb: 152.5}
+      node: {cpu_s: 1.746, memory_mib: 98.65, stored_mb: 7.891, with_pages_mib: 117.1}
+      Prometheus and blackbox_exporter: {cpu_s: 2.038, memory_mib: 104.7, stored_mb: 93.48}
+      mongod: {cpu_s: 1.041, memory_mib: 245.1, stored_mb: 152.5}
     3,000 HTTPS services:
-      node: {cpu_s: 8.506, memory_mib: 134.9, stored_mb: 78.88, with_pages_mib: 144.1}
-      Prometheus and blackbox_exporter: {cpu_s: 14.94, memory_mib: 458.5, stored_mb: 933.5}
-      mongod: {cpu_s: 1.474, memory_mib: 278.6, stored_mb: 1527}
+      node: {cpu_s: 9.066, memory_mib: 126.5, stored_mb: 78.84, with_pages_mib: 143.5}
+      Prometheus and blackbox_exporter: {cpu_s: 14.66, memory_mib: 452.7, stored_mb: 946.3}
+      mongod: {cpu_s: 1.489, memory_mib: 277.2, stored_mb: 1528}
     300 HTTPS services, from `setup`:
-      node: {cpu_s: 1.452, memory_mib: 148.9, stored_mb: 11.47, with_pages_mib: 148.9}
-      Prometheus and blackbox_exporter: {cpu_s: 1.763, memory_mib: 103.6, stored_mb: 93.37}
-      Caddy: {cpu_s: 0.02755, memory_mib: 38.62, stored_mb: 0.0}
+      node: {cpu_s: 1.343, memory_mib: 148.6, stored_mb: 11.47, with_pages_mib: 148.6}
+      Prometheus and blackbox_exporter: {cpu_s: 1.499, memory_mib: 105.2, stored_mb: 93.27}
+      Caddy: {cpu_s: 0.02557, memory_mib: 38.46, stored_mb: 0.0}
     300 HTTP services:
-      node: {cpu_s: 0.7829, memory_mib: 105.2, stored_mb: 7.891, with_pages_mib: 115.2}
-      Prometheus and blackbox_exporter: {cpu_s: 1.059, memory_mib: 99.11, stored_mb: 82.76}
-      mongod: {cpu_s: 0.8378, memory_mib: 251.2, stored_mb: 152.4}
+      node: {cpu_s: 0.6987, memory_mib: 95.28, stored_mb: 7.891, with_pages_mib: 113.7}
+      Prometheus and blackbox_exporter: {cpu_s: 0.9299, memory_mib: 98.93, stored_mb: 82.62}
+      mongod: {cpu_s: 0.7776, memory_mib: 247.6, stored_mb: 152.4}
   speed:
     SET, 1 client:
       super node:
@@ -245,96 +245,96 @@ cases:
     - kind: plain
       rows: 10000
       note_bytes: 16
-      growth: {seconds: 0.3306, writes: 159, longest_wait_ms: 12.49, elections: 0}
-      steady: {seconds: 12.07, writes: 16777, longest_wait_ms: 11.18, elections: 0, resting_mib: 50.4, peak_mib: 55.66, child_mib: 7.008}
-      restart: {seconds: 0.8126, writes: 882, longest_wait_ms: 20.46, elections: 0}
-      backup: {seconds: 0.6048, writes: 571, longest_wait_ms: 10.13, elections: 0, megabytes: 0.6666}
-      catch-up: {seconds: 1.143, writes: 1245, longest_wait_ms: 24.44, elections: 0}
+      growth: {seconds: 0.3049, writes: 165, longest_wait_ms: 7.428, elections: 0}
+      steady: {seconds: 12.06, writes: 13516, longest_wait_ms: 152.8, elections: 0, resting_mib: 50.2, peak_mib: 54.44, child_mib: 6.387}
+      restart: {seconds: 0.7689, writes: 638, longest_wait_ms: 16.61, elections: 0}
+      backup: {seconds: 0.653, writes: 517, longest_wait_ms: 5.923, elections: 0, megabytes: 0.6669}
+      catch-up: {seconds: 1.106, writes: 924, longest_wait_ms: 13.54, elections: 0}
     - kind: typed
       rows: 10000
       note_bytes: 16
-      growth: {seconds: 0.58, writes: 146, longest_wait_ms: 20.74, elections: 0}
-      steady: {seconds: 12.13, writes: 13741, longest_wait_ms: 27.93, elections: 0, resting_mib: 49.6, peak_mib: 54.13, child_mib: 14.93}
-      restart: {seconds: 0.9132, writes: 747, longest_wait_ms: 11.4, elections: 0}
-      backup: {seconds: 0.6413, writes: 632, longest_wait_ms: 9.214, elections: 0, megabytes: 0.7276}
-      catch-up: {seconds: 1.245, writes: 1338, longest_wait_ms: 33.55, elections: 0}
+      growth: {seconds: 0.4855, writes: 144, longest_wait_ms: 16.91, elections: 0}
+      steady: {seconds: 12.07, writes: 12701, longest_wait_ms: 12.3, elections: 0, resting_mib: 49.7, peak_mib: 53.79, child_mib: 10.93}
+      restart: {seconds: 0.7764, writes: 601, longest_wait_ms: 20.75, elections: 0}
+      backup: {seconds: 0.5819, writes: 444, longest_wait_ms: 9.689, elections: 0, megabytes: 0.7279}
+      catch-up: {seconds: 1.153, writes: 813, longest_wait_ms: 21.23, elections: 0}
     - kind: plain
       rows: 100000
       note_bytes: 16
-      growth: {seconds: 1.13, writes: 604, longest_wait_ms: 9.219, elections: 0}
-      steady: {seconds: 12.16, writes: 15935, longest_wait_ms: 44.7, elections: 0, resting_mib: 93.4, peak_mib: 98.15, child_mib: 37.62}
-      restart: {seconds: 1.329, writes: 1105, longest_wait_ms: 16.07, elections: 0}
-      backup: {seconds: 1.054, writes: 1059, longest_wait_ms: 14.32, elections: 0, megabytes: 7.015}
-      catch-up: {seconds: 1.69, writes: 1604, longest_wait_ms: 40.25, elections: 0}
+      growth: {seconds: 1.271, writes: 558, longest_wait_ms: 14.13, elections: 0}
+      steady: {seconds: 12.12, writes: 13841, longest_wait_ms: 24.32, elections: 0, resting_mib: 93.5, peak_mib: 97.57, child_mib: 67.18}
+      restart: {seconds: 0.978, writes: 774, longest_wait_ms: 10.31, elections: 0}
+      backup: {seconds: 1.003, writes: 728, longest_wait_ms: 10.4, elections: 0, megabytes: 7.015}
+      catch-up: {seconds: 1.495, writes: 1043, longest_wait_ms: 16.51, elections: 0}
     - kind: typed
       rows: 100000
       note_bytes: 16
-      growth: {seconds: 2.864, writes: 567, longest_wait_ms: 22.88, elections: 0}
-      steady: {seconds: 12.09, writes: 13966, longest_wait_ms: 115.4, elections: 0, resting_mib: 86.1, peak_mib: 90.36, child_mib: 161.1}
-      restart: {seconds: 2.186, writes: 2098, longest_wait_ms: 13.4, elections: 0}
-      backup: {seconds: 1.853, writes: 1659, longest_wait_ms: 15.49, elections: 0, megabytes: 7.616}
-      catch-up: {seconds: 3.621, writes: 2760, longest_wait_ms: 150.6, elections: 0}
+      growth: {seconds: 2.544, writes: 554, longest_wait_ms: 16.89, elections: 0}
+      steady: {seconds: 12.02, writes: 10677, longest_wait_ms: 17.35, elections: 0, resting_mib: 85.7, peak_mib: 89.0, child_mib: 80.83}
+      restart: {seconds: 1.964, writes: 1404, longest_wait_ms: 20.32, elections: 0}
+      backup: {seconds: 1.27, writes: 1019, longest_wait_ms: 9.94, elections: 0, megabytes: 7.616}
+      catch-up: {seconds: 3.197, writes: 2379, longest_wait_ms: 68.8, elections: 0}
     - kind: plain
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 17.87, writes: 4648, longest_wait_ms: 188.9, elections: 0}
-      steady: {seconds: 70.14, writes: 80224, longest_wait_ms: 97.83, elections: 0, resting_mib: 460.6, peak_mib: 465.9, child_mib: 463.9}
-      restart: {seconds: 7.038, writes: 5291, longest_wait_ms: 27.84, elections: 0}
-      backup: {seconds: 11.75, writes: 9351, longest_wait_ms: 104.4, elections: 0, megabytes: 73.62}
-      catch-up: {seconds: 12.25, writes: 7826, longest_wait_ms: 81.4, elections: 0}
+      growth: {seconds: 16.5, writes: 4627, longest_wait_ms: 147.7, elections: 0}
+      steady: {seconds: 70.2, writes: 71318, longest_wait_ms: 85.9, elections: 0, resting_mib: 460.7, peak_mib: 465.6, child_mib: 463.6}
+      restart: {seconds: 4.449, writes: 3774, longest_wait_ms: 15.87, elections: 0}
+      backup: {seconds: 6.49, writes: 5257, longest_wait_ms: 35.12, elections: 0, megabytes: 73.62}
+      catch-up: {seconds: 9.67, writes: 5693, longest_wait_ms: 46.28, elections: 0}
     - kind: typed
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 32.7, writes: 4512, longest_wait_ms: 186.2, elections: 0}
-      steady: {seconds: 70.11, writes: 61204, longest_wait_ms: 62.53, elections: 0, resting_mib: 383.9, peak_mib: 388.9, child_mib: 924.2}
-      restart: {seconds: 17.81, writes: 14226, longest_wait_ms: 87.72, elections: 0}
-      backup: {seconds: 10.77, writes: 9191, longest_wait_ms: 128.6, elections: 0, megabytes: 79.62}
-      catch-up: {seconds: 37.02, writes: 26132, longest_wait_ms: 235.6, elections: 0}
+      growth: {seconds: 27.97, writes: 4480, longest_wait_ms: 137.9, elections: 0}
+      steady: {seconds: 70.22, writes: 59391, longest_wait_ms: 179.4, elections: 0, resting_mib: 384.0, peak_mib: 389.0, child_mib: 744.5}
+      restart: {seconds: 16.88, writes: 12615, longest_wait_ms: 205.6, elections: 0}
+      backup: {seconds: 14.25, writes: 12578, longest_wait_ms: 56.72, elections: 0, megabytes: 79.62}
+      catch-up: {seconds: 29.01, writes: 20816, longest_wait_ms: 149.5, elections: 0}
     - kind: plain
       rows: 3000000
       note_bytes: 16
-      growth: {seconds: 49.25, writes: 13798, longest_wait_ms: 460.5, elections: 0}
-      steady: {seconds: 93.88, writes: 62038, longest_wait_ms: 218.3, elections: 0, resting_mib: 1310, peak_mib: 1317, child_mib: 2388}
-      restart: {seconds: 14.36, writes: 12765, longest_wait_ms: 154.0, elections: 0}
-      backup: {seconds: 20.45, writes: 16635, longest_wait_ms: 215.4, elections: 0, megabytes: 223.6}
-      catch-up: {seconds: 31.58, writes: 21668, longest_wait_ms: 120.5, elections: 0}
+      growth: {seconds: 45.21, writes: 13570, longest_wait_ms: 247.4, elections: 0}
+      steady: {seconds: 85.55, writes: 61922, longest_wait_ms: 130.7, elections: 0, resting_mib: 1313, peak_mib: 1318, child_mib: 1553}
+      restart: {seconds: 10.96, writes: 9357, longest_wait_ms: 37.95, elections: 0}
+      backup: {seconds: 17.74, writes: 12268, longest_wait_ms: 103.5, elections: 0, megabytes: 223.6}
+      catch-up: {seconds: 27.91, writes: 14457, longest_wait_ms: 109.9, elections: 0}
     - kind: typed
       rows: 3000000
       note_bytes: 16
-      growth: {seconds: 108.0, writes: 13634, longest_wait_ms: 516.2, elections: 1}
+      growth: {seconds: 101.5, writes: 13319, longest_wait_ms: 953.7, elections: 1}
       steady:
         missing: [agreed digest]
-        seconds: 160.1
-        writes: 119216
-        longest_wait_ms: 116.6
+        seconds: 160.0
+        writes: 110618
+        longest_wait_ms: 124.1
         elections: 0
-        resting_mib: 1081
-        peak_mib: 1086
-        child_mib: 3732
-      restart: {seconds: 51.54, writes: 33496, longest_wait_ms: 228.4, elections: 0}
-      backup: {seconds: 80.62, writes: 53305, longest_wait_ms: 287.8, elections: 0, megabytes: 241.6}
-      catch-up: {seconds: 154.1, writes: 69984, longest_wait_ms: 268.2, elections: 0}
+        resting_mib: 1080
+        peak_mib: 1087
+        child_mib: 3109
+      restart: {seconds: 39.59, writes: 27927, longest_wait_ms: 120.4, elections: 0}
+      backup: {seconds: 63.98, writes: 43675, longest_wait_ms: 302.9, elections: 0, megabytes: 241.6}
+      catch-up: {seconds: 86.18, writes: 56060, longest_wait_ms: 149.7, elections: 0}
     - kind: plain
       rows: 200
       note_bytes: 1000000
-      growth: {seconds: 8.182, writes: 233, longest_wait_ms: 565.6, elections: 0}
-      steady: {seconds: 12.05, writes: 5740, longest_wait_ms: 462.7, elections: 0, resting_mib: 264.5, peak_mib: 266.4, child_mib: 391.3}
-      restart: {seconds: 3.167, writes: 1530, longest_wait_ms: 425.0, elections: 0}
-      backup: {seconds: 12.84, writes: 6611, longest_wait_ms: 462.9, elections: 2, megabytes: 200.0}
-      catch-up: {seconds: 5.435, writes: 2302, longest_wait_ms: 43.59, elections: 0}
+      growth: {seconds: 4.753, writes: 229, longest_wait_ms: 265.8, elections: 0}
+      steady: {seconds: 12.22, writes: 11480, longest_wait_ms: 126.3, elections: 0, resting_mib: 263.7, peak_mib: 267.0, child_mib: 392.0}
+      restart: {seconds: 2.112, writes: 1285, longest_wait_ms: 15.96, elections: 0}
+      backup: {seconds: 17.33, writes: 15155, longest_wait_ms: 88.04, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 4.007, writes: 2071, longest_wait_ms: 75.91, elections: 0}
     - kind: typed
       rows: 200
       note_bytes: 1000000
-      growth: {seconds: 6.271, writes: 235, longest_wait_ms: 91.16, elections: 0}
-      steady: {seconds: 25.18, writes: 14771, longest_wait_ms: 73.3, elections: 0, resting_mib: 262.3, peak_mib: 267.4, child_mib: 401.9}
-      restart: {seconds: 2.926, writes: 1625, longest_wait_ms: 18.1, elections: 0}
-      backup: {seconds: 11.44, writes: 7121, longest_wait_ms: 395.6, elections: 0, megabytes: 200.0}
-      catch-up: {seconds: 5.752, writes: 2850, longest_wait_ms: 70.67, elections: 0}
+      growth: {seconds: 4.359, writes: 228, longest_wait_ms: 47.44, elections: 0}
+      steady: {seconds: 12.09, writes: 9793, longest_wait_ms: 32.16, elections: 0, resting_mib: 261.8, peak_mib: 265.0, child_mib: 392.0}
+      restart: {seconds: 2.17, writes: 1153, longest_wait_ms: 33.98, elections: 0}
+      backup: {seconds: 18.45, writes: 12879, longest_wait_ms: 69.83, elections: 0, megabytes: 200.0}
+      catch-up: {seconds: 4.573, writes: 1900, longest_wait_ms: 121.5, elections: 0}
     - kind: unbatched
       rows: 1000000
       note_bytes: 16
-      growth: {seconds: 28.54, writes: 4890, longest_wait_ms: 788.7, elections: 0}
-      steady: {seconds: 70.0, writes: 30495, longest_wait_ms: 736.1, elections: 0, resting_mib: 584.4, peak_mib: 594.1, child_mib: 577.2}
+      growth: {seconds: 22.62, writes: 4711, longest_wait_ms: 548.8, elections: 0}
+      steady: {seconds: 70.14, writes: 37243, longest_wait_ms: 589.7, elections: 0, resting_mib: 584.2, peak_mib: 595.7, child_mib: 573.4}
   recovery:
     failover_ms:
       installed: [109.4, 52.75, 79.05, 45.89, 36.55, 89.4, 37.91, 52.53, 46.26, 85.6, 29.09, 31.46, 38.19, 36.32, 58.94, 40.74, 45.86, 50.14, 44.13, 65.68, 39.8, 60.77, 35.33, 48.49, 60.19]
@@ -669,22 +669,22 @@ cases:
     turns: {answered: 15018, excused: 0, missed: 0}
   periods:
     sizes:
-    - {services: 5000, paid: 4999, owners: 2000, close_s: 1.814, pay_s: 3.805, statements_s: 6.924, before_clock_ms: 176.8, before_cpu_ms: 72.8, closing_clock_ms: 135.5, closing_cpu_ms: 53.1, paying_clock_ms: 99.3,
-      paying_cpu_ms: 48.4}
+    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.6981, pay_s: 2.726, statements_s: 3.804, before_clock_ms: 92.7, before_cpu_ms: 35.9, closing_clock_ms: 42.1, closing_cpu_ms: 24.6, paying_clock_ms: 51.8,
+      paying_cpu_ms: 15.4}
     - services: 20000
-      paid: 17470
+      paid: 20000
       owners: 8000
-      close_s: 3.966
-      pay_s: 12.76
-      statements_s: 27.55
-      before_clock_ms: 216.0
-      before_cpu_ms: 94.4
-      closing_clock_ms: 202.5
-      closing_cpu_ms: 80.8
-      paying_clock_ms: 373.9
-      paying_cpu_ms: 152.1
-      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 3.588, pay_s: 11.76, statements_s: 25.41, before_clock_ms: 145.0, before_cpu_ms: 80.5, closing_clock_ms: 177.2, closing_cpu_ms: 60.8,
-        paying_clock_ms: 335.7, paying_cpu_ms: 71.2}
+      close_s: 2.863
+      pay_s: 8.987
+      statements_s: 13.31
+      before_clock_ms: 127.4
+      before_cpu_ms: 49.5
+      closing_clock_ms: 118.6
+      closing_cpu_ms: 40.8
+      paying_clock_ms: 125.6
+      paying_cpu_ms: 47.5
+      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 3.653, pay_s: 9.683, statements_s: 16.91, before_clock_ms: 101.4, before_cpu_ms: 39.6, closing_clock_ms: 112.0, closing_cpu_ms: 37.2,
+        paying_clock_ms: 130.0, paying_cpu_ms: 43.6}
   backups: {backups: 12, megabytes: 38.22, delay_s: 35.37, step_ms: 55.5, elections: 0}
   memory: {peak_mb: 398, programs_mb: 72, oom_kills: 0}
   dashboards:
@@ -795,9 +795,13 @@ cases:
 repeated:
   clients: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0,
       compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}
-  periods: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0,
-      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}
+  periods: {started: '2027-01-09 22:17 UTC', commit: 78e424ec, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}
   million: {started: '2027-01-09 18:55 UTC', commit: '39752921', cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0,
       compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.31, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 29.6}
   keys: {started: '2027-01-09 15:13 UTC', commit: d908e4dd, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled',
     redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.36, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 50.6}
+  cost: {started: '2027-01-09 22:17 UTC', commit: 78e424ec, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}
+  states: {started: '2027-01-09 22:17 UTC', commit: 78e424ec, cpu: AMD EPYC, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v892, python: 3.14.8, program: 'super-node 0.14.0, compiled', redis: Redis server
+      v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 0.93, against: 'super-node 0.13.0, compiled, commit 02189d34', minutes: 59.3}

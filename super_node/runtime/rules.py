@@ -188,6 +188,8 @@ class Rules(IntEnum):
     ALL_NOTICE_KINDS = 14  # a notice is kept whichever release has sent the last notices
     SHORTEST_PERIOD = 14  # a first period that was planned in its last millisecond ends like any other
 
+    OUTSIDE_EDITS = 15  # the ledger records every value that was last set outside a sheet
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 OLDEST_RUNNING = 13

@@ -5855,7 +5855,7 @@ a user's state in a snapshot 2:
   - last_ms int
   - size int
   - answers dict[int, bytes]
-state in a snapshot 16:
+state in a snapshot 16: &id001
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -6800,3 +6800,4 @@ messages of a RaftClient 101:
   - commands list[bytes]
   - timeout_ms int
   - is_typed bool = False
+state in a snapshot 17: *id001

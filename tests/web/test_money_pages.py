@@ -249,11 +249,19 @@ def test_only_the_reviewed_amounts_are_paid(club: Club, tess: Visitor, otto: Vis
     assert [each.amount for each in LedgerClient(club).money.all_payments()] == ["200.00", "400.00"]
 
 
+def assert_no_sepa_file(visitor: Visitor, payout: str) -> None:
+    form = visitor.get(f"/payouts/file?name={payout}&format=sepa").forms[-1]
+    assert (
+        visitor.follow(visitor.request("POST", form.action, form.values | PAYER | {"understood": "y"})).code
+        == 422
+    )
+
+
 def test_a_second_user_approves_the_accounts_that_they_see(club: Club, tess: Visitor, otto: Visitor) -> None:
     club.set_plan(approval=True)
     payout = make(tess)
     assert not re.search("Approve the|Get the|Mark the", tess.get(payout).text)
-    assert tess.send(f"/payouts/file?name={club.period}&format=sepa", DOWNLOAD, **PAYER).code == 422
+    assert_no_sepa_file(tess, club.period)
     stale = otto.get(payout)
     club.ok("OWNER", "SET", "o-2", "ACCOUNT", NEW_IBAN)
     fresh = otto.send(stale, "Approve")
@@ -397,10 +405,7 @@ def test_the_downloaded_list_restores_the_payout(club: Club, tess: Visitor, tmp_
     assert "300.00 EUR" in tess.send(review, MAKE).text
     assert club.states() == ["paid", "paid"] and "2 paid" in tess.get("/payouts").text
     assert "Get the SEPA" not in tess.get(payout).text
-    assert (
-        tess.send(f"/payouts/file?name={club.period}&format=sepa", DOWNLOAD, **PAYER, understood="y").code
-        == 422
-    )
+    assert_no_sepa_file(tess, club.period)
 
 
 def test_the_records(club: Club, tess: Visitor) -> None:

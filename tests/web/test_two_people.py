@@ -214,3 +214,19 @@ def test_a_treasurer_hands_over_in_the_browser(net: Network) -> None:
     assert "zoe@example.org" in tina.get(tina.get("/payouts").links["1 invitation"]).text
     tina.send(waiting.url, "Confirm: zoe")
     assert people.read_people(net.cluster).persons[-1].invited
+
+
+@pytest.mark.parametrize("kind", ["sepa", "safe"])  # the payer's IBAN is still unknown, and the token is not
+def test_the_page_of_a_file_offers_no_download_before_the_approval(net: Network, kind: str) -> None:
+    net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
+    maker = net.visitor("treasurer")
+    payout = maker.send("/payouts/owed", "Make the payout", understood="y").url
+    url = payout.replace("/payout?", "/file?") + f"&format={kind}"
+
+    page = maker.get(url)
+    assert "approve the payout" in page.text
+    assert "Upload" not in page.text and "Download the file" not in page.text
+
+    net.visitor("operator").send(payout, "Approve the payout", understood="y")
+    page = maker.get(url)
+    assert "Upload" in page.text and "Download the file" in page.text

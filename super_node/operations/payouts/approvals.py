@@ -100,4 +100,5 @@ def require_approval(books: BookedPayout) -> None:
         fix += worded("", page=", after a payment is pending again")
     if books.excluded_approver == "default":
         fix += ". A cluster without users has only that one: create users, or set `approval: false`"
-    raise PaymentFileError(f"no file was written, because {why}: {books.next_approver} must {fix}")
+    problem = worded("no file was written", page="the file cannot be downloaded yet")
+    raise PaymentFileError(f"{problem}, because {why}: {books.next_approver} must {fix}")

@@ -294,7 +294,8 @@ def test_the_page_offers_no_copy_with_a_paid_payment(local: LocalNetwork) -> Non
     assert local.run("payout", "first", "--paid").code == 0
     assert "Get the SEPA file" not in treasurer.get("/payouts/payout?name=first").text
     assert "no payment is pending" in treasurer.get(url).text and "reissue" not in treasurer.get(url).text
-    assert treasurer.send(reissue, "Download the file", understood="y").code == 422
+    refused = treasurer.get(reissue)
+    assert refused.code == 422 and "Download the file" not in refused.text
 
 
 def test_a_second_user_approves_the_token_of_the_exporters_own_configuration(office: Office) -> None:

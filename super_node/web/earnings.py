@@ -23,26 +23,26 @@ import msgspec
 from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.ledger.money.payments import HoldReason, Line, Payment, Share
+from super_node.ledger.money.payments import BackPay, HoldReason, Line, Payment, Share
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger.views.board import Board, BoardRow
 from super_node.ledger_client import LedgerClient
-from super_node.operations.forecast import Earned, Forecast, KnownEarnings, Scenario
+from super_node.operations.forecast import Forecast, KnownEarnings, Scenario
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.statement_facts import by_owner
 from super_node.pay.compute import PayoutResult, PlanError
-from super_node.pay.currency_units import display, to_money
+from super_node.pay.currency_units import to_money
 from super_node.pay.explanation import Calculation
 from super_node.pay.plan import Plan, file_of, thresholds
-from super_node.pay.what_if import WhatIf
 from super_node.raft.settings import ConfigError
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.program import PROGRAM
 from super_node.settings import PayoutSettings
 from super_node.web.outlook import Outlook, Outlooks, OwnerForecast, WaitingBackPay
+from super_node.web.period_pay import EndedPay, ExcuseGains, Reason
 
 PAGE = 100  # services
 MAX_STATEMENTS = 24
@@ -66,14 +66,6 @@ class _Past(msgspec.Struct, frozen=True):
     payout: PayoutDescription
     currency: str
     paid: dict[str, _Paid]
-
-
-class _Ended(msgspec.Struct, frozen=True):
-    """A closed period without a payout."""
-
-    period: str
-    plan: Plan
-    earned: Earned
 
 
 class ServiceShares(NamedTuple):
@@ -100,8 +92,8 @@ class _Priced:
         self.calculation = Calculation(plan, period.length_ms, result, is_forecast=is_forecast)
 
     @cached_property
-    def what_if(self) -> WhatIf:
-        return WhatIf(self._plan, self._period.length_ms, self._result)
+    def gains(self) -> ExcuseGains:
+        return ExcuseGains(self._plan, self._period, self._result)
 
     def payment(self, owner: str) -> Payment:
         return self._payments.get(owner) or _zero_payment(owner, self._plan)
@@ -138,20 +130,22 @@ class Earnings:
         self._at = round(1000 * time.time())
         self._past = past
         self._steps = steps
-        self._board = board
+        self.board = board
         self._rows = {row.id: row for row in board.rows}
 
         owners = forecast.owners
         name_counts = Counter(owner.name for owner in owners)
         self.ids_by_name = {owner.name: owner.id for owner in owners if name_counts[owner.name] == 1}
 
+        self.periods = forecast.periods
         self.period = forecast.running
         recent = takewhile(lambda period: period.payout is None, reversed(forecast.periods))
         unpaid = [period for period in recent if period.state in (PeriodState.CLOSING, PeriodState.CLOSED)]
         self.unpaid = unpaid[:MAX_UNPAID]
 
-        self.ended: list[_Ended] = []
+        self.ended: list[EndedPay] = []
         self.back_pay: list[WaitingBackPay] = []
+        self.waiting_back_pay: list[BackPay] = []  # also that which no unpaid period can take
         self.problem: str | None = None
         self._shares: dict[str, Sequence[Share]] = {}
         self._so_far: _Priced | None = None
@@ -168,7 +162,7 @@ class Earnings:
         self._expected = _Priced(plan, period, forecast.payout(period), is_forecast=True)
         self._so_far = so_far
         self._shares = {**so_far.lines}
-        self._pay = Outlooks(plan, self._expected.calculation, period, self._board)
+        self._pay = Outlooks(plan, self._expected.calculation, period, self.board)
 
     def read_points(self, cluster: Asker, period: ListedPeriod) -> None:
         """Read the period's times and points, without money."""
@@ -238,6 +232,14 @@ class Earnings:
             return None
         return self._pay.of(shares.expected, shares.so_far, self._row_of(shares.expected))
 
+    def ended_reasons(self, owner: str, follower: str) -> list[tuple[EndedPay, Reason]]:
+        """Explain a service's pay in the periods that wait for their payout, unless it is flawless."""
+        reasons = []
+        for ended in self.ended:
+            lines = ended.flawed.get(owner, ())
+            reasons += [(ended, ended.reason(line)) for line in lines if line.follower == follower]
+        return reasons
+
     def outlook_of(self, owner: str, follower: str) -> Outlook | None:
         """Describe a service's expected pay; None without a plan or a share."""
         ranked, _unpaid = self.worst_first(owner)
@@ -246,21 +248,18 @@ class Earnings:
             return outlook._replace(cap=forecast.cap)
         return None
 
-    def gain_of(self, line: Line, excused_ms: int) -> str:
-        """Return how much less its owner would expect if this excused time were downtime; "" for nothing."""
-        if self._expected is None or self._pay is None:
-            return ""
+    def expected_gains(self, period: ListedPeriod) -> ExcuseGains | None:
+        """Return what excuses add to an unpaid period; None if its amounts are unknown."""
+        if period == self.period:
+            return self._expected.gains if self._expected else None
+        return next((ended.gains for ended in self.ended if ended.period == period), None)
 
-        moved_ms = min(excused_ms, line.excused_ms)
-        unexcused = msgspec.structs.replace(
-            line,
-            down_ms=line.down_ms + moved_ms,
-            maintenance_ms=line.maintenance_ms - moved_ms,
-            excused_ms=line.excused_ms - moved_ms,
-        )
-        units = self._expected.what_if.gains([line], [unexcused]).get(line.payee, 0)
-        plan = self._pay.plan
-        return display(to_money(units, plan.decimals), plan.currency) if units > 0 else ""
+    def payout_of(self, period: ListedPeriod) -> tuple[PayoutDescription, str] | None:
+        """Return a period's payout and its currency, if it is among the latest."""
+        for past in self._past:
+            if past.payout.period == period.name:
+                return past.payout, past.currency
+        return None
 
     def forecast(self, owner: str) -> OwnerForecast | None:
         """Describe an owner's expected pay; None without a plan."""
@@ -292,6 +291,7 @@ class EarningsReader:
         self._cluster, self._settings = cluster, settings
         self._past: list[_Past] = []
         self._known: KnownEarnings = {}
+        self._ended: dict[object, EndedPay] = {}  # like `_known`, by all that they were computed from
         self._known_for: object = None
         self._logged = ""
 
@@ -303,16 +303,20 @@ class EarningsReader:
         fallback = None
         with suppress(ConfigError):
             fallback = self._configured
-        known = self._known if state == self._known_for else None
-        forecast = Forecast(self._cluster, fallback=fallback, known=known)
+        if state != self._known_for:
+            self._known = {}
+            self._ended = {}
+        forecast = Forecast(self._cluster, fallback=fallback, known=self._known)
         self._known = forecast.known
         self._known_for = state
 
         earnings = Earnings(forecast, board, self._read_past(), thresholds(board.plan or self._settings))
         if (period := earnings.period) is None:
             return earnings
-        earnings.ended = _ended(forecast, earnings.unpaid)
+        earnings.ended = self._read_ended(forecast, earnings.unpaid)
         earnings.back_pay = _waiting_back_pay(forecast)
+        with suppress(PlanError, ClusterError):
+            earnings.waiting_back_pay = [row for rows in forecast.back_pay.values() for row in rows]
 
         try:
             if (plan := forecast.plan_of(period) or self._configured) is not None:
@@ -330,6 +334,16 @@ class EarningsReader:
     def _configured(self) -> Plan | None:
         """None if the settings have no amount: the payer then gives --pool, or pays points."""
         return read_plan(file_of(self._settings).plan)
+
+    def _read_ended(self, forecast: Forecast, periods: Sequence[ListedPeriod]) -> list[EndedPay]:
+        ended: dict[object, EndedPay] = {}
+        for period in periods:
+            with suppress(PlanError, ClusterError):  # the period's review shows why
+                if period.state == PeriodState.CLOSED and (plan := forecast.plan_of(period)):
+                    inputs = period, plan, tuple(forecast.back_pay_in(period))
+                    ended[inputs] = self._ended.get(inputs) or EndedPay(plan, period, forecast.payout(period))
+        self._ended = ended
+        return list(ended.values())
 
     def _read_past(self) -> list[_Past]:
         """A recorded result never changes, so each is read once."""
@@ -355,15 +369,6 @@ class EarningsReader:
                     payment.earned, payment.amount, sys.intern(payment.carried)
                 )
         return paid
-
-
-def _ended(forecast: Forecast, periods: Sequence[ListedPeriod]) -> list[_Ended]:
-    ended = []
-    for period in periods:
-        with suppress(PlanError, ClusterError):  # the period's review shows why
-            if period.state == PeriodState.CLOSED and (plan := forecast.plan_of(period)):
-                ended.append(_Ended(period.name, plan, forecast.earned(period)))
-    return ended
 
 
 def _waiting_back_pay(forecast: Forecast) -> list[WaitingBackPay]:
@@ -396,14 +401,17 @@ def _period(period: ListedPeriod) -> dict[str, Any]:
     return {"name": period.name, "from": period.begins_at, "until": period.until, "timezone": period.zone}
 
 
-def _earned_in(ended: _Ended, back_pay: Sequence[WaitingBackPay], owner: str) -> dict[str, str]:
+def _earned_in(ended: EndedPay, back_pay: Sequence[WaitingBackPay], owner: str) -> dict[str, Any]:
     plan = ended.plan
-    own_back_pay = sum(waiting.by_owner[owner] for waiting in back_pay if waiting.period == ended.period)
+    period = ended.period.name
+    own_back_pay = sum(waiting.by_owner[owner] for waiting in back_pay if waiting.period == period)
+    reasons = map(ended.reason, ended.flawed.get(owner, ())[:PAGE])
     return {
-        "period": ended.period,
+        "period": period,
         "currency": plan.currency,
-        "earned": to_money(ended.earned.get(owner, 0), plan.decimals),
+        "earned": ended.earned.get(owner, to_money(0, plan.decimals)),
         "back_pay": to_money(own_back_pay, plan.decimals),
+        "reasons": [{"id": follower, "amount": amount, "text": text} for follower, amount, text in reasons],
     }
 
 

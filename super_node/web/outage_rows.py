@@ -83,13 +83,13 @@ def outages_of(row: BoardRow, spans: Spans, at_ms: int) -> list[OutageRow]:
     return rows[::-1]
 
 
-def disputes_of(owner: str | None) -> list[ListedRequest]:
-    """Return an owner's disputes that were not undone, newest first; none if they cannot be read now."""
+def disputes_of(owner: str | None) -> list[ListedRequest] | None:
+    """Return an owner's disputes that were not undone, newest first; None if they cannot be read now."""
     if not owner or not visit.is_logged_in:
         return []
     try:
         page = read_requests(visit.site.reader, owner=owner)
     except RefusedError:
-        return []
+        return None
     disputes = [request for request in page.requests if request.kind == RequestKind.DISPUTE]
     return [dispute for dispute in disputes if dispute.state != RequestState.WITHDRAWN]

@@ -95,6 +95,15 @@ class OwnerAmounts:
             for credit, units in contents.items()
         ]
 
+    def credited_back_pay(self) -> list[BackPay]:
+        """Return the owner's back pay in all payouts that are in force."""
+        rows: list[BackPay] = []
+        for credit in self._history.credits:
+            payout = self._payouts.get(credit.transaction.payout)
+            if payout and credit.entry.kind == JournalEntryKind.BACK_PAY:
+                rows += self._back_pay(payout)
+        return rows
+
     def _credit(self, credit: Credit) -> AmountRow:
         outcomes = outcomes_of([credit])
         payout = self._payouts.get(credit.transaction.payout)

@@ -15,9 +15,12 @@ from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.enrollment.terms import Away
 from super_node.ledger.field_types import DAY_MS, LAST_MS
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
+from super_node.ledger.money.payments import Line
 from super_node.ledger.views.board import RETIRED, Board, BoardRow, Summary
 from super_node.operations.requests import open_requests
+from super_node.pay.currency_units import display
 from super_node.web.day_bars import DayBar, days_of
+from super_node.web.dispute_gains import gain_in_words
 from super_node.web.earnings import Earnings, ServiceShares
 from super_node.web.fleet_view import MAX_SEARCH, SORTS, first_rows, searchable
 from super_node.web.forms import Paged
@@ -25,6 +28,7 @@ from super_node.web.outage_rows import OutageRow, disputes_of, outages_of
 from super_node.web.outlook import Outlook, maintenance_of
 from super_node.web.overview import is_measuring
 from super_node.web.pages import PageError
+from super_node.web.period_pay import EndedPay
 from super_node.web.service_data import tenure_of_owner
 from super_node.web.service_list import all_services_are
 from super_node.web.visit import visit
@@ -32,12 +36,13 @@ from super_node.web.visit import visit
 SERVICES_A_PAGE = 20
 SHOWN_DAYS = 31
 SHOWN_OUTAGES = 2  # on a card
+SHOWN_REASONS = 5  # services, for each ended period
 PATIENCE_S = 1.0  # for the amounts; live.js then asks again
 _NO_BOARD = Board(0, None, (), Summary())
 
 
 class ExcusedOutage(NamedTuple):
-    """An accepted dispute. gain: what it adds to the expected pay; "" if nothing, or in an earlier period."""
+    """An accepted dispute. gain: what it means in money, as sentences; "" while that is unknown."""
 
     dispute: ListedRequest
     gain: str
@@ -64,6 +69,27 @@ class ServiceCard(NamedTuple):
         return self.health == ServiceHealth.UP and is_flawless and not self.outages and not self.excused
 
 
+class EndedService(NamedTuple):
+    """A service that was down in an ended period, or does not get its full pay. outages: the longest."""
+
+    id: str
+    name: str
+    amount: str
+    sentence: str
+    is_owned: bool = False
+    outages: Sequence[OutageRow] = ()
+    more_outages: int = 0
+
+
+class EndedPeriod(NamedTuple):
+    """The reasons for the pay of a period that waits for its payout. cap: a sentence, if the cap applies."""
+
+    name: str
+    cap: str
+    services: list[EndedService]
+    more_services: int
+
+
 def owner_page(owner: str, name: str | None) -> dict[str, Any]:
     """Return the context of own/page.html. name: None if the cluster has no leader to provide it."""
     board = _NO_BOARD
@@ -74,7 +100,9 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
 
     earnings = None
     money: dict[str, Any] = {"is_unavailable": True}
+    disputes = None
     if name is not None and board is not _NO_BOARD:
+        disputes = disputes_of(owner)
         with suppress(RefusedError, PageError):
             balances, payments = visit.site.owners.books(owner)
             earnings = visit.site.owners.recent_earnings(PATIENCE_S)
@@ -92,12 +120,17 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
 
     shares, unpaid_services = earnings.worst_first(owner) if earnings else ({}, 0)
     paged = Paged(_listed(rows, shares), SERVICES_A_PAGE, "part" if "part" in request.args else "page")
-    disputes = disputes_of(owner) if earnings else []
+    explained = _explained(owner, earnings.ended if earnings else (), rows, board)
+    listed_above = {
+        outage for period in explained[:1] for service in period.services for outage in service.outages
+    }
     cards = []
     for follower in paged.rows:
-        share = shares.get(follower)
-        card = _card(owner, follower, rows.get(follower), share, earnings, board)
-        cards.append(card._replace(excused=_excused(follower, disputes, share, earnings, board)))
+        card = _card(owner, follower, rows.get(follower), shares.get(follower), earnings, board)
+        outages = [outage for outage in card.outages if outage not in listed_above]
+        cards.append(
+            card._replace(outages=outages, excused=_excused(follower, disputes or (), earnings, board))
+        )
     return {
         "owner": owner,
         "name": name or board.owner_names.get(owner, owner),
@@ -108,8 +141,47 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
         "paged": paged,
         "cards": cards,
         "disputes": disputes,
+        "explained": explained,
         **money,
     }
+
+
+def _explained(
+    owner: str, periods: Iterable[EndedPay], rows: Mapping[str, BoardRow], board: Board
+) -> list[EndedPeriod]:
+    """Return the ended periods in which the owner's pay needs an explanation, newest first."""
+    explained = []
+    for ended in periods:
+        lines = ended.flawed.get(owner, [])
+        cap = ended.caps.get(owner, "")
+        if lines or cap:
+            shown = [
+                _ended_service(ended, line, rows.get(line.follower), board) for line in lines[:SHOWN_REASONS]
+            ]
+            explained.append(EndedPeriod(ended.period.name, cap, shown, len(lines) - len(shown)))
+    return explained
+
+
+def _ended_service(ended: EndedPay, line: Line, row: BoardRow | None, board: Board) -> EndedService:
+    reason = ended.reason(line)
+    amount = display(reason.amount, ended.plan.currency)
+    if row is None:  # a former owner does not learn the new name
+        return EndedService(line.follower, line.follower, amount, reason.sentence)
+
+    period = ended.period
+    owned = outages_of(row, ((row.owned_since, LAST_MS),), board.at)
+    begun = [outage for outage in owned if outage.begins_at < period.until]
+    outages = [outage for outage in begun if outage.seen_until > period.begins_at]
+    outages.sort(key=lambda outage: -outage.down_ms)
+    return EndedService(
+        id=row.id,
+        name=row.name,
+        amount=amount,
+        sentence=reason.sentence,
+        is_owned=True,
+        outages=outages[:SHOWN_OUTAGES],
+        more_outages=len(outages[SHOWN_OUTAGES:]),
+    )
 
 
 def _proposed_account(owner: str) -> ListedRequest | None:
@@ -192,24 +264,18 @@ def _former_outages(owner: str, follower: str, board: Board) -> list[OutageRow]:
 
 
 def _excused(
-    follower: str,
-    disputes: Sequence[ListedRequest],
-    shares: ServiceShares | None,
-    earnings: Earnings | None,
-    board: Board,
+    follower: str, disputes: Iterable[ListedRequest], earnings: Earnings | None, board: Board
 ) -> list[ExcusedOutage]:
     """Return a service's newest disputes that were accepted in the shown days."""
-    excused = []
+    accepted = []
     for dispute in disputes:
         is_recent = dispute.closed_at > board.at - SHOWN_DAYS * DAY_MS
-        if dispute.follower != follower or dispute.state != RequestState.ACCEPTED or not is_recent:
-            continue
-        gain = ""
-        is_in_period = board.period is not None and dispute.begins_at >= board.period.begins_at
-        if is_in_period and earnings and shares and shares.expected:
-            gain = earnings.gain_of(shares.expected, dispute.excused_ms)
-        excused.append(ExcusedOutage(dispute, gain))
-    return excused[:SHOWN_OUTAGES]
+        if dispute.follower == follower and dispute.state == RequestState.ACCEPTED and is_recent:
+            accepted.append(dispute)
+    return [
+        ExcusedOutage(dispute, gain_in_words(dispute, earnings) if earnings else "")
+        for dispute in accepted[:SHOWN_OUTAGES]
+    ]
 
 
 def _health(rows: Iterable[BoardRow]) -> str:

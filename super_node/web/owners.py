@@ -6,6 +6,7 @@ part a user gets: an owner's login gets only its own, and learns nothing about w
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable
 from functools import partial
@@ -18,16 +19,20 @@ from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.money.journal_kinds import JournalEntryKind
 from super_node.ledger.money.pay_history import PayHistory
 from super_node.ledger.money.payments import BackPay
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger.state import OWNER
 from super_node.ledger_client import LedgerClient
 from super_node.operations.pay_histories import PayHistories, read_back_pay
+from super_node.operations.payouts.lookups import frozen_plan
+from super_node.operations.payouts.settlement import Settlement
 from super_node.settings import Settings
 from super_node.web.boards import Boards
 from super_node.web.computations import PATIENCE_S, Computations
 from super_node.web.earnings import Earnings, EarningsReader, has_statements
 from super_node.web.owner_amounts import OwnerAmounts
 from super_node.web.pages import Page, PageError, json_page, refusal
+from super_node.web.period_pay import ExcuseGains
 from super_node.web.reader import WorkerAsker, client_for
 from super_node.web.routes import NOT_OWN, Needs
 from super_node.web.statements import NO_STATEMENT, StatementPages
@@ -57,6 +62,7 @@ class OwnerPages:
         alone = threading.Lock()
         self._earnings = Computations[Earnings](alone)
         self._statements = Computations[StatementPages](alone, KEPT_PAYOUTS, STATEMENTS_FRESH_S)
+        self._gains = Computations[ExcuseGains](alone, KEPT_PAYOUTS, math.inf)
         self._back_pay: dict[tuple[str, str | None], dict[str, list[BackPay]]] = {}
 
     def find(self, typed: str, own: str) -> ListedOwner:
@@ -87,6 +93,17 @@ class OwnerPages:
     def recent_earnings(self, patience_s: float) -> Earnings | None:
         """Return all owners' figures; None if they are still being computed."""
         return self._earnings.recent("", self._compute, patience_s)
+
+    def recorded_gains(
+        self, period: ListedPeriod, payout: PayoutDescription, patience_s: float
+    ) -> ExcuseGains | None:
+        """Return what excuses have added to a period's payout; None if that is still being computed."""
+
+        def compute() -> ExcuseGains:
+            result = Settlement(self._cluster, period).recorded(payout)
+            return ExcuseGains(frozen_plan(payout), period, result)
+
+        return self._gains.recent(payout.sha256, compute, patience_s)
 
     def books(self, owner: str) -> tuple[list[ListedBalance], list[ListedPayment]]:
         """Return an owner's balances and latest payments. They are read for each request."""

@@ -21,6 +21,7 @@ from super_node.runtime.wording import PageWords, on_page
 from super_node.web.audit_text import AuditDescription, describe_entry
 from super_node.web.charts import TimeChart
 from super_node.web.day_bars import DayBar, Measurements
+from super_node.web.earnings import Earnings
 from super_node.web.history import HistoryQuery, StoredHistory
 from super_node.web.outage_rows import OutageRow, disputes_of
 from super_node.web.outlook import Outlook
@@ -67,6 +68,8 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
         explained = {turn.interval: turn for turn in turns if turn.why}
         turns = [turn if turn.why else explained.get(turn.interval, turn) for turn in service.history]
 
+    owner = service.owner or ""
+    earnings = _earnings_at_hand() if owner else None
     outages = service.whole_outages()
     days = request.args.get("days", 1, int)
     if days not in RANGES:
@@ -77,7 +80,8 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
         "health": standing.health(),
         "headline": standing.headline(),
         "next_turn": standing.next_turn(),
-        "outlook": outlook_of(service),
+        "outlook": earnings.outlook_of(owner, service.id) if earnings else None,
+        "ended": earnings.ended_reasons(owner, service.id) if earnings else [],
         "outages": [_outage_row(service, parts, tenure, now) for parts in outages[:MAX_OUTAGES]],
         "has_more_outages": len(outages) > MAX_OUTAGES,
         "disputes": disputes_of(service.owner) if outages else [],
@@ -134,10 +138,16 @@ def _chart(service: ServiceView, days: int, now: int) -> TimeChart | None:
 
 def outlook_of(service: FollowerDetails) -> Outlook | None:
     """Return a service's expected pay, if it is at hand and the user may see it."""
-    if service.owner and OWNERS.denial(visit.user, {}) is None:
+    if service.owner and (earnings := _earnings_at_hand()):
+        return earnings.outlook_of(service.owner, service.id)
+    return None
+
+
+def _earnings_at_hand() -> Earnings | None:
+    """Return the owners' figures, unless they are still being computed or the user may not see them."""
+    if OWNERS.denial(visit.user, {}) is None:
         with suppress(PageError):
-            if earnings := visit.site.owners.recent_earnings(PAY_PATIENCE_S):
-                return earnings.outlook_of(service.owner, service.id)
+            return visit.site.owners.recent_earnings(PAY_PATIENCE_S)
     return None
 
 

@@ -22,8 +22,11 @@ from super_node.operations.fleet.maintenance import still_down
 from super_node.operations.fleet.undialable import address_problems
 from super_node.operations.request_costs import account_effect, dispute_costs
 from super_node.runtime.asking import ClusterError
+from super_node.web.computations import PATIENCE_S
+from super_node.web.dispute_gains import gain_in_words
 from super_node.web.evidence import evidence
 from super_node.web.forms import Form, done, one_line, refusals, refuse, show
+from super_node.web.owners import OWNERS
 from super_node.web.pages import PageError, number, refusal
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -105,12 +108,23 @@ def _page(request_id: str, form: Decision) -> Response:
         "requests/one.html",
         still_down=_still_down(request) if request.state == RequestState.OPEN else "",
         asked=request,
+        gain=_gain(request),
         form=form,
         probes=probes,
         warnings=warnings,
         effects=_effects([request]),
         excuse_id=excuse_id(request),
     )
+
+
+def _gain(request: ListedRequest) -> str:
+    """Say what an accepted dispute means in money."""
+    is_accepted = request.kind == RequestKind.DISPUTE and request.state == RequestState.ACCEPTED
+    if is_accepted and OWNERS.denial(visit.user, {}) is None:
+        with suppress(PageError):
+            if earnings := visit.site.owners.recent_earnings(PATIENCE_S):
+                return gain_in_words(request, earnings)
+    return ""
 
 
 def _still_down(request: ListedRequest) -> str:

@@ -325,6 +325,18 @@ outputs:
       variables: (array) The names of the environment variables that the file uses
       errors: (array) The `row`, `column` and `message` of each error. The row and the column can be null
       warnings: (array) The same for each warning
+  fleet undo:
+    notes: "`--json` prints an object with these fields. With `--list`, it has `sheets`, newest first, each with the first four fields."
+    fields:
+      sheet: (integer) The sheet's number, which is `act` in the audit trail
+      at: (integer) When the sheet was applied, in milliseconds since the epoch
+      user: (string) Who applied it
+      summary: (string) What it changed
+      applied: (boolean) False after `--dry-run`, and if the sheet was already undone
+      complete: (boolean) False if a change of the sheet stays. `warnings` names it
+      restored: (array) A sentence for each value that the undo restores
+      effects: (array) Who gains and loses, as for `fleet apply`
+      warnings: (array) A sentence for each warning
   fleet list:
     notes: "`--json` prints an object with `followers`. Each follower has these fields."
     fields:

@@ -32,11 +32,13 @@ from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.outdated_files import outdated_file_warnings
 from super_node.operations.service_history import term_change
-from super_node.operations.undo_changes import UndoPlan
+from super_node.operations.undo_changes import RestoredValue, UndoPlan
 from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.runtime.wording import abridged, owner_label, period_label, service_label
+from super_node.runtime.wording import abridged, moment_label, owner_label, period_label, service_label
+
+WRONG_SHEET = "A wrong sheet was uploaded"  # the default reason
 
 
 class Remainder(Enum):
@@ -71,6 +73,20 @@ class RestoredSetting(NamedTuple):
     follows_transfer: bool  # the service first returns to its owner, so that the other owner sees nothing
 
 
+class UndoLine(NamedTuple):
+    """One thing that an undo restores, for people. rest: the words after the value."""
+
+    subject: str
+    value: str
+    rest: str
+    is_account: bool = False  # whoever restores an account must have seen it
+
+    @property
+    def text(self) -> str:
+        """The whole line."""
+        return f"{self.subject}: {self.value} {self.rest}"
+
+
 class ActUndo:
     """What undoes some audit entries, as of the moment at which it is made.
 
@@ -103,6 +119,30 @@ class ActUndo:
     def is_empty(self) -> bool:
         """Whether nothing is left to undo."""
         return not (self.pay.restored or self.correction or self.settings or self.removed_owners)
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether nothing of the act stays."""
+        return not any(self.remainders.values())
+
+    @property
+    def lines(self) -> list[UndoLine]:
+        """All that the undo restores."""
+        lines = list(map(_line_of_value, self.pay.restored))
+        if self.correction:
+            subject = "The sheet's correction"
+            lines += [UndoLine(subject, values, "no longer applies") for values in self.correction.lines]
+        for setting in self.settings:
+            value = f"{setting.what} {setting.value}" if setting.value else f"no {setting.what}"
+            lines.append(UndoLine(setting.subject, value, "from now on", setting.what == OwnerField.ACCOUNT))
+
+        if self.tokens:
+            services = abridged(self.tokens, service_label)
+            lines.append(UndoLine(services, "the former push token", "works again"))
+        if self.removed_owners:
+            owners = abridged(self.removed_owners, owner_label)
+            lines.append(UndoLine(owners, "removed", "from the owners, with any login and access file"))
+        return lines
 
     @property
     def remainders_in_words(self) -> list[str]:
@@ -277,6 +317,16 @@ class ActUndo:
         with FleetLease(cluster) as lease:
             lease.hold(lambda: None, lambda: None)
             lease.apply(commands, begin_step(progress, "applying", len(commands)), kind)
+
+
+def _line_of_value(restored: RestoredValue) -> UndoLine:
+    begin = moment_label(restored.spans[0][0])
+    if restored.until:
+        rest = f"from {begin} until {moment_label(restored.until)}. What applies after that stays"
+    else:
+        rest = f"since {begin}, and {'retired ' if restored.is_wrong_enrollment else ''}from now on"
+    value = "no pay" if restored.is_wrong_enrollment else restored.values.in_words(owner_label)
+    return UndoLine(service_label(restored.service), value, rest)
 
 
 def _owners_with_money(cluster: Asker) -> set[str]:

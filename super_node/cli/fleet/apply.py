@@ -126,6 +126,8 @@ def _run(options: argparse.Namespace) -> int:
             "No changes" if not plan.changes else "Dry run, not applied" if options.dry_run else "Applied"
         )
         print(f"{outcome}: {summary(plan, prune=options.prune)}.")
+        if plan.changes and not options.dry_run:
+            print("If the file was wrong, run: super-node fleet undo")
     return 0
 
 

@@ -15,6 +15,7 @@ from super_node.remote.cluster import ClusterError
 
 SUBCOMMANDS = {
     "apply": ("apply", "update the fleet to match a CSV, xlsx or YAML file"),
+    "undo": ("undo", "undo the latest sheet, or an earlier one"),
     "export": ("export", "write the fleet to a file"),
     "list": ("listing", "list the services with their health, uptime and owner"),
     "test": ("trial", "probe a service from every node now, and print the results"),

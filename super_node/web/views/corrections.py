@@ -16,7 +16,7 @@ from super_node.operations import acts, corrections, withdrawals
 from super_node.operations.acts import Act
 from super_node.operations.corrections import CorrectionRequest, Outlook
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
-from super_node.operations.undo_acts import ActUndo, RestoredSetting
+from super_node.operations.undo_acts import WRONG_SHEET, ActUndo, RestoredSetting
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import abridged, moment_label, owner_label, service_label
@@ -136,7 +136,7 @@ def _undo(roster: Roster) -> Response:
     act = _act_to_undo()
     undo = ActUndo(visit.cluster, roster, act.entries)
 
-    form = UndoForm(reason="A wrong sheet was uploaded" if act.is_sheet else "")
+    form = UndoForm(reason=WRONG_SHEET if act.is_sheet else "")
     form.depends_on(roster.followers[service] for service in act.services if service in roster.followers)
     form.restores(undo.settings)
     is_valid = form.validate_for_preview()
@@ -150,16 +150,7 @@ def _undo(roster: Roster) -> Response:
         form.previews = outlook.previews
         warnings = outlook.warnings
 
-    return show(
-        "corrections/undo.html",
-        form=form,
-        act=act,
-        undo=undo,
-        warnings=warnings,
-        service_label=service_label,
-        owner_label=owner_label,
-        abridged=abridged,
-    )
+    return show("corrections/undo.html", form=form, act=act, undo=undo, warnings=warnings)
 
 
 def _act_to_undo() -> Act:
@@ -173,9 +164,8 @@ def _act_to_undo() -> Act:
 
 
 def _outcome(act: Act, undo: ActUndo) -> str:
-    remainders = undo.remainders_in_words
-    message = f"The {'sheet' if act.is_sheet else 'change'} is undone{' in part' if remainders else ''}."
-    return " ".join([message, *map(sentence, remainders)])
+    message = f"The {'sheet' if act.is_sheet else 'change'} is undone{'' if undo.is_whole else ' in part'}."
+    return " ".join([message, *map(sentence, undo.remainders_in_words)])
 
 
 def _summary(correction: CorrectionRequest, values: dict[str, CorrectedValues]) -> str:

@@ -61,6 +61,9 @@ NOT_A_MEMBER = Unavailable(
 NO_SPACE = Unavailable(
     "CLUSTERDOWN the disk of the leader, or of a majority of the nodes, is full; the command was not executed"
 )
+DISK_STALLED = Unavailable(
+    "CLUSTERDOWN this node is waiting for its disk, ask another one; the command was not executed"
+)
 DISPUTED = Unavailable(
     "CLUSTERDOWN the nodes' states differ, and no majority agrees with this node yet: see its log; the "
     "command was not executed"

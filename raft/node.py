@@ -397,7 +397,7 @@ class RaftNode[Command = Any, Question = Any, Result = Any, Answer = Any](NodeMe
         )
 
     def _watch_disk(self) -> None:
-        watch_disk(self._raft_loop, self._disk, self._life.threads, is_patient=self._adapter is not None)
+        watch_disk(self._raft_loop, self._disk, self._life.threads)
 
     def handle_client(self, client_socket: Stream, addr: object) -> None:
         """Serve a connected client until it disconnects. Returns at once; call it from any thread.

@@ -4,7 +4,7 @@ RaftNode.propose and the other calls become requests (calls.py). The worker, the
 loop, routes them like any other request. It applies them to the user's state machine (machine.py), and
 completes their futures. The user's code therefore normally runs on the worker: the machine's methods, the
 leadership hook and the futures' callbacks. While the disk blocks the worker, the disk-watch thread calls the
-hook, and keeps the worker from resuming meanwhile.
+hook and fails the late calls, and keeps the worker from resuming meanwhile.
 
 The calls of a RaftClient become requests too (clients.py), and take the same path.
 """

@@ -118,7 +118,7 @@ class AdapterServices(Services):
         """Enforce the calls' timeouts while the worker is blocked.
 
         This needs a thread of its own, because a slow disk also blocks the meter thread, and the disk-watch
-        thread may be in the user's hook."""
+        thread may be in the user's code. That thread also acts only while the disk is the cause."""
         iteration_ms = self._raft.now
         is_blocked = False
         while not stopping.wait(TIMEOUT_CHECK_S if is_blocked else BLOCKED_S):

@@ -1,26 +1,18 @@
 """Decides what a node does when its disk hangs or is full. disk_watch.py has the watching thread.
 
-A thread cannot be interrupted in a system call that never returns. While the worker, the one thread that runs
-the Raft loop, hangs in such a call, it sends no messages, so the other nodes elect a new leader. But this
-node's own clients would wait as long as the disk hangs. The disk-watch thread therefore checks the running
-disk calls. If a call takes too long, that thread takes over the clients' requests from the worker, fails them
-and closes the connections. The super node program then exits with code 1, and a supervisor restarts it.
+A thread cannot be interrupted in a system call. While the worker, the one thread that runs the Raft loop,
+waits in such a call, it sends no messages, so the other nodes elect a new leader. The node rides out the
+stall, and the disk-watch thread acts for the worker meanwhile (Loop.act_while_blocked). That thread gives up
+the leadership, and fails the clients' requests at their deadlines.
 
-The limit for a single system call is LIMIT_IN_TIMEOUTS times the longest election timeout, and at least
-MIN_LIMIT_MS. By default the longest election timeout is 600 ms and the limit is 1 s, so a hanging node exits
-within two election timeouts. By then the other nodes have replaced a hanging leader anyway.
-
-A disk that is merely slow, with 400 ms for each fsync for example, does not stop the node. It causes frequent
-elections until the operator raises election_timeout_ms, which also raises this limit. An iteration (one pass
-of the loop) may make several slow calls. The limit for their sum is MAX_ITERATION_WAIT_MS.
-
-No supervisor restarts a node with a user's machine, so its limit is at least MAX_ITERATION_WAIT_MS. Such a
-leader gives up its leadership after the longest election timeout instead (RaftNode.watch_disk).
+The disk *hangs* if one call of any thread takes HANG_MS, or if the calls of one iteration (one pass of the
+loop) take that long together. The disk-watch thread then fails all requests, closes the connections and
+stops the node. The super node program exits with code 1.
 
 Only the time in which this process was running counts. A pause of the process (SIGSTOP, a suspended host or
 no CPU time) must not be blamed on the disk. A call's duration is therefore summed up check by check. Each
-check normally adds the time since the previous check. A check that comes more than `interval_ms` late
-indicates a pause, and adds only 2 * `interval_ms`.
+check normally adds the time since the previous check. A check that comes more than CHECK_MS late
+indicates a pause, and adds only 2 * CHECK_MS.
 """
 
 from __future__ import annotations
@@ -38,35 +30,21 @@ from ..storage.disk import DiskCall
 from .interfaces import Log
 from .router import RequestRouter
 
-# The limit for one system call, as a multiple of the longest election timeout. It is less than 2, to leave
-# time for the checks, the replies to clients and the exit of the process.
-LIMIT_IN_TIMEOUTS = 1.6
-MIN_LIMIT_MS = 1000.0
-MAX_ITERATION_WAIT_MS = 30_000.0
-CHECKS_PER_LIMIT = 12  # the number of checks within the limit while a call is running
-# The number of checks within the limit while no call is running. A call records its start time, so the time
-# before a check first sees the call still counts.
-IDLE_CHECKS_PER_LIMIT = 2
+HANG_MS = 30_000.0
+CHECK_MS = 80.0  # the time between two checks while a call is running
+# The time between two checks while no call is running. A call records its start time, so the time before a
+# check first sees the call still counts.
+IDLE_CHECK_MS = 500.0
 
 log = logging.getLogger(__name__)
 
 
-def limit_ms(longest_election_timeout_ms: float) -> float:
-    """Return how long one system call may take."""
-    return max(MIN_LIMIT_MS, LIMIT_IN_TIMEOUTS * longest_election_timeout_ms)
-
-
 class DiskWatch:
-    """Detects a hanging disk call. Owned by the disk-watch thread. `calls` is Disk.calls_in_progress.
+    """Detects a hanging disk call. Owned by the disk-watch thread. `calls` is Disk.calls_in_progress."""
 
-    `is_patient` raises the limit to MAX_ITERATION_WAIT_MS, without making the checks less frequent."""
-
-    def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float, is_patient: bool = False) -> None:
-        self.interval_ms = call_limit_ms / CHECKS_PER_LIMIT
-        self.sleep_ms = self.interval_ms  # the time until the next check
+    def __init__(self, calls: Mapping[int, DiskCall]) -> None:
+        self.sleep_ms = CHECK_MS  # the time until the next check
         self._calls = calls
-        self._idle_sleep_ms = call_limit_ms / IDLE_CHECKS_PER_LIMIT
-        self._limit_ms = max(call_limit_ms, MAX_ITERATION_WAIT_MS) if is_patient else call_limit_ms
         self._checked_ms: float | None = None  # the time of the previous check
         # By thread, for the calls that were running at that check: the start in s, and the duration in ms.
         self._running: dict[int, tuple[float, float]] = {}
@@ -79,8 +57,8 @@ class DiskWatch:
         `now` is monotonic ms, `worker` is the identifier of the worker thread, and `iteration_ms` is the time
         at which the worker's latest iteration began."""
         elapsed_ms = 0.0 if self._checked_ms is None else now - self._checked_ms
-        if elapsed_ms > self.sleep_ms + self.interval_ms:  # this process was paused
-            elapsed_ms = 2 * self.interval_ms
+        if elapsed_ms > self.sleep_ms + CHECK_MS:  # this process was paused
+            elapsed_ms = 2 * CHECK_MS
         self._checked_ms = now
 
         previously_running = self._running
@@ -94,7 +72,7 @@ class DiskWatch:
                 took_ms = min(now - began_s * 1000, elapsed_ms)
             self._running[thread] = (began_s, took_ms)
             # The call may have returned since `_calls` was copied above, so look it up again.
-            if took_ms >= self._limit_ms and self._calls.get(thread) is call:
+            if took_ms >= HANG_MS and self._calls.get(thread) is call:
                 return (
                     f"{_name(file)}: {operation} has not returned for {took_ms / 1000:.1f} s: check the disk"
                 )
@@ -107,13 +85,13 @@ class DiskWatch:
         is_same_iteration = iteration_ms == self._iteration_ms
         self._iteration_ms = iteration_ms
         self._iteration_waited_ms = max(waited_ms, 0.0) if is_same_iteration else 0.0
-        if self._iteration_waited_ms >= MAX_ITERATION_WAIT_MS:
+        if self._iteration_waited_ms >= HANG_MS:
             return f"the disk has kept this node waiting for {waited_ms / 1000:.0f} s, call after call"
 
         if self._running or self._iteration_waited_ms:
-            self.sleep_ms = self.interval_ms
+            self.sleep_ms = CHECK_MS
         else:
-            self.sleep_ms = self._idle_sleep_ms
+            self.sleep_ms = IDLE_CHECK_MS
         return None
 
 

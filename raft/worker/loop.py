@@ -98,6 +98,7 @@ class Loop:
         self._seen_term = 0
         self._seen_leader: int | None = None
         self._given_up_term = -1  # the last term whose leadership this node has given up because of its disk
+        self._stalled_iteration_ms = -NEVER  # the `now` of the last iteration that the disk has blocked
         self._violations = QuietLog(log)  # rate-limited, because a peer may repeat a violation forever
         self._postponed = False  # the last iteration left its reads and housekeeping for the next one
         self._flush_due_ms = NEVER  # when the application has more to send
@@ -442,20 +443,47 @@ class Loop:
     def stands_by(self, published: NodeStatus) -> bool:
         """Return whether the published role and leader still hold. Any thread.
 
-        They do not hold if the loop has ended, or if it has given up that leadership while it is blocked."""
-        has_given_up = published.role == "leader" and published.term == self._given_up_term
-        return not has_given_up and not self.worker_ends.is_set()
+        They do not hold if the loop has ended, or if it has given up that leadership while it is blocked.
+        A follower that is blocked cannot know its leader."""
+        if self.worker_ends.is_set():
+            return False
+        if published.role == "leader":
+            return published.term != self._given_up_term
+        return self.now != self._stalled_iteration_ms
 
     # --- while the disk blocks the loop: see raft/worker/disk_watch.py --------------------------------
 
-    def should_give_up(self, blocked_ms: float) -> bool:
+    def is_overdue(self) -> bool:
+        """Return whether the latest iteration began more than the shortest election timeout ago."""
+        return self.clock.monotonic_ms() - self.now >= self.parts.board.current.timing.election_timeout_ms[0]
+
+    def act_while_blocked(self) -> None:
+        """Give up the leadership and reply to clients in place of the worker, which is held in a disk call.
+
+        That call may be anywhere in an iteration, so this method changes neither the core nor the machine."""
+        now = self.clock.monotonic_ms()
+        waited_ms = now - self.now
+        self._stalled_iteration_ms = self.now
+        if self._should_give_up(waited_ms):
+            self._give_up_leadership()
+
+        if self.worker_ends.is_set():  # the worker may be closing its sockets
+            return
+
+        requests = self.router.requests
+        requests.now = now
+        requests.hold_new(self._read_clients())
+        requests.give_up_while_blocked(waited_ms)
+        self.parts.network.poller.wake()  # reading the clients has consumed the worker's wake-up
+
+    def _should_give_up(self, blocked_ms: float) -> bool:
         """Return whether this node still claims to lead, although the other voters have stopped waiting."""
         published = self.parts.board.current
         if published.role != "leader" or published.term == self._given_up_term:
             return False
         return published.voters != (self.node_id,) and blocked_ms >= published.timing.election_timeout_ms[1]
 
-    def give_up_leadership(self) -> None:
+    def _give_up_leadership(self) -> None:
         """End the leadership while the worker waits for the disk. status() and the application learn it now.
 
         The core steps down in the next iteration, because the worker may be in the middle of using it."""
@@ -485,8 +513,8 @@ class Loop:
 
     def _reply_while_disk_full(self, now: float, waited_ms: float) -> None:
         """Keep replying to clients while the worker waits for disk space."""
-        if self.should_give_up(waited_ms):
-            self.give_up_leadership()
+        if self._should_give_up(waited_ms):
+            self._give_up_leadership()
 
         self.router.requests.now = now
         self.router.serve_while_disk_full(self._read_clients(), waited_ms)

@@ -19,6 +19,7 @@ from collections import deque
 from ..core.state import CoreState
 from ..failures import (
     BUSY,
+    DISK_STALLED,
     DISPUTED,
     NEW_DIRECTORY,
     NO_LEADER,
@@ -158,6 +159,12 @@ class Requests:
         self._held.append(request)
         self._held_under = (self._state.term, self._state.leader_id)
 
+    def hold_new(self, arrived: list[Request]) -> None:
+        """Accept and hold the arrived and the submitted requests, because the worker waits for the disk."""
+        for request in arrived + self.take_submitted():
+            if self.accept(request):
+                self.hold(request)
+
     def hold_for_rules(self, request: Request) -> None:
         """Let a request wait for the rules version that its commands need (raft/worker/versions.py).
 
@@ -211,6 +218,22 @@ class Requests:
             request.give_up(self._refusal(request))
         self._held = [request for request in self._held if not request.done]
         return bool(late)
+
+    def give_up_while_blocked(self, waited_ms: float) -> None:
+        """Give up the late requests while the worker has been held in a disk call for `waited_ms`.
+
+        A request without a deadline is late after twice the timeout. The worker may be in the middle of any
+        other queue than that of the held requests, so those queues stay unchanged. Their writes may therefore
+        still be executed, and fail with INDETERMINATE."""
+        held = set(self._held)
+        has_waited_long = waited_ms >= 2 * self.timeout_ms
+        for request in list(self._accepted):
+            is_late = has_waited_long if request.deadline == NEVER else request.deadline <= self.now
+            if is_late and not request.done:
+                if request.writes and request not in held:
+                    request.may_have_run = True
+                request.give_up(DISK_STALLED)
+        self._held = [request for request in self._held if not request.done]
 
     def next_deadline(self) -> float:
         """Return the monotonic time at which a request is given up or routed again, or NEVER."""

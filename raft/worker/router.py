@@ -214,9 +214,7 @@ class RequestRouter:
         the write has waited for twice the request timeout. A request that this node has forwarded keeps its
         deadline, which is also twice the request timeout."""
         self.proposals.hold_gathered()
-        for request in arrived + self.requests.take_submitted():
-            if self.requests.accept(request):
-                self.requests.hold(request)
+        self.requests.hold_new(arrived)
 
         self.expire()
         if waited_ms >= 2 * self.requests.timeout_ms:

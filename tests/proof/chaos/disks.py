@@ -10,7 +10,6 @@ from pathlib import Path
 import redis
 
 from tests.proof.chaos.faults import Fault, Scene
-from tests.proof.chaos.nodes import ELECTION_S
 
 
 class FullDisk(Fault):
@@ -144,19 +143,17 @@ class FailingSync(Fault):
 
 
 class HangingSync(FailingSync):
-    """fdatasync takes long. The product may end or hold out, but not go on as if all were well.
-
-    A node with a user's machine must hold out."""
+    """fdatasync takes long. The node must keep running."""
 
     lasts = (2.0, 6.0)
+    fatal = False
 
     def begin(self) -> str | None:
         self._seconds = self.rng.choice((0.05, 0.5, 2.0, 2.0))
-        self.fatal = self._seconds > 2 * ELECTION_S and not self.cluster.outlasts_hangs
         return super().begin()
 
     def end(self) -> None:
-        if self.cluster.outlasts_hangs and self._is_ending():
+        if self._is_ending():
             self.scene.wrong.append(f"node {self.node} stops with {self._inject()}")
         super().end()
 

@@ -96,7 +96,6 @@ class MachineCluster(ChaosCluster):
     """Each node has a config.yaml with only what this mode requires. `client_port` is the program's own."""
 
     threads = RAFT_THREADS | {"server"}
-    outlasts_hangs = True
     replace_advice = "call remove_member({id})"
     digest_interval_s = DIGEST_INTERVAL_S
 

@@ -54,7 +54,6 @@ EXPECTED = {
         "preparer failed",
         "cannot start: .*Errno 5",
     ),
-    "hang": ("fatal in thread", "stopped by a fatal error"),
     "full": ("waiting for space", "disk is full", "the disk of .* is full", "[Nn]o space"),
     "rot": ("cannot start: ", "damaged", "data directory", "refuses this node", "replace --id"),
     "grow": ("refuses this node", "not a member"),

@@ -71,7 +71,6 @@ class ChaosCluster(Cluster):
     threads = RAFT_THREADS | PRODUCT_THREADS
     disk_mb = 256
     max_rss_mb = 200
-    outlasts_hangs = False  # whether a node keeps running when its disk stalls for seconds
     replace_advice = "replace --id {id}"  # in the log of a node that the others refuse
 
     def __init__(

@@ -293,9 +293,9 @@ def all_disks_full(cluster: Machines, scene: Scene) -> None:
         disk.end()
 
 
-@mishap(*EXPECTED["hang"], needs=DISKS, silent=True)
+@mishap(needs=DISKS, silent=True)
 def hang_in_snapshot(cluster: Machines, scene: Scene) -> None:
-    """The disk of a node that is far behind hangs as the leader's snapshot comes. No client waits for it."""
+    """The disk of a node that is far behind stalls as the leader's snapshot comes. No client waits for it."""
     *others, node = _roles(cluster, scene)
     cluster.crash(node)
     for other in others * 2:  # the log is dropped up to the snapshot before the last
@@ -310,14 +310,12 @@ def hang_in_snapshot(cluster: Machines, scene: Scene) -> None:
         try:
             run("fsfreeze", "--freeze", disk)
             scene.network.heal()
-            eventually(lambda: "shutting down" in str(link.ask(["GET", "back"])), "the end", PATIENCE_S)
+            eventually(lambda: "its disk" in str(link.ask(["GET", "back"])), "the refusal", PATIENCE_S)
         except LostError as error:
             raise AssertionError(f"node {node} did not answer a client as its disk hung: {error}") from error
         finally:
             run("fsfreeze", "--unfreeze", disk)
-    cluster.said("has not returned", node)
-    assert cluster.exit_code(node) == 1, f"systemd would not start node {node} again"
-    cluster.start(node)
+    assert cluster.processes[node].poll() is None, f"node {node} has exited"
 
 
 # --- clients and users ------------------------------------------------------------------------------------

@@ -34,6 +34,13 @@ MUTANTS = (
         "nobody notices that the disk hangs",
     ),
     Mutant(
+        45,
+        "raft/worker/disk_watch.py",
+        "                    loop.act_while_blocked()\n",
+        "                    pass\n",
+        "a leader and its clients wait as long as the disk stalls",
+    ),
+    Mutant(
         0,
         "raft/worker/loop.py",
         "in effects.early_messages:",

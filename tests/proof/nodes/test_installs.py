@@ -111,7 +111,7 @@ def test_clients_are_answered_when_the_disk_hangs_under_a_snapshot(
     tmp_path: Path, step: str, call: str
 ) -> None:
     hang = f"{call} = lambda *_: (print('it hangs', flush=True), time.sleep(60))"
-    with running(tmp_path, allowed=["fatal", "Traceback", "HungDiskError"], **STEADY) as cluster:
+    with running(tmp_path, **STEADY) as cluster:
         victim = cluster.followers()[0]
         outrun(cluster, kill_leave(cluster, victim))
         cluster.start(victim, program=node_with(wrapped(FILE, f"NewSnapshotFile.{step}", before=hang)))
@@ -119,7 +119,8 @@ def test_clients_are_answered_when_the_disk_hangs_under_a_snapshot(
         port = cluster.client_ports[victim]
         answers = ask_all([(port, ("SET", "k", "v")), (port, ("GET", "k"))], 10)
         assert [word(reply) for reply, _ in answers] == ["CLUSTERDOWN"] * 2
-        assert cluster.exit_code(victim) == 1
+        assert cluster.processes[victim].poll() is None
+        cluster.kill(victim)
 
 
 def test_kill_9_of_the_receiver_at_random_moments_under_load(tmp_path: Path) -> None:

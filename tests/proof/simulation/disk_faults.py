@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from super_node.raft.storage import segments, snapshot_format
 from super_node.raft.storage.hard_state import NAME as HARD_STATE
 from super_node.raft.storage.record import scan_segment
-from super_node.raft.worker.disk_trouble import limit_ms
 from tests.proof.simulation.members import Members
 from tests.proof.simulation.platter import Place
 
@@ -47,11 +46,9 @@ def fill(host: Host, rng: random.Random) -> str:
     return f"node {host.node.node_id} has {platter.free} bytes left"
 
 
-def hang_ms(rng: random.Random, longest_election_timeout_ms: float) -> tuple[float, bool]:
-    """How long an fsync hangs, and whether the node ends meanwhile (raft/worker/disk_trouble.py)."""
-    delay = rng.uniform(100, 1000) if rng.random() < 0.8 else rng.uniform(1000, 3000)
-    limit = limit_ms(longest_election_timeout_ms)
-    return min(delay, limit), delay > limit
+def stall_ms(rng: random.Random) -> float:
+    """How long a slow fsync takes."""
+    return rng.uniform(100, 1000) if rng.random() < 0.8 else rng.uniform(1000, 3000)
 
 
 def damage(host: Host, rng: random.Random, members: Members) -> str:

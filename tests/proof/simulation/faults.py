@@ -27,7 +27,7 @@ class Faults:
     long_delay: float  # share of messages that take up to long_delay_ms (unordered links only)
     long_delay_ms: float
     fsync_ms: tuple[float, float]
-    disk_hang: float  # share of fsyncs that take up to a second
+    disk_hang: float  # share of fsyncs that take up to three seconds
     interleave: float  # chance that other nodes run between two effects
     fault_every_ms: float  # mean time between fault events
     crash: float  # weights of the fault events
@@ -65,20 +65,18 @@ class Changes:
 
 @dataclass(frozen=True, slots=True)
 class DiskFaults:
-    """What goes wrong with disks: weights of the fault events but for the first two.
+    """What goes wrong with disks: weights of the fault events but for the first.
 
-    dies_in_call: share of the crashes that fall between two calls of the storage. hangs: share of the hangs
-    in which the node gives up."""
+    dies_in_call: share of the crashes that fall between two calls of the storage."""
 
     dies_in_call: float
-    hangs: bool
     error: float  # a call fails with EIO
     full: float
     full_ms: float
     damage: float
 
 
-NO_DISK_FAULTS = DiskFaults(0.0, False, 0.0, 0.0, 0.0, 0.0)
+NO_DISK_FAULTS = DiskFaults(0.0, 0.0, 0.0, 0.0, 0.0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +180,6 @@ def draw_disk(rng: random.Random, scenario: Scenario) -> Scenario:
     )
     disk = DiskFaults(
         dies_in_call=rng.choice((0.3, 0.7, 1.0)),
-        hangs=rng.random() < 0.5,
         error=sometimes(rng.uniform(0.1, 0.5), 0.5),
         full=sometimes(rng.uniform(0.1, 0.5), 0.4),
         full_ms=rng.choice((100.0, 500.0, 2000.0)),

@@ -10,6 +10,7 @@ from super_node.fleet.messages import FindingsReport
 from super_node.raft.peers.messages import PeerMessage, Pong
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.raft.version import OtherReleaseError
+from super_node.raft.worker.disk_trouble import CHECK_MS
 from super_node.raft.worker.disk_writer import RETRY_S
 from super_node.runtime.rules import NEWEST
 from tests.proof.simulation import disk_faults
@@ -206,9 +207,8 @@ class Turns:
         if step == "fsync":
             delay = rng.uniform(*self.faults.fsync_ms)
             if not self.calm and self.faults.disk_hang and rng.random() < self.faults.disk_hang:
-                delay = self._hang(host)
-                if delay == float("inf"):
-                    return True
+                delay = disk_faults.stall_ms(rng)
+                self._watch_disk(host, until=self.now + delay)
         elif step == "disk full":
             delay = RETRY_S * 1000
         elif step == "received" and host.stall_ms:
@@ -236,21 +236,20 @@ class Turns:
 
         self.at(when, resume)
 
-    def _hang(self, host: Host) -> float:
-        """The disk hangs: for how long, ms; infinity if the node ends before."""
-        rng = host.turn_rng
-        delay, ends = disk_faults.hang_ms(rng, self.scenario.options.election_timeout_max_ms)
-        if not ends or not self.scenario.disk.hangs:
-            return delay
-        incarnation = host.node.incarnation
+    def _watch_disk(self, host: Host, until: float) -> None:
+        """The disk-watch thread acts for the worker, which waits for the disk until then."""
 
-        def end() -> None:
-            if host.node.incarnation == incarnation and host.up:
-                host.crash_rng = rng
-                self._crash(host)
+        def act(host: Host) -> None:
+            loop = host.node.process
+            if loop is not None and loop.is_overdue():
+                loop.act_while_blocked()
 
-        self.at(self.now + delay, end)
-        return float("inf")
+        def check(host: Host) -> None:
+            if self.now < until:
+                self._guard(host, act)
+                self._watch_disk(host, until)
+
+        self._then(host, self.now + CHECK_MS, check)
 
     def _save_confirmed_of(self, host: Host) -> None:
         """The meter thread saves confirmed.json. It waits for the worker, because a Disk takes all greenlets

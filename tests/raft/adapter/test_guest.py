@@ -116,7 +116,7 @@ class Faults:
 
 @pytest.fixture
 def faults(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> Iterator[Faults]:
-    monkeypatch.setattr("super_node.raft.worker.disk_trouble.MIN_LIMIT_MS", 100.0)
+    monkeypatch.setattr("super_node.raft.worker.disk_trouble.IDLE_CHECK_MS", 50.0)
     nodes.sections["raft"] = {"election_timeout_ms": [100, 200], "heartbeat_interval_ms": 20}
     faults = Faults(monkeypatch)
     yield faults
@@ -205,7 +205,8 @@ def test_calls_end_while_the_disk_stalls(
     faults.entered.wait(PATIENT_S)
     command = node.propose("c", timeout=0.1)
     question = node.query(None, timeout=0.1)
-    assert isinstance(command.exception(PATIENT_S), IndeterminateError)
+    # The error depends on which thread is first: only the disk-watch thread knows that "c" is not in the log.
+    assert isinstance(command.exception(PATIENT_S), (NotAppliedError, IndeterminateError))
     assert isinstance(question.exception(PATIENT_S), NotAppliedError)
 
     faults.ended.set()
@@ -221,7 +222,7 @@ def test_a_hung_disk_fails_the_node_and_is_released_when_it_returns(
     threads = set(threading.enumerate())
     node = nodes.start_alone(on_leadership=hook.append)
     write(node, "a")
-    monkeypatch.setattr("super_node.raft.worker.disk_trouble.MAX_ITERATION_WAIT_MS", 100.0)
+    monkeypatch.setattr("super_node.raft.worker.disk_trouble.HANG_MS", 100.0)
     faults.begin(node)
     assert isinstance(node.propose("b", timeout=PATIENT_S).exception(), IndeterminateError)
     assert node.wait(PATIENT_S)

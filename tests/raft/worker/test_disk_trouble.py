@@ -11,12 +11,12 @@ import pytest
 
 from super_node.raft.storage.disk import Disk, DiskCall, reserve_file
 from super_node.raft.storage.errors import HungDiskError
-from super_node.raft.worker.disk_trouble import CHECKS_PER_LIMIT, DiskWatch, limit_ms
+from super_node.raft.worker.disk_trouble import CHECK_MS, HANG_MS, DiskWatch
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store
 from tests.support.waiting import eventually
 
-LIMIT = limit_ms(600)
-STEP = LIMIT / CHECKS_PER_LIMIT
+LIMIT, STEP = HANG_MS, CHECK_MS
+CHECKS_PER_LIMIT = int(LIMIT / STEP)
 
 
 class Watched:
@@ -26,7 +26,7 @@ class Watched:
         self.now = 5000.0
         self.calls: dict[int, DiskCall] = {}
         self.turn = self.now
-        self.watch = DiskWatch(self.calls, LIMIT)
+        self.watch = DiskWatch(self.calls)
         self.watch.check(self.now, 1, self.turn)
 
     def begin(self, thread: int = 1) -> None:
@@ -40,13 +40,6 @@ class Watched:
         return found
 
 
-def test_the_limit_leaves_room_within_two_election_timeouts() -> None:
-    for longest in (600, 1000, 5000):
-        # Seen one look late, two more for the answers and the end of the process.
-        assert limit_ms(longest) * (1 + 3 / CHECKS_PER_LIMIT) <= 2 * longest + 100
-    assert limit_ms(100) == 1000, "however short elections are, a second is nothing to a disk"
-
-
 def test_one_call_that_does_not_return_is_told_in_time_with_its_file() -> None:
     watched = Watched()
     watched.begin()
@@ -54,7 +47,7 @@ def test_one_call_that_does_not_return_is_told_in_time_with_its_file() -> None:
     found = None
     while found is None:
         found = watched.look()
-    assert "/data/log: fdatasync has not returned for 1." in found
+    assert "/data/log: fdatasync has not returned for 30." in found
     assert LIMIT <= watched.now - began + 1e-6 <= LIMIT + STEP + 2e-6
 
 
@@ -63,7 +56,7 @@ def test_a_call_that_begins_between_the_rare_looks_of_an_idle_node_is_found_as_s
     watched = Watched()
     pause_ms = watched.watch.sleep_ms
     assert pause_ms > 2 * STEP
-    began = watched.now = watched.now + share * pause_ms
+    began = watched.turn = watched.now = watched.now + share * pause_ms
     watched.begin()
     found = watched.look(step_ms=(1 - share) * pause_ms)
     while found is None:
@@ -71,18 +64,11 @@ def test_a_call_that_begins_between_the_rare_looks_of_an_idle_node_is_found_as_s
     assert LIMIT <= watched.now - began + 1e-6 <= LIMIT + STEP + 2e-6
 
 
-def test_a_patient_watch_waits_for_30_seconds() -> None:
-    watched = Watched()
-    watched.watch = DiskWatch(watched.calls, LIMIT, is_patient=True)
-    watched.begin()
-    assert watched.look(int(29_000 / STEP)) is None
-    assert watched.look(int(2000 / STEP)) is not None
-
-
 def test_many_slow_calls_are_no_hanging_one() -> None:
     watched = Watched()
     for _ in range(1, 20):
         watched.begin()
+        watched.turn = watched.now
         assert watched.look(CHECKS_PER_LIMIT - 2) is None
 
 
@@ -107,6 +93,7 @@ def test_any_thread_counts() -> None:
     watched = Watched()
     for step in range(2 * CHECKS_PER_LIMIT):
         watched.begin(thread=1)
+        watched.turn = watched.now
         if step == 0:
             watched.begin(thread=2)
         if watched.look() is not None:
@@ -145,7 +132,7 @@ def test_the_disk_records_its_calls_in_progress(tmp_path: Path, monkeypatch: pyt
     seen: list[str] = []
 
     def look(*_: object) -> int:
-        watch, now = DiskWatch(disk.calls_in_progress, LIMIT), time.monotonic() * 1000
+        watch, now = DiskWatch(disk.calls_in_progress), time.monotonic() * 1000
         told = [watch.check(now + step * STEP, 0, 0) for step in range(CHECKS_PER_LIMIT + 2)]
         seen.append(str(told[-1]).partition(" has not")[0])
         return 1
